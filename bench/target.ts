@@ -74,6 +74,18 @@ export type BackupCommands = {
   readonly restore: (file: string, directory: string) => Command;
 };
 
+export type MemberCommands = {
+  /** Their number, as the node `at` knows it. */
+  voters(at: string): Promise<number>;
+  /**
+   * Deletes the data of a killed node, and runs the commands for its replacement at the node `at`.
+   * `start` runs the new node, and resolves when it votes and serves reads.
+   */
+  replace(name: string, at: string): Promise<{ commands: number; start(): Promise<void> }>;
+  /** Resolves when a new node votes. For Keva only. */
+  add?(name: string): Promise<void>;
+};
+
 export interface Target {
   readonly name: TargetName;
   /** The directory of the nodes' data. */
@@ -94,6 +106,8 @@ export interface Target {
   metrics(): Promise<readonly Metrics[]>;
   /** Sends SIGKILL to the node with this name. */
   kill(name: string): Promise<void>;
+  /** Absent: the members cannot change. */
+  readonly members?: MemberCommands;
   backupCommands(): Promise<BackupCommands>;
   /** Ends all its processes. May be called at any time. */
   stop(): Promise<void>;

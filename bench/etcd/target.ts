@@ -5,7 +5,7 @@
  */
 
 import { freePorts } from "../../tests/e2e/support/cluster.ts";
-import { RunningProcess } from "../../tests/e2e/support/process.ts";
+import { output, RunningProcess } from "../../tests/e2e/support/process.ts";
 import { until } from "../../tests/support/wait.ts";
 import { LoadProcess } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
@@ -13,6 +13,7 @@ import {
   type BackupCommands,
   type Load,
   type LoadJob,
+  type MemberCommands,
   type Metrics,
   type OnEdge,
   START_MS_MAX,
@@ -108,6 +109,38 @@ class EtcdTarget implements Target {
     await this.#processes.get(name)?.kill();
   }
 
+  readonly members: MemberCommands = {
+    voters: async (at) => {
+      const url = `${this.#member(at).clientUrl}/v3/cluster/member/list`;
+      return (await ask(url, { method: "POST", body: "{}" }))?.members?.length ?? NaN;
+    },
+    replace: async (name, at) => {
+      const member = this.#member(name);
+      await Deno.remove(`${this.directory}/etcd-${name}`, { recursive: true });
+      let commands = 0;
+      const run = async (...words: string[]) => {
+        commands++;
+        const args = [`--endpoints=${this.#member(at).clientUrl}`, "member", ...words];
+        const { code, stdout, stderr } = await output(await findEtcdctl(), { args });
+        if (code !== 0) throw new Error(`etcdctl ${args.join(" ")}: ${stderr}`);
+        return new TextDecoder().decode(stdout);
+      };
+      // Members are removed by their ids, not by their names.
+      const [, id = ""] = new RegExp(`^(\\w+), \\w+, ${name},`, "m").exec(await run("list")) ?? [];
+      await run("remove", id);
+      await run("add", name, `--peer-urls=${member.peerUrl}`);
+      const start = () => {
+        this.#start(member, "existing");
+        return this.#ready(member);
+      };
+      return { commands, start };
+    },
+  };
+
+  #member(name: string): Member {
+    return this.#members.find((member) => member.name === name)!;
+  }
+
   async backupCommands(): Promise<BackupCommands> {
     const etcdctl = await findEtcdctl();
     const { name, clientUrl, peerUrl } = this.#members[0]!;
@@ -134,7 +167,7 @@ class EtcdTarget implements Target {
     return this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   }
 
-  #start({ name, clientUrl, peerUrl }: Member): void {
+  #start({ name, clientUrl, peerUrl }: Member, clusterState = "new"): void {
     const settings = {
       "name": name,
       "data-dir": `${this.directory}/etcd-${name}`,
@@ -143,6 +176,7 @@ class EtcdTarget implements Target {
       "listen-peer-urls": peerUrl,
       "initial-advertise-peer-urls": peerUrl,
       "initial-cluster": this.#initialCluster,
+      "initial-cluster-state": clusterState,
       "quota-backend-bytes": QUOTA_BYTES,
     };
     const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
@@ -161,6 +195,7 @@ class EtcdTarget implements Target {
 
 /** The fields that are used of answers in JSON. */
 type Answer = {
+  readonly members?: readonly unknown[];
   readonly health?: string;
   readonly leader?: string;
   readonly header?: { readonly member_id?: string };

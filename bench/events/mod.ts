@@ -13,6 +13,7 @@ import { idle } from "./idle.ts";
 import { keys, trust } from "./keys.ts";
 import { long } from "./long.ts";
 import { many } from "./many.ts";
+import { joins, replacement } from "./members.ts";
 import { once } from "./once.ts";
 import { restart } from "./restart.ts";
 import { snapshots } from "./snapshots.ts";
@@ -26,6 +27,8 @@ export const EXPERIMENTS: readonly Experiment[] = [
   snapshots,
   backups,
   largeBackups,
+  replacement,
+  joins,
   diskBytes,
   durability,
   idle,

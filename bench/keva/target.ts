@@ -2,6 +2,7 @@
 
 import { BINARY, Cluster } from "../../tests/e2e/support/cluster.ts";
 import { KEYED, keysFor } from "../../tests/e2e/support/keys.ts";
+import { addNode, member } from "../../tests/e2e/support/members.ts";
 import { output } from "../../tests/e2e/support/process.ts";
 import { GUARDED, tokenFor, writePolicy } from "./guarded.ts";
 import { LoadProcess } from "../load/process.ts";
@@ -10,6 +11,7 @@ import {
   type BackupCommands,
   type Load,
   type LoadJob,
+  type MemberCommands,
   type Metrics,
   type OnEdge,
   type Shape,
@@ -99,6 +101,21 @@ class KevaTarget implements Target {
   kill(name: string): Promise<void> {
     return this.#cluster.node(name).kill();
   }
+
+  readonly members: MemberCommands = {
+    voters: async (at) => {
+      const list = await this.#cluster.node(at).view();
+      return list?.members.filter(({ isVoter }) => isVoter).length ?? NaN;
+    },
+    replace: async (name, at) => {
+      const node = this.#cluster.node(name);
+      await Deno.remove(node.data, { recursive: true });
+      const invitation = await member(this.#cluster, this.#cluster.node(at), "replace", name);
+      const start = () => node.join(invitation).line(/is a voter/).then(() => node.ready());
+      return { commands: 1, start };
+    },
+    add: async (name) => void await addNode(this.#cluster, name),
+  };
 
   backupCommands(): Promise<BackupCommands> {
     const { binary, configFile, nodes: [first] } = this.#cluster;

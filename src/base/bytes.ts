@@ -284,6 +284,10 @@ export class ByteReader {
     return this.#bytes[this.#take(1)] as number;
   }
 
+  flag(): boolean {
+    return this.tag([0, 1], "flag") === 1;
+  }
+
   u16(): number {
     const at = this.#take(2);
     return (this.#bytes[at] as number) | ((this.#bytes[at + 1] as number) << 8);

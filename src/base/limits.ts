@@ -74,8 +74,20 @@ export const limits = {
    */
   knownCallersMax: 1_024,
 
-  /** Nodes of one cluster. More: the configuration is refused. */
+  /** Nodes of one cluster. More: the configuration or the new node is refused. */
   nodesMax: 100,
+  /** How long an invitation is valid, in cluster time. */
+  invitationMs: 15 * 60 * 1000,
+  /** Invitations that are remembered, also used and expired ones. More: the oldest is forgotten. */
+  invitationsMax: 128,
+  /**
+   * Removed members that are remembered. More: the oldest is forgotten. It is still refused, but in
+   * a cluster with keys it is not told why.
+   */
+  removedMembersMax: 128,
+  /** Request or answer of a call between nodes without a link. Larger or later: closed. */
+  callBytesMax: 128 * KIB,
+  callTimeoutMs: 10_000,
 
   /**
    * Commands on the leader that are proposed but not applied, in bytes and count. More: 503, none.
@@ -153,6 +165,7 @@ export const limits = {
   /** Accepted links that have not finished their handshake, in total and per address. */
   halfOpenLinksMax: 64,
   halfOpenLinksPerAddressMax: 8,
+  dialTimeoutMs: 2_000,
   handshakeTimeoutMs: 3_000,
   handshakeBytesMax: 4 * KIB,
   /** A link that has not answered pings for this long is closed; TCP alone notices much later. */

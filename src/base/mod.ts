@@ -7,6 +7,7 @@
  * May import: nothing.
  */
 
+export * from "./address.ts";
 export * from "./assert.ts";
 export * from "./change_notifier.ts";
 export * from "./backup_location.ts";

@@ -214,6 +214,8 @@ export interface Network {
    * itself. Rejects with {@link NetworkError} when there is none. Absent on networks without names.
    */
   resolve?(host: string): Promise<string[]>;
+  /** The targets of the SRV records of `name`. Rejects and may be absent like `resolve`. */
+  resolveService?(name: string): Promise<Address[]>;
 }
 
 // --- TLS for clients --------------------------------------------------------------------------

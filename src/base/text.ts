@@ -1,5 +1,5 @@
 /**
- * Makes text from outside safe to print in one line of a log or a terminal.
+ * Text for logs and terminals.
  */
 
 /**
@@ -20,4 +20,9 @@ export function fewLines(problems: readonly string[]): string {
   const first = problems.slice(0, PROBLEMS_MAX);
   const left = problems.length - first.length;
   return [...first, ...left === 0 ? [] : [`${left} more problems`]].join("\n");
+}
+
+/** As in "a, b and c". */
+export function listText(parts: readonly string[]): string {
+  return parts.length < 2 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
 }

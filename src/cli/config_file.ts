@@ -10,6 +10,7 @@ import {
   nodeConfig,
   problemText,
   reachOf,
+  type Sources,
   wishedLogFormat,
 } from "../config/mod.ts";
 import type { Context } from "./context.ts";
@@ -30,7 +31,16 @@ export type ConfigChoice = {
 export function readConfig(context: Context, choice: ConfigChoice): LoadedConfig {
   const path = configPath(context, choice);
   const file = dkv(context, choice)?.file ?? { path, text: readText(context, path) };
-  const loaded = loadConfig({ file, env: context.env, set: choice.set ?? [] });
+  return parseConfig(context, file, choice.set ?? []);
+}
+
+/** The same for a text. */
+export function parseConfig(
+  context: Context,
+  file: Sources["file"],
+  set: readonly string[],
+): LoadedConfig {
+  const loaded = loadConfig({ file, env: context.env, set });
   if (!loaded.ok) throw new CommandError(loaded.error.map(problemText).join("\n"));
   return loaded.value;
 }
@@ -52,7 +62,7 @@ export function configPath(context: Context, choice: ConfigChoice): string {
   return namedFile(context, choice) ?? CONFIG_FILE;
 }
 
-function namedFile(context: Context, { configFile }: ConfigChoice): string | undefined {
+export function namedFile(context: Context, { configFile }: ConfigChoice): string | undefined {
   return givenPath(context, {
     flag: "--config-file",
     given: configFile,
@@ -108,7 +118,7 @@ export function givenIdentity(
   return choice.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, choice)?.identity;
 }
 
-function workingDirectory(
+export function workingDirectory(
   context: Context,
   choice: ConfigChoice & NodeChoice,
 ): string | undefined {

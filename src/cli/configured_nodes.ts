@@ -3,10 +3,11 @@
  * since what reads a configuration would be a third of the modules of `keva get`.
  */
 
-import { type BackupConfig, type ClusterConfig, hostAndPort } from "../config/mod.ts";
+import { hostAndPort } from "../base/mod.ts";
+import type { BackupConfig, ClusterConfig } from "../config/mod.ts";
 import { CONFIG_FILE, configPath, readConfig } from "./config_file.ts";
 import type { Context } from "./context.ts";
-import { DEV_CONFIG_FILE } from "./dev_config.ts";
+import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "./dev/config.ts";
 
 /** As URLs, beginning with the node `first`. Null without a configuration. */
 export function configuredNodes(context: Context, first?: string): string[] | null {
@@ -28,7 +29,9 @@ function configHere(context: Context): ClusterConfig | null {
   const isNamed = configPath(context, {}) !== CONFIG_FILE;
   for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
     if (!isNamed && !context.ports.disk.exists(configFile)) continue;
-    return readConfig(context, { configFile }).config;
+    const { config } = readConfig(context, { configFile });
+    if (configFile !== DEV_CONFIG_FILE) return config;
+    return { ...config, nodes: devNodes(context, { data: DEV_DATA, configFile, config }) };
   }
   return null;
 }

@@ -1,6 +1,6 @@
 /** Connects client commands to the cluster. */
 
-import { KevaClient, parseEndpoints, PORT_STANDARD, urlOf } from "../client/mod.ts";
+import { KevaClient, KevaError, parseEndpoints, PORT_STANDARD, urlOf } from "../client/mod.ts";
 import type { Context } from "./context.ts";
 import { usageError } from "./error.ts";
 import { givenToken, type TokenOptions } from "./token_source.ts";
@@ -29,10 +29,25 @@ export async function connectEach(
   context: Context,
   options: ConnectOptions,
 ): Promise<{ readonly endpoint: string; readonly client: KevaClient }[]> {
-  return (await endpoints(context, options)).map((url) => ({
+  const known = await endpoints(context, options);
+  const isGiven = (options.endpoints ?? context.env["KEVA_ENDPOINTS"]) !== undefined;
+  const urls = isGiven ? known : await currentMembers(clientOf(context, options, known), known);
+  return urls.map((url) => ({
     endpoint: url.replace(/^http:\/\//, ""),
     client: clientOf(context, options, [url]),
   }));
+}
+
+/** The configuration may be from before a change of members. It counts if no node can tell. */
+async function currentMembers(client: KevaClient, configured: string[]): Promise<string[]> {
+  const scheme = configured[0]?.split("://")[0];
+  try {
+    const { members } = await client.members();
+    return members.map(({ clientAddress }) => `${scheme}://${clientAddress}`);
+  } catch (error) {
+    if (error instanceof KevaError) return configured;
+    throw error;
+  }
 }
 
 function clientOf(context: Context, options: ConnectOptions, endpoints: string[]): KevaClient {

@@ -14,7 +14,7 @@ import type {
 import type { Outside } from "../backup/mod.ts";
 import type { Fetch } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
-import type { Ports as NodePorts, StartError } from "../node/mod.ts";
+import type { MemberList, Ports as NodePorts, StartError } from "../node/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
 
 export type Ports = Omit<NodePorts, "log"> & {
@@ -76,6 +76,8 @@ export type RunningNode = {
   readonly peerAddress: Address;
   /** Resolves with the reason if the node fails. */
   readonly done: Promise<string>;
+  /** Undefined while the node serves no clients. */
+  readonly members?: MemberList["members"] | undefined;
   /** Reloads the authorised keys, the certificate and the policy from their files. Logs errors. */
   reload(): void;
   /** Transfers leadership, completes the running requests, and closes. */

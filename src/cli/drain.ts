@@ -1,6 +1,6 @@
 /** `keva drain`: prepares a node for being stopped. */
 
-import { printableText } from "../base/mod.ts";
+import { listText, printableText } from "../base/mod.ts";
 import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
 import { clientCommand, timeoutOption } from "./options.ts";
@@ -37,13 +37,8 @@ export function drainCommand(context: Context) {
         return;
       }
       const { complete } = await client.drain(node);
+      const names = printableText(listText(complete));
       const verb = complete.length === 1 ? "has" : "have";
-      context.stdout.write(`${name} is safe to stop: ${listOf(complete)} ${verb} all data.\n`);
+      context.stdout.write(`${name} is safe to stop: ${names} ${verb} all data.\n`);
     });
-}
-
-function listOf(nodes: readonly string[]): string {
-  const names = nodes.map(printableText);
-  const last = names.pop() ?? "";
-  return names.length === 0 ? last : `${names.join(", ")} and ${last}`;
 }

@@ -16,7 +16,7 @@ import type { NodeKey, NodeKeys } from "../service/mod.ts";
 import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
 import type { Context } from "./context.ts";
 import { CommandError } from "./error.ts";
-import { createKey, hasKey, KEY_FILE, readKey } from "./key_file.ts";
+import { createKey, hasKey, KEY_FILE, type KeyPair, readKey } from "./key_file.ts";
 
 /** The keys of a node, which it reloads from their files. */
 export type KeysInFiles = NodeKeys & {
@@ -39,9 +39,7 @@ export async function nodeKeys(
   const { identity } = config.self;
   const path = keyPath(config);
   const isNew = !hasKey(context, path);
-  const { pem, key } = isNew
-    ? await createKey(context, directoryOf(path), path)
-    : readKey(context, path);
+  const { pem, key } = await ownKey(context, config);
   const own = (bytes: Uint8Array) => ({ bytes, comment: identity });
   if (isNew) {
     context.stderr.write(
@@ -81,7 +79,16 @@ export function checkNodeKeys(context: Context, config: Config): string[] {
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
 }
 
-function keyPath({ keys, workingDirectory }: Config): string {
+type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
+
+/** Reads the node's key, or creates it. Throws {@link CommandError}. */
+export async function ownKey(context: Context, place: KeyPlace): Promise<KeyPair> {
+  const path = keyPath(place);
+  if (hasKey(context, path)) return readKey(context, path);
+  return await createKey(context, directoryOf(path), path);
+}
+
+function keyPath({ keys, workingDirectory }: KeyPlace): string {
   return keys.privateKey ?? `${workingDirectory}/${KEY_FILE}`;
 }
 

@@ -1,7 +1,7 @@
 /** Options that several commands share. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { limits } from "../base/mod.ts";
+import { limits, parseLocation } from "../base/mod.ts";
 
 export function configFileOption() {
   return new Option(
@@ -30,6 +30,31 @@ export function setOption() {
     "--set <name=value>",
     "override a setting, as in log.level=debug; may be repeated",
   ).argParser<string[]>((value, all) => [...all ?? [], value]).default([] as string[], "none");
+}
+
+export function seedOption() {
+  return new Option(
+    "--seed <name>",
+    "where else to look for members: HOST, HOST:PORT, or SRV records as in " +
+      "_keva._tcp.example.com; may be repeated (default: cluster.seeds)",
+  ).argParser<string[]>((value, all) => [...all ?? [], value]);
+}
+
+/** Converts the values of `seedOption` to the setting that they stand for. */
+export function withSeeds<T extends { set: string[]; seed?: string[] | undefined }>(options: T): T {
+  const { set, seed } = options;
+  return seed === undefined ? options : { ...options, set: [...set, `cluster.seeds=${seed}`] };
+}
+
+export function locationOption<const Flag extends string>(flag: Flag, what: string) {
+  return new Option(
+    `${flag} <addresses>` as const,
+    `${what}: HOST:PORT for other nodes, a comma, HOST:PORT for clients`,
+  ).argParser((text) => {
+    const location = parseLocation(text);
+    if (location.ok) return location.value;
+    throw new InvalidArgumentError(`It ${location.error}.`);
+  });
 }
 
 /** A command that connects to nodes, with the options for endpoints and authentication. */

@@ -42,7 +42,12 @@ export function recoverCommand(context: Context) {
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
       const recovery = opened.value;
       try {
-        report(context, recovery);
+        const loading = new Interruption(context);
+        const loaded = await loading.during(
+          "nothing was recovered",
+          () => load(context, recovery, loading.signal),
+        );
+        report(context, recovery, loaded);
         const name = clusterName ?? await askName(context);
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
@@ -50,7 +55,6 @@ export function recoverCommand(context: Context) {
         const interruption = new Interruption(context);
         await interruption.during("nothing was recovered", async () => {
           const { signal } = interruption;
-          const loaded = await load(context, recovery, signal);
           if (file !== undefined) return await toFile(context, loaded, { ...file, signal });
           const node = recovery.found[0].id;
           await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
@@ -61,7 +65,11 @@ export function recoverCommand(context: Context) {
     });
 }
 
-function report({ stdout }: Context, { found, voters, missing, isComplete }: Recovery): void {
+function report(
+  { stdout }: Context,
+  { found, voters, missing, isComplete }: Recovery,
+  { state }: RecoveredState,
+): void {
   for (const { path, id, last } of found) {
     stdout.write(
       `${printableText(path)}: ${id}, up to revision ${last.index} of term ${last.term}\n`,
@@ -70,7 +78,7 @@ function report({ stdout }: Context, { found, voters, missing, isComplete }: Rec
   const names = missing.join(" and ");
   stdout.write(
     `This is the data of ${voters - missing.length} of ${voters} nodes. ` +
-      (isComplete
+      (isComplete(state)
         ? "It contains all acknowledged writes.\n"
         : `Acknowledged writes that only ${names} had are lost.\n`),
   );

@@ -19,8 +19,9 @@ type Make = (context: Context) => unknown;
  * In the order of the help. Each is loaded only when it is used, so that commands start quickly.
  */
 const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
-  dev: async () => (await import("./dev.ts")).devCommand,
+  dev: async () => (await import("./dev/command.ts")).devCommand,
   serve: async () => (await import("./serve.ts")).serveCommand,
+  join: async () => (await import("./join.ts")).joinCommand,
   get: async () => (await import("./get.ts")).getCommand,
   put: async () => (await import("./put.ts")).putCommand,
   delete: async () => (await import("./delete.ts")).deleteCommand,
@@ -37,6 +38,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
     return (context) => shellCommand(context, run);
   },
   status: async () => (await import("./status.ts")).statusCommand,
+  member: async () => (await import("./member.ts")).memberCommand,
   upgrade: async () => (await import("./upgrade.ts")).upgradeCommand,
   drain: async () => (await import("./drain.ts")).drainCommand,
   "check-config": async () => (await import("./check_config.ts")).checkConfigCommand,
@@ -57,9 +59,8 @@ const ALIASES: Readonly<Record<string, string>> = {
 
 /** Commands of etcd, Consul and Redis, with the similar one here. The longest match applies. */
 const OTHER_COMMANDS: Readonly<Record<string, string>> = {
-  "member": "keva status",
-  "members": "keva status",
-  "member add": "keva serve",
+  "members": "keva member list",
+  "force-leave": "keva member remove",
   "endpoint": "keva status",
   "cluster": "keva status",
   "info": "keva status",

@@ -1,17 +1,28 @@
 /** `keva serve`: runs one node of a cluster in the foreground. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import { DiskError, type Log } from "../base/mod.ts";
-import { type Config, hostAndPort, trustWarnings } from "../config/mod.ts";
-import { chooseNode, openFirstLog, reachable, readConfig } from "./config_file.ts";
+import { hostAndPort, type Log, type Timer } from "../base/mod.ts";
+import { type Config, trustWarnings } from "../config/mod.ts";
+import {
+  chooseNode,
+  type ConfigChoice,
+  type NodeChoice,
+  openFirstLog,
+  reachable,
+  readConfig,
+} from "./config_file.ts";
 import type { Context, RunningNode, TlsInFiles } from "./context.ts";
+import { cuttableNetwork } from "./dev/cuts.ts";
 import { CommandError, EXIT_FAILED } from "./error.ts";
 import { type KeysInFiles, nodeKeys } from "./node_keys.ts";
+import { readTextFile } from "./text_file.ts";
 import { nodeTls } from "./tls_files.ts";
 import {
   configFileOption,
   nodeIdentityOption,
+  seedOption,
   setOption,
+  withSeeds,
   workingDirectoryOption,
 } from "./options.ts";
 
@@ -30,7 +41,6 @@ Examples:
 /** Less than the five seconds that the help promises. */
 const STOP_TIMEOUT_MS = 4_500;
 const WATCH_INTERVAL_MS = 500;
-const WATCHED_BYTES_MAX = 1024 * 1024;
 
 export function serveCommand(context: Context) {
   return new Command("serve")
@@ -39,27 +49,46 @@ export function serveCommand(context: Context) {
     .addOption(configFileOption())
     .addOption(nodeIdentityOption())
     .addOption(workingDirectoryOption())
+    .addOption(seedOption())
     .addOption(setOption())
+    .addOption(new Option("--cuts <path>", "the file with the cut links of keva dev").hideHelp())
     .addOption(
       new Option("--until-stdin-ends", "also stop when the parent process ends").hideHelp(),
     )
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {
-      openFirstLog(context, options);
-      const loaded = readConfig(context, options);
-      const { config, warnings } = await reachable(context, chooseNode(context, loaded, options));
-      const log = context.openLog(config.log).with({ node: config.self.identity });
-      for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
-        log.warn(warning);
-      }
-      const tls = config.tls && nodeTls(context, config.tls);
-      const keys = await nodeKeys(context, config, options);
-      const stop = stopRequest(context, options.untilStdinEnds === true);
-      await serve(context, { config, log, keys, tls, stop });
+      const network = options.cuts === undefined
+        ? undefined
+        : cuttableNetwork(context, options.cuts);
+      const ports = { ...context.ports, ...network && { network } };
+      await runNode({ ...context, ports }, withSeeds(options)).finally(() => network?.cancel());
     });
 }
 
+/** Something that observes the running node, until it is cancelled. */
+type Observe = (node: RunningNode) => Timer;
+
+/** Resolves when the node was stopped. Throws {@link CommandError} if it fails. */
+export async function runNode(
+  context: Context,
+  options: ConfigChoice & NodeChoice & { readonly untilStdinEnds?: true | undefined },
+  observe?: Observe,
+): Promise<void> {
+  openFirstLog(context, options);
+  const loaded = readConfig(context, options);
+  const { config, warnings } = await reachable(context, chooseNode(context, loaded, options));
+  const log = context.openLog(config.log).with({ node: config.self.identity });
+  for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
+    log.warn(warning);
+  }
+  const tls = config.tls && nodeTls(context, config.tls);
+  const keys = await nodeKeys(context, config, options);
+  const stop = stopRequest(context, options.untilStdinEnds === true);
+  await serve(context, { config, log, keys, tls, stop, observe });
+}
+
 type Serving = {
+  readonly observe: Observe | undefined;
   readonly config: Config;
   readonly log: Log;
   readonly keys: KeysInFiles | undefined;
@@ -67,7 +96,8 @@ type Serving = {
   readonly stop: StopRequest;
 };
 
-async function serve(context: Context, { config, log, keys, tls, stop }: Serving): Promise<void> {
+async function serve(context: Context, serving: Serving): Promise<void> {
+  const { config, log, keys, tls, stop, observe } = serving;
   const reloader = new Reloader();
   try {
     const started = await context.startNode({
@@ -83,7 +113,9 @@ async function serve(context: Context, { config, log, keys, tls, stop }: Serving
     const files = [...keys?.files ?? [], ...tls?.files ?? [], ...config.access.policy];
     reloader.start(context, files, () => node.reload());
     context.stdout.write(readyLine(config, node));
+    const observer = observe?.(node);
     const reason = await ended(node, stop);
+    observer?.cancel();
     if (reason.kind === "failed") throw new CommandError(reason.text);
     log.info("stopping", { reason: reason.text });
     await stopInTime(context, node, log);
@@ -118,15 +150,8 @@ class Reloader {
 /**
  * The content of all files. They are small, and some changes do not alter their modification time.
  */
-function contents({ ports: { disk } }: Context, files: readonly string[]): string {
-  return JSON.stringify(files.map((path) => {
-    try {
-      return new TextDecoder().decode(disk.read(path, WATCHED_BYTES_MAX));
-    } catch (error) {
-      if (error instanceof DiskError) return error.code;
-      throw error;
-    }
-  }));
+function contents(context: Context, files: readonly string[]): string {
+  return JSON.stringify(files.map((path) => readTextFile(context, path)));
 }
 
 function readyLine(config: Config, node: RunningNode): string {

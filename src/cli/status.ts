@@ -7,6 +7,7 @@ import type { Context } from "./context.ts";
 import { CommandError } from "./error.ts";
 import { clientCommand, jsonOption, timeoutOption } from "./options.ts";
 import { table } from "./table.ts";
+import { toleranceText } from "./tolerance.ts";
 import { upgradeState } from "./upgrade_state.ts";
 
 const EPILOGUE = `
@@ -61,7 +62,8 @@ function describe(status: ClusterStatus): string {
     const { version, role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } =
       member.status ?? {};
     const [fsync, delay] = [milliseconds(fsyncP99Ms), milliseconds(loopDelayP99Ms)];
-    const cells = [version, role, term, commit, applied, member.lag, fsync, delay, leader];
+    const shownRole = member.isVoter === false ? member.role : role;
+    const cells = [version, shownRole, term, commit, applied, member.lag, fsync, delay, leader];
     const reachable = member.reachable ? "yes" : "no";
     return [
       member.id,
@@ -76,6 +78,7 @@ function describe(status: ClusterStatus): string {
   const { level, nextStep } = isLed ? upgradeState(status.members) : {};
   const notes = [
     ...wrongDataNotes(status.members),
+    ...isLed ? memberNotes(status.members) : [],
     ...drainNotes(status.members),
     ...clockNotes(status.members),
     ...backupNotes(status.members),
@@ -97,8 +100,9 @@ type Assessment = { readonly healthy: boolean; readonly advice: string };
 function assess({ members }: ClusterStatus): Assessment {
   const unreachable = members.filter((member) => !member.reachable);
   const leader = members.find((member) => member.status?.role === "leader");
-  const majority = Math.floor(members.length / 2) + 1;
-  const up = members.length - unreachable.length;
+  const voters = votersOf(members);
+  const majority = Math.floor(voters.length / 2) + 1;
+  const up = voters.filter(({ reachable }) => reachable).length;
   if (leader === undefined) {
     return { healthy: false, advice: noLeaderAdvice(members, unreachable, majority) };
   }
@@ -125,7 +129,7 @@ function assess({ members }: ClusterStatus): Assessment {
   if (unreachable.length > 0) {
     const margin = up - majority;
     const rest = margin > 0
-      ? `writes work as long as ${majority} of ${members.length} nodes are up`
+      ? `writes work as long as ${majority} of ${voters.length} nodes are up`
       : `writes still work, but would stop if one more node failed`;
     return { healthy: false, advice: `${names(unreachable)} cannot be reached; ${rest}` };
   }
@@ -150,6 +154,43 @@ function noLeaderAdvice(
 
 function names(members: readonly MemberStatus[]): string {
   return members.map(({ id, peerAddress }) => printableText(`${id} (${peerAddress})`)).join(", ");
+}
+
+/** Older versions have only voters, and do not say so. */
+function votersOf(members: readonly MemberStatus[]): MemberStatus[] {
+  return members.filter(({ isVoter }) => isVoter !== false);
+}
+
+/** Under load, every node is behind by some entries. */
+const LAG_ENTRIES_MIN = 1_000;
+
+/** How many failures the cluster survives, and what to do about each member that needs it. */
+function memberNotes(members: readonly MemberStatus[]): string[] {
+  const voters = votersOf(members);
+  const down = voters.filter(({ reachable }) => !reachable).length;
+  const left = Math.max(0, Math.floor((voters.length - 1) / 2) - down);
+  const now = down === 0 ? "" : ` With ${down} down, ${left || "no"} more may fail.`;
+  const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
+  const mayGrow = down === 0 && !isChanging && (voters.length === 1 || voters.length % 2 === 0);
+  const next = mayGrow ? ' "keva member invite NAME" adds a node.' : "";
+  const notes = members.flatMap((member) => memberNote(member) ?? []);
+  return [toleranceText(voters.length) + now + next, ...notes.map(printableText)];
+}
+
+function memberNote({ id, role, reachable, lag }: MemberStatus): string | undefined {
+  if (role === "leaving") {
+    return `${id} is being removed; this needs a majority of the other voters with all data.`;
+  }
+  if (role === "joining") {
+    return reachable
+      ? `${id} is ${lag} entries behind, and becomes a voter when it has all data.`
+      : `${id} has joined, but does not answer. Start it, or run "keva member remove ${id}".`;
+  }
+  if (!reachable) {
+    return `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${id}".`;
+  }
+  if ((lag ?? 0) < LAG_ENTRIES_MIN) return undefined;
+  return `${id} is ${lag} entries behind. If that does not shrink, check its disk and network.`;
 }
 
 function drainNotes(members: readonly MemberStatus[]): string[] {

@@ -9,6 +9,7 @@ import { KevaError, notKeva } from "./error.ts";
 import { base64 } from "./json_fields.ts";
 import { bytesParameter, keyTarget } from "./key_target.ts";
 import { list } from "./list.ts";
+import { watchMembers } from "./members.ts";
 import { Nodes } from "./nodes.ts";
 import { type Answer, type Fetch, type Request, Transport } from "./transport.ts";
 import type {
@@ -20,11 +21,14 @@ import type {
   DrainAnswer,
   FinishedUpgrade,
   GetOptions,
+  Invitation,
   Item,
   JsonItem,
   KeysView,
   Listed,
   ListOptions,
+  MemberList,
+  MemberUpdate,
   NewToken,
   PolicyAddOptions,
   PolicyChange,
@@ -33,6 +37,7 @@ import type {
   PolicyView,
   PutAnswer,
   PutOptions,
+  Removal,
   TokenChange,
   TokenView,
   Transaction,
@@ -69,6 +74,7 @@ export type KevaClientOptions = {
 };
 
 const TIMEOUT_MS = 5_000;
+const MEMBERS = "/v1/members";
 const BYTES = "application/octet-stream";
 const TEXT = "text/plain; charset=utf-8";
 const JSON_TYPE = "application/json";
@@ -244,6 +250,39 @@ export class KevaClient {
     await this.#requestDrain("DELETE", node, options);
   }
 
+  /** The members and their roles, as known to the node that answers. */
+  async members(options: CallOptions = {}): Promise<MemberList> {
+    return json(await this.#send({ method: "GET", target: MEMBERS }, options)) as MemberList;
+  }
+
+  /** The members now and after each change. It reconnects and ends like {@link watch}. */
+  watchMembers(options: CallOptions = {}): AsyncGenerator<MemberUpdate, void, void> {
+    const { timeoutMs = this.#timeoutMs, signal } = options;
+    this.#discovery?.begin();
+    return watchMembers(this.#transport, { timeoutMs, signal });
+  }
+
+  /** Makes an invitation with which a new node can join once. Earlier ones for the name end. */
+  inviteMember(name: string, options: CallOptions = {}): Promise<Invitation> {
+    return this.#changeMember({ method: "POST", target: MEMBERS, name }, options);
+  }
+
+  /** Removes a member for good, or withdraws its invitation. Refused if writes would stop. */
+  removeMember(name: string, options: CallOptions = {}): Promise<Removal> {
+    return this.#changeMember({ method: "DELETE", target: MEMBERS, name }, options);
+  }
+
+  /** Removes a member that is down, and invites a new node with the same name. */
+  replaceMember(name: string, options: CallOptions = {}): Promise<Invitation & Removal> {
+    return this.#changeMember({ method: "POST", target: `${MEMBERS}/replace`, name }, options);
+  }
+
+  /** Records where a member runs now: `host:port,host:port`, for other nodes and for clients. */
+  moveMember(name: string, to: string, options: CallOptions = {}): Promise<MemberList> {
+    const target = `${MEMBERS}/move?to=${encodeURIComponent(to)}`;
+    return this.#changeMember({ method: "POST", target, name }, options);
+  }
+
   /** The authorised keys of the nodes and the state of the links, as known to one node. */
   async keys(options: CallOptions = {}): Promise<KeysView> {
     const answer = await this.#send({ method: "GET", target: "/v1/cluster/keys" }, options);
@@ -314,6 +353,15 @@ export class KevaClient {
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
   async close(): Promise<void> {
     await this.#discovery?.close();
+  }
+
+  async #changeMember<T>(
+    { method, target, name }: Pick<Request, "method" | "target"> & { readonly name: string },
+    options: CallOptions,
+  ): Promise<T> {
+    const named = withParameters(target, { name: encodeURIComponent(name) });
+    const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
+    return json(await this.#send(request, options)) as T;
   }
 
   #requestDrain(method: "POST" | "DELETE", node: string, options: CallOptions): Promise<Answer> {

@@ -29,6 +29,7 @@ export class Discovery {
   constructor(transport: Transport, nodes: Nodes) {
     this.#transport = transport;
     this.#nodes = nodes;
+    transport.onNodeStopping = () => this.begin();
   }
 
   /** Starts a search if one is due. Call it with every request. */

@@ -5,15 +5,18 @@ import { notKeva } from "./error.ts";
 import { expiryIn, jsonBytes } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
+/** Returns null for kinds of events that this version does not know. */
+export type Decode<T> = (message: EventSourceMessage) => T | null;
+
 /**
  * Reads only as much as the caller consumes, so that a slow caller does not fill the memory. The
  * node does not buffer the rest either: it only stores the position of the watch in its history.
  * Calls `beforeRead` each time before it waits for the node.
  */
-export async function* eventsOf(
+export async function* eventsOf<T>(
   body: ReadableStream<Uint8Array>,
-  beforeRead: () => void,
-): AsyncGenerator<WatchEvent, void, void> {
+  { decode, beforeRead }: { readonly decode: Decode<T>; readonly beforeRead: () => void },
+): AsyncGenerator<T, void, void> {
   const messages: EventSourceMessage[] = [];
   const parser = createParser({ onEvent: (message) => void messages.push(message) });
   const decoder = new TextDecoder();
@@ -25,7 +28,7 @@ export async function* eventsOf(
       if (done) return;
       parser.feed(decoder.decode(value, { stream: true }));
       for (const message of messages.splice(0)) {
-        const event = eventOf(message);
+        const event = decode(message);
         if (event !== null) yield event;
       }
     }
@@ -35,8 +38,7 @@ export async function* eventsOf(
   }
 }
 
-/** Null for kinds of events that this version does not know. */
-function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEvent | null {
+export function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEvent | null {
   const fields = fieldsOf(data);
   // An empty id means that a watch cannot continue after this event.
   const common = { revision: Number(fields["revision"]), ...id && { id } };
@@ -57,7 +59,7 @@ function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEvent | nu
   }
 }
 
-function fieldsOf(data: string): Record<string, unknown> {
+export function fieldsOf(data: string): Record<string, unknown> {
   try {
     return JSON.parse(data);
   } catch (cause) {

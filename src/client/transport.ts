@@ -29,6 +29,8 @@ export type Request = {
   readonly sendsTimeout?: boolean;
   /** A write with a key happens only once, even if it is sent several times. */
   readonly idempotencyKey?: string | null;
+  /** A change that does no harm if it happens twice. */
+  readonly isRepeatable?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
@@ -53,6 +55,8 @@ const ATTEMPT_MS_MIN = 250;
 const NODE_SHARE = 0.9;
 
 export class Transport {
+  /** A node that is being removed answers for a moment longer, and may be the only one known. */
+  onNodeStopping = (): void => {};
   readonly #nodes: Nodes;
   readonly #fetch: Fetch;
   readonly #credentials: Readonly<Record<string, string>>;
@@ -162,8 +166,9 @@ export class Transport {
     const { status, code } = failure;
     const isGone = status === undefined
       ? code !== "aborted"
-      : ["stopping", "dataWrong"].includes(code);
+      : ["joining", "stopping", "dataWrong"].includes(code);
     if (isGone) this.#nodes.failed(endpoint);
+    if (code === "stopping") this.onNodeStopping();
     if (failure.leader !== undefined) this.#nodes.setLeader(failure.leader);
     else if (failure.code === "noLeader") this.#nodes.setLeader(null);
   }
@@ -197,8 +202,8 @@ export class Transport {
 }
 
 /** Whether the request can safely be sent several times. */
-function mayRepeat({ method, idempotencyKey }: Request): boolean {
-  return method === "GET" || (idempotencyKey ?? null) !== null;
+function mayRepeat({ method, idempotencyKey, isRepeatable = false }: Request): boolean {
+  return method === "GET" || isRepeatable || (idempotencyKey ?? null) !== null;
 }
 
 function keyField({ idempotencyKey }: Request): Record<string, string> {
@@ -229,9 +234,10 @@ class EffectTracker {
     const isResult = failure.code === "conditionFailed";
     if (!this.isUnknown || isResult || !mayRepeat(this.#request)) return failure;
     const { code, message, status, cause } = failure;
-    const { idempotencyKey } = this.#request;
-    const next =
-      `Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.`;
+    const { idempotencyKey, isRepeatable } = this.#request;
+    const next = isRepeatable
+      ? "It may have happened, and is safe to repeat."
+      : `Send it again with the idempotency key ${idempotencyKey}, so that it happens only once.`;
     return new KevaError({ code, effect: "unknown", message, next, status, cause });
   }
 }

@@ -8,7 +8,7 @@
 
 import { pause } from "./deadline.ts";
 import { KevaError, notKeva } from "./error.ts";
-import { eventsOf } from "./event_stream.ts";
+import { type Decode, eventOf, eventsOf } from "./event_stream.ts";
 import type { Transport } from "./transport.ts";
 import type { WatchEvent } from "./types.ts";
 
@@ -22,6 +22,8 @@ export type WatchRequest = {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 };
+
+export type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
 
 /** Nodes send an event at least every ten seconds, so after this time the connection is dead. */
 const SILENCE_MS_MAX = 30_000;
@@ -43,7 +45,7 @@ export async function* watch(
     const connection = new WatchConnection(transport, request);
     try {
       let isOpening = true;
-      for await (const event of connection.events(position.connect())) {
+      for await (const event of connection.events(position.connect(), eventOf)) {
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
         if (isStart) continue;
@@ -117,23 +119,23 @@ class Position {
   }
 }
 
-class WatchConnection {
+export class WatchConnection {
   /** The id after which its events begin, if the node sent one. */
   startId: string | undefined;
   readonly #transport: Transport;
-  readonly #request: WatchRequest;
+  readonly #request: StreamRequest;
   readonly #ending = new AbortController();
   readonly #end = (): void => this.#ending.abort();
   #silence: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(transport: Transport, request: WatchRequest) {
+  constructor(transport: Transport, request: StreamRequest) {
     this.#transport = transport;
     this.#request = request;
     request.signal?.addEventListener("abort", this.#end);
     if (request.signal?.aborted) this.#end();
   }
 
-  async *events(from: Record<string, string>): AsyncGenerator<WatchEvent, void, void> {
+  async *events<T>(from: Record<string, string>, decode: Decode<T>): AsyncGenerator<T, void, void> {
     const { target, timeoutMs } = this.#request;
     const { signal } = this.#ending;
     const headers = { accept: ACCEPT, ...from };
@@ -144,7 +146,7 @@ class WatchConnection {
       throw notKeva(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
-    for await (const event of eventsOf(body, () => this.#startTimeout())) {
+    for await (const event of eventsOf(body, { decode, beforeRead: () => this.#startTimeout() })) {
       clearTimeout(this.#silence); // the caller may take any time to process the event
       yield event;
     }
@@ -163,7 +165,7 @@ class WatchConnection {
 }
 
 /** Whether another attempt may succeed. It cannot if the node refuses the request itself. */
-function mayRecover({ status, code }: KevaError): boolean {
+export function mayRecover({ status, code }: KevaError): boolean {
   if (status !== undefined) return status >= 500 || status === 429;
   return code === "unreachable" || code === "connectionLost" || code === "timeout";
 }

@@ -1,4 +1,4 @@
-/** The types of the settings under `[backup]`. */
+/** The types of the settings under `[backup]`, and of other long times. */
 
 import { err, ok, parseBackupLocation, type Result } from "../base/mod.ts";
 import { optionalSetting, type SettingType } from "./fields.ts";
@@ -34,6 +34,11 @@ export function intervalSetting(standard: string): SettingType<string> {
     allowed: "a time from 1m to 1y in m, h, d, w or y",
     isValid: (text) => (durationMs(text) ?? Infinity) <= EVERY_MS_MAX,
   });
+}
+
+export function delaySetting(absent: string): SettingType<string | undefined> {
+  const { read, unit, allowed } = intervalSetting("");
+  return optionalSetting({ read }, absent, { unit, allowed });
 }
 
 export function keepSetting(standard: string): SettingType<string> {

@@ -6,14 +6,17 @@
 import {
   assert,
   err,
+  hostAndPort,
+  isLoopback,
   ok,
+  parseAddress,
   parseBackupLocation,
+  plainHost,
   printableText,
   PROBLEMS_MAX,
   type Result,
 } from "../base/mod.ts";
 import { publicKeyLine } from "../keys/mod.ts";
-import { hostAndPort, isLoopback, plainHost } from "./address.ts";
 import { durationMs, keepOf } from "./backup_settings.ts";
 import {
   HEARTBEATS_PER_WAIT_TIME,
@@ -22,6 +25,7 @@ import {
   placesOf,
   type RawConfig,
   schema,
+  settings,
 } from "./schema.ts";
 import {
   didYouMean,
@@ -99,8 +103,23 @@ export function nodeConfig(
         "insecure = true at the top of the file",
     });
   }
-  const workingDirectory = choice.workingDirectory ?? `./keva-data/${directoryName(self.identity)}`;
-  return ok(deepFreeze({ ...config, self, workingDirectory }));
+  const workingDirectory = choice.workingDirectory ?? usualDirectory(self.identity);
+  return ok(
+    deepFreeze({ ...config, self, workingDirectory, sharedSettings: sharedSettings(loaded) }),
+  );
+}
+
+/** The settings that were given, except those that differ from node to node. */
+function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
+  const shared = settings().filter(({ path }) =>
+    origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys"
+  );
+  return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
+}
+
+/** The data directory of a node for which none is given. */
+export function usualDirectory(identity: string): string {
+  return `./keva-data/${directoryName(identity)}`;
 }
 
 /** Converts an identity to a valid file name. Different identities get different names. */
@@ -235,8 +254,15 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
 
 function clusterConfig(raw: RawConfig): ClusterConfig {
   const tls = tlsConfig(raw);
+  const { name, may_found, seeds, replace_after = "" } = raw.cluster;
+  const replaceAfterMs = durationMs(replace_after);
   return {
-    cluster: raw.cluster,
+    cluster: {
+      name,
+      ...!may_found && { mayFound: false },
+      ...seeds.length > 0 && { seeds: seeds.flatMap((seed) => parseAddress(seed) ?? []) },
+      ...replaceAfterMs !== null && { replaceAfterMs },
+    },
     nodes: raw.node.map((node) => ({
       identity: node.identity,
       address: node.address,

@@ -3,9 +3,17 @@
  * because variables, flags and the files of older versions contain only text.
  */
 
-import { limits, ok, pathFault } from "../base/mod.ts";
+import {
+  isNodeName,
+  limits,
+  NODE_NAME,
+  ok,
+  parseAddress,
+  parseHost,
+  pathFault,
+  plainHost,
+} from "../base/mod.ts";
 import { parsePublicKey, type PublicKey } from "../keys/mod.ts";
-import { parseHost, plainHost } from "./address.ts";
 import { fault, list, mustBe, type Type, withDefault } from "./value_types.ts";
 
 export type SettingMeta = {
@@ -89,23 +97,19 @@ export function booleanSetting(standard: boolean): SettingType<boolean> {
 
 /** A name without a default. `absent` describes what happens without it. */
 export function optionalName(absent: string): SettingType<string | undefined> {
-  return optionalSetting(visibleName(), absent, { unit: "name", allowed: NAME });
+  return optionalSetting(visibleName(), absent, { unit: "name", allowed: NODE_NAME });
 }
-
-const NAME = "1 to 64 visible ASCII characters without spaces";
 
 /** A name for use in logs, tables and directories: visible ASCII without spaces. */
 export function visibleName(): Type<string> {
   return {
     read: (given) =>
-      typeof given === "string" && /^[\x21-\x7e]{1,64}$/.test(given)
-        ? ok(given)
-        : mustBe(NAME, given),
+      typeof given === "string" && isNodeName(given) ? ok(given) : mustBe(NODE_NAME, given),
   };
 }
 
 export function nameSetting(standard: string): SettingType<string> {
-  return setting(visibleName(), standard, { unit: "text", allowed: NAME });
+  return setting(visibleName(), standard, { unit: "text", allowed: NODE_NAME });
 }
 
 const HOST = "a host name or an IP address without a port";
@@ -155,6 +159,18 @@ export function hostNames(): SettingType<string[]> {
     },
   };
   return listSetting(name, { allowed, max: HOST_NAMES_MAX });
+}
+
+/** Names under which members may be found, as a list or separated by commas. */
+export function seedsSetting(): SettingType<string[]> {
+  const allowed = "hosts with or without a port, or names of SRV records";
+  const seed: Type<string> = {
+    read: (given) =>
+      typeof given === "string" && parseAddress(given) !== null
+        ? ok(given.trim())
+        : mustBe(allowed, given),
+  };
+  return listSetting(seed, { allowed, max: HOST_NAMES_MAX });
 }
 
 function listSetting<T>(

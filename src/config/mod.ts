@@ -10,7 +10,6 @@
 
 export * from "./config.ts";
 export { type DkvStart, dkvStart } from "./dkv.ts";
-export { hostAndPort, isLoopback } from "./address.ts";
 export { reachOf } from "./reach.ts";
 export { type Setting, settings } from "./schema.ts";
 export {

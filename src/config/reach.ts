@@ -4,7 +4,7 @@
  * is unreachable.
  */
 
-import { isLoopback, plainHost } from "./address.ts";
+import { isLoopback, isWildcard, plainHost } from "../base/mod.ts";
 import { listenHost } from "./trust.ts";
 import type { Config } from "./types.ts";
 
@@ -23,11 +23,12 @@ const ANY_IPV6 = "::";
 
 export async function reachOf(config: Config, resolve: Resolve): Promise<Reach> {
   const { identity, address } = config.self;
-  const others = config.nodes.map((node) => node.address).filter((other) =>
+  const seeds = config.cluster.seeds?.map(({ host }) => host) ?? [];
+  const others = config.nodes.map((node) => node.address).concat(seeds).filter((other) =>
     !isLoopback(other) && plainHost(other) !== plainHost(address)
   );
   if (others.length === 0) return {};
-  if ([ANY_IPV4, ANY_IPV6].includes(plainHost(address))) {
+  if (isWildcard(address)) {
     return {
       warning:
         `${address} is not an address to which other nodes can connect: set the address of ` +

@@ -4,7 +4,13 @@
  */
 
 import { limits } from "../base/mod.ts";
-import { intervalSetting, keepSetting, locationSetting, urlSetting } from "./backup_settings.ts";
+import {
+  delaySetting,
+  intervalSetting,
+  keepSetting,
+  locationSetting,
+  urlSetting,
+} from "./backup_settings.ts";
 import {
   booleanSetting,
   choiceSetting,
@@ -19,6 +25,7 @@ import {
   pathsSetting,
   publicKeys,
   seconds,
+  seedsSetting,
   type SettingMeta,
   visibleName,
   wholeNumber,
@@ -51,7 +58,12 @@ const nodeSchema = table({
 });
 
 const tables = {
-  cluster: table({ name: nameSetting("keva") }),
+  cluster: table({
+    name: nameSetting("keva"),
+    may_found: booleanSetting(true),
+    seeds: seedsSetting(),
+    replace_after: delaySetting("none, so that no voter is replaced automatically"),
+  }),
   network: table({
     listen: hostSetting("the address of the node"),
   }),

@@ -1,6 +1,6 @@
 /** Whether nodes and clients are authenticated, and warnings if they are not. */
 
-import { hostAndPort, isLoopback } from "./address.ts";
+import { hostAndPort, isLoopback } from "../base/mod.ts";
 import type { ClusterConfig, Config, NodeConfig } from "./types.ts";
 
 /** Whether nodes authenticate each other by keys. */

@@ -19,7 +19,15 @@ export type NodeConfig = {
 
 /** The settings that are the same for all nodes. */
 export type ClusterConfig = {
-  readonly cluster: { readonly name: string };
+  readonly cluster: {
+    readonly name: string;
+    /** False: a node without data refuses to start. Absent: it founds a new cluster. */
+    readonly mayFound?: boolean;
+    /** Where else to look for members. */
+    readonly seeds?: readonly { readonly host: string; readonly port?: number }[];
+    /** A spare replaces a voter that is silent for so long. Absent: never. */
+    readonly replaceAfterMs?: number;
+  };
   readonly nodes: readonly NodeConfig[];
   readonly insecure: boolean;
   /** The address on which a node listens. Default: its own address. */
@@ -92,4 +100,6 @@ export type TlsConfig = {
 export type Config = ClusterConfig & {
   readonly self: NodeConfig;
   readonly workingDirectory: string;
+  /** What invited nodes take over, by the names of the settings. */
+  readonly sharedSettings?: Readonly<Record<string, string>>;
 };

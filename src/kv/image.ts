@@ -5,7 +5,7 @@
  * ```
  * header   kind u8 (1), format u8 (1), applied u64, time u64 (ms), items u64
  * items    kind u8 (2), count u32, then key, content type (u16 length), revision u64, value
- * records  kind u8 (3), count u32, then of u8 (1 token, 2 policy, 3 setting), name (u16 length),
+ * records  kind u8 (3), count u32, then of u8 (see `records.ts`), name (u16 length),
  *          revision u64, body
  * requests kind u8 (4), count u32, then name (u16 length), time u64 (ms), proof u32, outcome
  * forgotten kind u8 (5), time u64 (ms) of the last request that was forgotten

@@ -21,8 +21,8 @@ export type Lifetime = { readonly afterMs: number } | { readonly atMs: number };
 /** The keys from `start` up to, but without, `end`. `end` null: up to the last key. */
 export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
-/** The kind of a record: an access token, a policy rule, or a setting of the cluster (level 2). */
-export type RecordKind = "token" | "policy" | "setting";
+/** The kind of a record. Level 1 has only access tokens and policy rules. */
+export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation";
 
 /**
  * Data that the cluster stores for itself, such as tokens. Records are separate from items, so no

@@ -10,7 +10,7 @@
 import { type BackupPlan, Keeper, StoreError } from "../backup/mod.ts";
 import { type Clock, hex, limits, type Log, type Result } from "../base/mod.ts";
 import type { Command, Outcome } from "../kv/mod.ts";
-import type { NodeId, Raft } from "../raft/mod.ts";
+import { memberIds, type NodeId, type Raft } from "../raft/mod.ts";
 import type { Applier } from "./applier.ts";
 import { BackupMaker } from "./backup_maker.ts";
 import type { ClusterTime } from "./cluster_time.ts";
@@ -164,8 +164,8 @@ export class Backups {
     await this.#record();
     if (this.#task !== undefined) return await this.#supervise(this.#task);
     if (!this.#isDue) return;
-    const { node: { members }, raft } = this.#options;
-    const all = await Promise.all(members.map(({ id }) => this.#ask(id)));
+    const { raft } = this.#options;
+    const all = await Promise.all(memberIds(raft.membership).map((id) => this.#ask(id)));
     if (raft.role !== "leader" || !this.#isDue) return;
     const nodes = all.filter((status) => status !== undefined);
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);

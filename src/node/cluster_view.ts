@@ -3,7 +3,7 @@
  */
 
 import { type Clock, fromUtf8, type Timer, utf8 } from "../base/mod.ts";
-import type { NodeId } from "../raft/mod.ts";
+import type { Index, NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "./types.ts";
 
 export type ClusterViewOptions = {
@@ -64,4 +64,14 @@ export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Why a member cannot be relied on to have the entries up to `commit` and to store more, or null. */
+export function lackOf(status: NodeStatus | undefined, commit: Index): string | null {
+  if (status === undefined) return "cannot be reached";
+  if (status.drained === true) return "is drained";
+  if (status.wrongData?.isReplaced === false) return "has wrong data";
+  if (status.diskFull) return "has a full disk";
+  const missing = commit - status.applied;
+  return missing > 0 ? `is ${missing} entries behind` : null;
 }

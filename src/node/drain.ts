@@ -9,6 +9,7 @@
 
 import { type Clock, err, ok, type Random, type Result, sleep } from "../base/mod.ts";
 import { type Index, majority, type NodeId, type Raft } from "../raft/mod.ts";
+import { lackOf } from "./cluster_view.ts";
 import type { Failure, NodeStatus } from "./types.ts";
 
 export type DrainOptions = {
@@ -147,13 +148,4 @@ export class Drain {
     this.#isDrained = isDrained;
     this.#options.onChange();
   }
-}
-
-function lackOf(status: NodeStatus | undefined, commit: Index): string | null {
-  if (status === undefined) return "cannot be reached";
-  if (status.drained === true) return "is drained too";
-  if (status.wrongData?.isReplaced === false) return "has wrong data";
-  if (status.diskFull) return "has a full disk";
-  const missing = commit - status.applied;
-  return missing > 0 ? `is ${missing} entries behind` : null;
 }

@@ -12,7 +12,8 @@ import type { ClusterLevel } from "./cluster_level.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
-import type { Members } from "./members.ts";
+import type { AddressBook } from "./members/address_book.ts";
+import type { Members } from "./members/members.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Reads } from "./reads.ts";
 import type { Snapshots } from "./snapshots.ts";
@@ -30,6 +31,7 @@ export type MetricsCollectorOptions = {
   readonly reads: Reads;
   readonly snapshots: Snapshots;
   readonly members: Members;
+  readonly book: AddressBook;
   readonly level: ClusterLevel;
   readonly time: ClusterTime;
   readonly drain: Drain;
@@ -115,6 +117,7 @@ export class NodeMetricsCollector {
   status(): NodeStatus {
     const { node, raft, applier: { kv }, level, members, time, drain, digests, isDiskFull } =
       this.#options;
+    const { book, links, writes, reads } = this.#options;
     const backup = this.#options.backup();
     const { clock, disk } = node.ports;
     const { trouble } = members;
@@ -142,6 +145,9 @@ export class NodeMetricsCollector {
       diskFull: isDiskFull(),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
+      ...(book.storedRevision > 0 && { bookRevision: book.storedRevision }),
+      ...(members.isLeaving && writes.count + reads.count === 0 && { hasLeft: true }),
+      ...(role === "leader" && { linked: members.ids.filter((id) => links.isConnected(id)) }),
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
       ...(trouble !== null && { trouble }),
@@ -155,12 +161,14 @@ export class NodeMetricsCollector {
     const { node, directory: { wal }, links, raft, writes, reads, snapshots, time, digests } =
       this.#options;
     const { ignored, elections, readRounds } = raft.status;
-    const peers = node.members.map(({ id }) => id).filter((id) => id !== node.self);
+    const { members } = this.#options;
+    const peers = members.ids.filter((id) => id !== node.self);
     return {
       status: this.status(),
       startedAtMs: this.#startedAtWall,
       clockTimesSet: time.timesSet,
       dataTimesWrong: digests.times,
+      members: { listed: members.list.members, events: members.eventCounts },
       raft: {
         leaderChanges: this.#leaderChanges,
         elections,

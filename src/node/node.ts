@@ -7,7 +7,16 @@
  * for a timer.
  */
 
-import { ChangeNotifier, err, hex, limits, ok, type Result, type Timer } from "../base/mod.ts";
+import {
+  ChangeNotifier,
+  err,
+  hex,
+  limits,
+  ok,
+  type PublicKeyBytes,
+  type Result,
+  type Timer,
+} from "../base/mod.ts";
 import {
   type Command,
   commandBytes,
@@ -18,9 +27,10 @@ import {
   outcomeBytesMax,
   raiseLevelCommand,
 } from "../kv/mod.ts";
-import type { Authorised, LinkKeys, Links, PeerMessage } from "../peers/mod.ts";
+import type { Authorised, Called, LinkKeys, Links, PeerMessage } from "../peers/mod.ts";
 import {
   type Index,
+  isVoter,
   type LogWrite,
   type Membership,
   type Message,
@@ -38,15 +48,34 @@ import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
 import { FullDisk, UNREQUESTED } from "./full_disk.ts";
 import type { ClusterLevel } from "./cluster_level.ts";
-import { Members } from "./members.ts";
+import type { AddressBook } from "./members/address_book.ts";
+import { Members } from "./members/members.ts";
 import { Reads } from "./reads.ts";
 import { Snapshots } from "./snapshots.ts";
-import type { NodeOptions, Started } from "./options.ts";
+import type { NodeOptions } from "./options.ts";
 import { finishRequests } from "./shutdown.ts";
 import { failures } from "./submission.ts";
-import type { Backup, ClusterStatus, Failure, NodeMetrics, NodeStatus, Replica } from "./types.ts";
+import type {
+  Backup,
+  ClusterStatus,
+  Failure,
+  MemberList,
+  MemberOperations,
+  NodeMetrics,
+  NodeStatus,
+  Replica,
+} from "./types.ts";
 import { NodeMetricsCollector } from "./metrics_collector.ts";
 import { Writes } from "./writes.ts";
+
+/** The parts that are open before the node is created. */
+export type Started = {
+  readonly directory: DataDirectory;
+  readonly links: Links;
+  readonly book: AddressBook;
+  readonly kv: KvState;
+  readonly level: ClusterLevel;
+};
 
 /** Ticks per election timeout. */
 const ELECTION_TICKS = 20;
@@ -55,7 +84,10 @@ export class Node implements Replica {
   readonly id: NodeId;
   readonly advances = new ChangeNotifier();
   readonly outages = new ChangeNotifier();
+  readonly memberChanges: ChangeNotifier;
+  readonly memberOperations: MemberOperations;
   readonly #options: NodeOptions;
+  readonly #book: AddressBook;
   readonly #raft: Raft;
   readonly #directory: DataDirectory;
   readonly #links: Links;
@@ -81,17 +113,19 @@ export class Node implements Replica {
 
   constructor(options: NodeOptions, started: Started) {
     const { clock } = options.ports;
-    const { directory, links, kv, level } = started;
+    const { directory, links, book, kv, level } = started;
     this.id = options.self;
     this.#options = options;
     this.#directory = directory;
     this.#links = links;
+    this.#book = book;
     this.#level = level;
     const tickMs = options.timing.electionTimeoutMs / ELECTION_TICKS;
     const heartbeatTicks = Math.round(options.timing.heartbeatIntervalMs / tickMs);
     this.#raft = new Raft({
       id: options.self,
       directory: hex(directory.identity.directory),
+      hasJoined: book.hasJoined,
       random: options.ports.random,
       electionTicks: ELECTION_TICKS,
       heartbeatTicks: Math.min(Math.max(1, heartbeatTicks), Math.floor(ELECTION_TICKS / 3)),
@@ -168,15 +202,24 @@ export class Node implements Replica {
       onFailure: (error) => this.onStorageFailure(error),
     });
     this.#members = new Members({
-      clock,
-      log: options.ports.log,
-      self: options.self,
-      directory: directory.identity.directory,
+      node: options,
+      era: directory.identity.era,
+      book,
       raft: this.#raft,
       links,
       level,
-      raiseLevel: (to) => void this.raiseLevel(to, clock.now() + limits.requestTimeoutMs),
+      state: () => this.state,
+      clusterTimeMs: () => this.#time.status.clusterTimeMs ?? this.state.timeMs,
+      ask: (member) => this.#statusOf(member),
+      linearize: (deadlineAt) => this.linearize(deadlineAt),
+      execute: (command, deadlineAt) => this.execute(command, deadlineAt),
+      input: (act) => this.#input(act),
+      halt: (reason) => this.#halt(reason),
+      isStopped: () => this.#stopped,
     });
+    this.memberChanges = this.#members.changes;
+    this.memberOperations = this.#members.operations;
+    this.memberChanges.listen(() => this.#reviewOutage());
     this.#drain = new Drain({
       ...options.ports,
       self: options.self,
@@ -205,6 +248,7 @@ export class Node implements Replica {
       reads: this.#reads,
       snapshots: this.#snapshots,
       members: this.#members,
+      book,
       level,
       time: this.#time,
       drain: this.#drain,
@@ -279,6 +323,8 @@ export class Node implements Replica {
     const { leader } = this.#raft;
     const { wrongAt } = this.#digests;
     if (wrongAt !== null) return failures.dataWrong(wrongAt, leader);
+    if (this.#members.isLeaving) return failures.leaving(leader);
+    if (this.#members.isJoining) return failures.joining(leader, this.#members.trouble);
     return this.#drain.isDrained ? failures.drained(leader) : null;
   }
 
@@ -318,7 +364,19 @@ export class Node implements Replica {
   }
 
   authorise(authorised: Authorised): void {
-    this.#links.authorise(authorised);
+    this.#book.setKeysInFiles(authorised);
+  }
+
+  announceKey(key: PublicKeyBytes): Promise<void> {
+    return this.#members.announceKey(key);
+  }
+
+  get hasJoined(): boolean {
+    return this.#book.hasJoined;
+  }
+
+  memberList(): MemberList {
+    return this.#members.list;
   }
 
   renewLinks(): void {
@@ -339,13 +397,17 @@ export class Node implements Replica {
 
   async clusterStatus(): Promise<ClusterStatus> {
     const members = await Promise.all(
-      this.#options.members.map(async ({ id, peer, client }) => {
-        const status = id === this.id ? this.status() : await this.#cluster.ask(id);
-        const addresses = { peerAddress: peer, clientAddress: client };
-        return { id, ...addresses, reachable: status !== undefined, ...(status && { status }) };
+      this.#members.list.members.map(async ({ version: _, ...member }) => {
+        const votes = { isVoter: isVoter(this.membership, member.id) };
+        const status = await this.#statusOf(member.id);
+        return { ...member, ...votes, reachable: status !== undefined, ...(status && { status }) };
       }),
     );
     return { cluster: this.#options.clusterName, answeredBy: this.id, members };
+  }
+
+  #statusOf(member: NodeId): Promise<NodeStatus | undefined> {
+    return member === this.id ? Promise.resolve(this.status()) : this.#cluster.ask(member);
   }
 
   // --- Events from other nodes and from storage; see start.ts ------------------------------------
@@ -384,6 +446,7 @@ export class Node implements Replica {
 
   /** On a full disk, the log takes only entries that follow its end, up to the next new command. */
   #onRaft(message: Message): void {
+    if (this.#members.confusesMembers(message)) return;
     if (message.kind !== "append" || !this.#fullDisk.isFull) return this.#raft.step(message);
     this.#applier.takeUnstored(message);
     const { previous, entries } = message;
@@ -392,6 +455,10 @@ export class Node implements Replica {
       kind === "command" && this.#raft.termAt(index) !== term
     );
     this.#raft.step(end === -1 ? message : { ...message, entries: entries.slice(0, end) });
+  }
+
+  onCall(request: Called): Promise<Uint8Array> {
+    return this.#members.answerCall(request);
   }
 
   onPeerUp(peer: NodeId): void {
@@ -403,6 +470,7 @@ export class Node implements Replica {
   onPeerDown(peer: NodeId): void {
     this.#snapshots.disconnected(peer);
     this.#writes.disconnected(peer);
+    this.#members.disconnected();
     this.#input(() => this.#raft.disconnected(peer));
   }
 
@@ -476,10 +544,11 @@ export class Node implements Replica {
     this.#snapshots.close();
     this.#backups?.close();
     this.#links.close();
+    await this.#book.close();
     await this.#directory.release();
   }
 
-  /** Stops immediately, because the data or the protocol state cannot be trusted any more. */
+  /** Stops immediately, because this node was removed or its state cannot be trusted any more. */
   #halt(reason: string): void {
     if (this.#stopped) return;
     this.#options.ports.log.error("node halted", { reason });
@@ -507,13 +576,13 @@ export class Node implements Replica {
     const ready = this.#raft.take();
     if (ready.halt !== null) return this.#halt(ready.halt);
     if (this.#level.appended(ready.write?.entries ?? [])) this.#levelRaised();
-    this.#members.review();
     for (const message of ready.send) this.#send(message);
     if (ready.write) this.#directory.wal.append(ready.write);
     if (ready.restore) this.#applier.restore(ready.restore);
     for (const reads of ready.confirmedReads) this.#reads.confirmed(reads);
     if (this.#applier.advance(this.#raft)) this.#schedule();
     else this.#fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
+    this.#members.review();
     this.#reads.applied(this.#applier.applied);
     this.advances.notify(this.#applier.applied);
     this.#snapshots.takeWhenDue();
@@ -526,9 +595,11 @@ export class Node implements Replica {
     this.#input(() => this.#raft.tick());
     this.#writes.tick();
     this.#input(() => this.#members.tick());
+    if (this.#stopped) return; // it was removed
     this.#digests.tick();
     // If no other node could lead before, one may be able to now.
-    const isUnfit = this.outage !== null && this.#raft.role === "leader";
+    const isUnfit = this.outage !== null && !this.#members.isJoining &&
+      this.#raft.role === "leader";
     if (isUnfit) this.#input(() => this.#drain.handOver());
     this.#reads.expire(now, this.#raft.leader, this.#members.trouble);
     this.#snapshots.tick();
@@ -551,6 +622,7 @@ export class Node implements Replica {
   }
 
   #send(message: Message): void {
+    if (this.#members.confusesMembers(message)) return;
     if (message.kind === "install") {
       // The snapshots of a node with wrong data may be wrong too.
       if (this.#digests.wrongAt !== null) return this.#raft.lost(message.to);

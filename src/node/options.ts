@@ -1,24 +1,25 @@
 /**
- * The options of a node, and the parts that are open before it starts.
+ * The options of a node.
  */
 
-import type {
-  Address,
-  Clock,
-  Disk,
-  Hash,
-  Log,
-  Network,
-  Process,
-  Random,
-  SecureEndpoint,
+import {
+  type Address,
+  assert,
+  type Clock,
+  type Disk,
+  type Hash,
+  type Location,
+  type Log,
+  type Network,
+  type Process,
+  type PublicKeyBytes,
+  type Random,
+  type SecureEndpoint,
 } from "../base/mod.ts";
 import type { BackupPlan } from "../backup/mod.ts";
-import type { KvState } from "../kv/mod.ts";
-import type { Authorised, Links } from "../peers/mod.ts";
+import type { Authorised } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { DataDirectory } from "../storage/mod.ts";
-import type { ClusterLevel } from "./cluster_level.ts";
+import type { Seed } from "./members/seeds.ts";
 
 export type Ports = {
   readonly clock: Clock;
@@ -30,13 +31,7 @@ export type Ports = {
   readonly log: Log;
 };
 
-export type NodeMember = {
-  readonly id: NodeId;
-  /** Address for other nodes, and for clients, as `host:port`. */
-  readonly peer: string;
-  readonly client: string;
-  readonly peerAddress: Address;
-};
+export type NodeMember = { readonly id: NodeId; readonly location: Location };
 
 export type NodeOptions = {
   readonly ports: Ports;
@@ -49,8 +44,22 @@ export type NodeOptions = {
   readonly clusterName: string;
   /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
   readonly members: readonly NodeMember[];
+  /** False: the node does not start without data. */
+  readonly mayFound?: boolean | undefined;
+  /** Where else to look for members that cannot be reached. */
+  readonly seeds?: readonly Seed[] | undefined;
+  /** A spare replaces a voter that is silent for so long. Absent: never. */
+  readonly replaceAfterMs?: number | undefined;
+  /** Passed on to invited nodes. */
+  readonly sharedSettings?: Readonly<Record<string, string>>;
   /** The key of this node, and the keys of the other nodes. Absent: links are not authenticated. */
-  readonly keys?: { readonly endpoint: SecureEndpoint; readonly authorised: Authorised };
+  readonly keys?: {
+    readonly endpoint: SecureEndpoint;
+    readonly own: PublicKeyBytes;
+    readonly authorised: Authorised;
+    /** For the 32 bytes of a private key. */
+    readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
+  };
   /** The data directory. */
   readonly directory: string;
   readonly timing: { readonly electionTimeoutMs: number; readonly heartbeatIntervalMs: number };
@@ -61,14 +70,12 @@ export type NodeOptions = {
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupPlan;
-  /** The node has stopped because of an error. Its process must end. */
+  /** The node has stopped because of an error or its removal. Its process must end. */
   readonly onHalt: (reason: string) => void;
 };
 
-/** The parts that are open before the node is created. */
-export type Started = {
-  readonly directory: DataDirectory;
-  readonly links: Links;
-  readonly kv: KvState;
-  readonly level: ClusterLevel;
-};
+export function ownLocation({ self, members }: NodeOptions): Location {
+  const member = members.find(({ id }) => id === self);
+  assert(member !== undefined, "a node is in its own configuration");
+  return member.location;
+}

@@ -8,6 +8,7 @@
 
 import { bytesEqual, err, type Hash, hex, limits, ok, type Result } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
+import { hasChangedMembers, storedBook } from "../members/mod.ts";
 import { majority, type NodeId, type Position } from "../raft/mod.ts";
 import {
   type BackupReader,
@@ -46,8 +47,12 @@ export type Recovery = {
   readonly voters: number;
   /** The voters whose data directory is not among those found. */
   readonly missing: readonly NodeId[];
-  /** Every acknowledged write is in a majority of the logs, so it is in one of those found. */
-  readonly isComplete: boolean;
+  /**
+   * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
+   * half of the logs are enough only if `state` shows no change of members, because a majority of
+   * one voter more or less may do without all of them.
+   */
+  isComplete(state: KvState): boolean;
   /** Whether the cluster had this name. */
   isNamed(name: string): boolean;
   /** `pause` is called often, so that it can end a long recovery with an exception. */
@@ -100,7 +105,11 @@ export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery
     found: found as [FoundNode],
     voters: voters.length,
     missing: missing.map(({ id }) => id),
-    isComplete: missing.length < majority(voters.length),
+    isComplete: (state) => {
+      if (2 * missing.length !== voters.length) return missing.length < majority(voters.length);
+      const book = storedBook(state, hex(directory.identity.cluster));
+      return voters.length > 0 && (book === null || !hasChangedMembers(book));
+    },
     isNamed: (name) => isNamed(name, directory, ports.hash),
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,

@@ -44,6 +44,7 @@ async function untilIdle(options: ShutdownOptions, giveUpAt: number): Promise<vo
 
 /** Whether this node leads and a majority is reachable, so that another node can take over. */
 function canHandOver({ raft, links }: ShutdownOptions): boolean {
-  const voters = raft.membership.voters.length;
-  return raft.role === "leader" && voters > 1 && links.upCount >= majority(voters);
+  const { voters } = raft.membership;
+  const up = voters.filter(({ id }) => links.isUp(id));
+  return raft.role === "leader" && up.length >= majority(voters.length);
 }

@@ -3,25 +3,26 @@
  */
 
 import {
-  assert,
+  EMPTY,
   err,
   type Hash,
   LEVELS,
   type Log,
   NetworkError,
   ok,
+  peerAddressOf,
   type Result,
   utf8,
 } from "../base/mod.ts";
-import type { KvState } from "../kv/mod.ts";
+import { BOOK_LEVEL } from "../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../peers/mod.ts";
-import { decodeMembership, type Membership, type NodeId } from "../raft/mod.ts";
+import { decodeMembership, isFounding, type Membership, type NodeId } from "../raft/mod.ts";
 import { type DataDirectory, describeStorageError, openDataDirectory } from "../storage/mod.ts";
 import { loadSnapshot } from "./applier.ts";
 import { ClusterLevel, levelMismatch } from "./cluster_level.ts";
-import { refuseMember } from "./members.ts";
-import { Node } from "./node.ts";
-import type { NodeMember, NodeOptions } from "./options.ts";
+import { AddressBook } from "./members/address_book.ts";
+import { Node, type Started } from "./node.ts";
+import { type NodeOptions, ownLocation } from "./options.ts";
 
 /** Why a node did not start, and what to do. */
 export type StartError = { readonly reason: string };
@@ -36,7 +37,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     path: options.directory,
     cluster: clusterId(ports.hash, options.clusterName),
     node: options.self,
-    bootstrap: bootstrapMembership(options.members),
+    bootstrap: options.mayFound === false ? null : bootstrapMembership(options.members),
     settings: { segmentBytes: options.storage.segmentBytes },
     events: {
       onStored: (writes) => node?.onStored(writes),
@@ -53,7 +54,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: found.error });
   }
-  const { kv, level } = found.value;
+  const { kv, level, book } = found.value;
   directory.raiseLevel(level.min); // the last start may have ended before this
   const recovered = latestMembership(directory);
   const links = new Links({
@@ -66,17 +67,15 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
       boot: directory.identity.boot,
       levels: level,
     },
-    listen: options.listen ?? memberOf(options, options.self).peerAddress,
-    peers: new Map(
-      options.members.filter(({ id }) => id !== options.self).map((
-        { id, peerAddress },
-      ) => [id, peerAddress]),
-    ),
-    refuse: (id, directory) => refuseMember(node?.membership ?? recovered, id, directory),
+    listen: options.listen ?? peerAddressOf(ownLocation(options)),
+    peers: book.peers,
+    refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
+    onCall: (request) => node?.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.onMessage(from, message),
     onUp: (peer) => node?.onPeerUp(peer),
     onDown: (peer) => node?.onPeerDown(peer),
   });
+  links.authorise(book.authorised, book.guests);
   try {
     await links.start();
   } catch (error) {
@@ -84,7 +83,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: `cannot listen for the other nodes: ${error.reason}` });
   }
-  node = new Node(options, { directory, links, kv, level });
+  node = new Node(options, { directory, links, book, kv, level });
   return ok(node);
 }
 
@@ -107,23 +106,33 @@ export function bootstrapMembership(members: readonly { readonly id: NodeId }[])
 /** The state of the snapshot from which the log starts. Refuses data that this node cannot use. */
 async function initialState(
   directory: DataDirectory,
-  { ports: { hash, clock }, members, levelMax = LEVELS.max }: NodeOptions,
-): Promise<Result<{ kv: KvState; level: ClusterLevel }, string>> {
+  options: NodeOptions,
+): Promise<Result<Pick<Started, "kv" | "level" | "book">, string>> {
+  const { ports: { hash, clock }, levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
   const pause = () => clock.yield();
   const kv = await loadSnapshot(directory.snapshots, snapshot, { hash, pause });
   if (!kv.ok) return kv;
   const level = new ClusterLevel(levelMax, kv.value, entries);
-  const mismatch = levelMismatch(level) ?? membershipMismatch(directory, members);
-  return mismatch === null ? ok({ kv: kv.value, level }) : err(mismatch);
+  const book = new AddressBook(options, directory.identity, kv.value);
+  if (book.newest !== null) level.raise(BOOK_LEVEL); // the log of a new member does not show it yet
+  const mismatch = levelMismatch(level) ?? book.removal ??
+    (book.newest === null ? membershipMismatch(directory, options) : null);
+  return mismatch === null ? ok({ kv: kv.value, level, book }) : err(mismatch);
 }
 
-/** The membership in the data directory is authoritative. The configuration must agree with it. */
+/** Without an address book, only the configuration has the addresses of the members. */
 function membershipMismatch(
   directory: DataDirectory,
-  members: readonly NodeMember[],
+  { self, members, keys }: NodeOptions,
 ): string | null {
+  if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
+    return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
+      `key of another node; copy that file from another member, or run "keva member replace ${self}"`;
+  }
   const recovered = latestMembership(directory);
+  // Then there is a book in the log or on other nodes, and only its file is missing.
+  if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
   const configured = members.map(({ id }) => id).sort();
   if (known.join() === configured.join()) return null;
@@ -131,16 +140,16 @@ function membershipMismatch(
     `belongs to a cluster of ${known.join(", ")}: list the same nodes, or use another directory`;
 }
 
+function hasChangesInLog({ recovered: { snapshot, entries } }: DataDirectory): boolean {
+  const bindings = isFounding(snapshot.membership) ? 1 : 0;
+  return snapshot.membership.voters.length === 0 ||
+    entries.filter(({ kind }) => kind === "membership").length > bindings;
+}
+
 export function latestMembership({ recovered }: Pick<DataDirectory, "recovered">): Membership {
   const entry = recovered.entries.findLast(({ kind }) => kind === "membership");
   const decoded = entry && decodeMembership(entry.payload);
   return decoded?.ok ? decoded.value : recovered.snapshot.membership;
-}
-
-function memberOf(options: NodeOptions, id: NodeId): NodeMember {
-  const member = options.members.find((member) => member.id === id);
-  assert(member !== undefined, "a node is a member of its own cluster");
-  return member;
 }
 
 function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {

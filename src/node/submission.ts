@@ -87,6 +87,18 @@ export const failures = {
     reason: `at entry ${index} the data of this node differed from that of the majority`,
     leader,
   }),
+  joining: (leader: NodeId | null, trouble: string | null): Failure => ({
+    code: "joining",
+    effect: "none",
+    reason: trouble ?? "this node has joined the cluster, but does not have its data yet",
+    leader,
+  }),
+  leaving: (leader: NodeId | null): Failure => ({
+    code: "stopping",
+    effect: "none",
+    reason: "this node is being removed from the cluster",
+    leader,
+  }),
   drained: (leader: NodeId | null): Failure => ({
     code: "stopping",
     effect: "none",

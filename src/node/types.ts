@@ -3,8 +3,17 @@
  * the status of node and cluster.
  */
 
-import type { ChangeNotifier, Distribution, ProcessUsage, Result } from "../base/mod.ts";
+import type {
+  ChangeNotifier,
+  Distribution,
+  Location,
+  ProcessUsage,
+  PublicKeyBytes,
+  Result,
+  Secret,
+} from "../base/mod.ts";
 import type { Command, KvState, Outcome } from "../kv/mod.ts";
+import type { ListedMember, MemberEvent } from "../members/mod.ts";
 import type { Authorised, LinkKeys, Links } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { WalStatus } from "../storage/mod.ts";
@@ -39,11 +48,15 @@ export type FailureCode =
   | "diskFull"
   /** The data of this node is wrong, because a majority has other data. */
   | "dataWrong"
+  /** This node is new, and does not have the data yet. */
+  | "joining"
   /** This node is shutting down, or will be. */
   | "stopping";
 
 export interface Replica {
   readonly id: NodeId;
+  /** This node was invited, and is none of the founders. */
+  readonly hasJoined: boolean;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
    * `Clock.now()`. Never rejects. The bytes in `command` are copied before this method returns.
@@ -77,10 +90,17 @@ export interface Replica {
   readonly advances: ChangeNotifier;
   /** Replaces the authorised keys of the other nodes. Only for links with keys. */
   authorise(authorised: Authorised): void;
+  /** Puts a new key of this node into the address book. Resolves when the key may be used. */
+  announceKey(key: PublicKeyBytes): Promise<void>;
   /** Moves the links to this node's new key, without losing messages. */
   renewLinks(): void;
   /** The authorised keys, and which of them are in use. */
   linkKeys(): LinkKeys;
+  /** The members, as far as this node knows them. */
+  memberList(): MemberList;
+  /** Notifies its listeners when that list may have changed. */
+  readonly memberChanges: ChangeNotifier;
+  readonly memberOperations: MemberOperations;
   /** The status of this node. Cheap. */
   status(): NodeStatus;
   /** The counters and measurements of this node since its start. */
@@ -91,6 +111,50 @@ export interface Replica {
    */
   clusterStatus(): Promise<ClusterStatus>;
 }
+
+export type MemberList = {
+  readonly cluster: string;
+  readonly leader: NodeId | null;
+  readonly members: readonly ListedMember[];
+  /** Those that can still be used. */
+  readonly invitations: readonly { readonly name: NodeId; readonly expiresMs: number }[];
+};
+
+export interface MemberOperations {
+  invite(name: NodeId, deadlineAt: number): MemberAnswer<Invited>;
+  /** Removes a member, or withdraws the invitation for this name. */
+  remove(name: NodeId, deadlineAt: number): MemberAnswer<Removed>;
+  /** Removes a member that is down, and invites a node with the same name. */
+  replace(name: NodeId, deadlineAt: number): MemberAnswer<Invited & Removed>;
+  /** Records the address at which a member runs now. */
+  move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
+}
+
+export type MemberAnswer<T> = Promise<Result<T, MemberError>>;
+
+export type MemberError = Omit<Failure, "code"> & {
+  readonly code:
+    | FailureCode
+    | "memberUnknown"
+    | "memberRefused"
+    | "upgradeIncomplete"
+    | "recordsFull";
+};
+
+export type Invited = {
+  readonly name: NodeId;
+  readonly invitation: Secret;
+  /** In cluster time. */
+  readonly expiresMs: number;
+};
+
+export type Removed = {
+  readonly name: NodeId;
+  /** False: the removal is stored, but the leader has not finished it yet. */
+  readonly isComplete: boolean;
+  /** Those that remain. */
+  readonly voters: readonly NodeId[];
+};
 
 export type NodeStatus = {
   readonly id: NodeId;
@@ -123,6 +187,12 @@ export type NodeStatus = {
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
+  /** The revision of the address book on its disk. Absent: it has none. */
+  readonly bookRevision?: number;
+  /** The node is being removed, and has answered its last request. */
+  readonly hasLeft?: boolean;
+  /** Of the leader: the members with which it has links. */
+  readonly linked?: readonly NodeId[];
   /**
    * The last time that a majority had other data than this node. It serves no clients until its data
    * was replaced. Absent: never since the start.
@@ -173,6 +243,10 @@ export type NodeMetrics = {
   readonly clockTimesSet: number;
   /** How often its data was wrong since. */
   readonly dataTimesWrong: number;
+  readonly members: {
+    readonly listed: readonly ListedMember[];
+    readonly events: ReadonlyMap<MemberEvent["kind"], number>;
+  };
   readonly raft: {
     readonly leaderChanges: number;
     /** Elections of this node. */
@@ -209,6 +283,9 @@ export type MemberStatus = {
   readonly id: NodeId;
   readonly peerAddress: string;
   readonly clientAddress: string;
+  readonly role?: ListedMember["role"];
+  /** Whether it counts for a majority. */
+  readonly isVoter?: boolean;
   readonly reachable: boolean;
   /** Absent if the member is unreachable. */
   readonly status?: NodeStatus;

@@ -100,10 +100,15 @@ export class Writes {
   onForward(from: NodeId, forward: Forward): void {
     const { clock, links, levelMax } = this.#options;
     const { id } = forward;
+    const directory = links.directoryOf(from);
     const submissions = forwardedWrites(forward, {
       nowMs: clock.now(),
       levelMax,
-      send: (replies) => links.send(from, { kind: "forwardReply", id, replies }),
+      send: (replies) => {
+        // A new member with the same name uses the same ids (N10).
+        if (links.directoryOf(from) !== directory) return;
+        links.send(from, { kind: "forwardReply", id, replies });
+      },
     });
     if (submissions.length > 0) this.#propose(submissions);
   }

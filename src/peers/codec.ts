@@ -135,8 +135,8 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
         kind: "voteRequest",
         ...head,
         term: term(),
-        pre: readFlag(reader),
-        transfer: readFlag(reader),
+        pre: reader.flag(),
+        transfer: reader.flag(),
         last: readPosition(reader),
       };
     case RAFT_KINDS.voteReply:
@@ -144,8 +144,8 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
         kind: "voteReply",
         ...head,
         term: term(),
-        pre: readFlag(reader),
-        granted: readFlag(reader),
+        pre: reader.flag(),
+        granted: reader.flag(),
       };
     case RAFT_KINDS.append:
       return {
@@ -278,7 +278,7 @@ function readSnapshotAck(reader: ByteReader): PeerMessage {
   const position = readPosition(reader);
   const offset = reader.u64();
   const attempt = reader.u64();
-  const done = readFlag(reader);
+  const done = reader.flag();
   const refused = reader.text();
   const ack = { kind: "snapshotAck", term, position, offset, attempt, done } as const;
   return refused === "" ? ack : { ...ack, refused };
@@ -298,10 +298,6 @@ function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const items: T[] = [];
   for (let left = count; left > 0; left--) items.push(read(reader));
   return items;
-}
-
-function readFlag(reader: ByteReader): boolean {
-  return reader.tag([0, 1], "flag") === 1;
 }
 
 function entriesBytes(entries: readonly Entry[]): number {

@@ -7,6 +7,7 @@
  *                  from, to: texts, data-directory id (16 bytes), boot counter u64
  * refusal          kind 3: text
  * renewal          kind 7: like hello, when the peer moves an existing link to this connection
+ * call             kind 8: like hello, with an empty `to`, for a call instead of a link (`call.ts`)
  * ```
  */
 
@@ -36,6 +37,7 @@ const HELLO = 1;
 const WELCOME = 2;
 const REFUSAL = 3;
 const RENEWAL = 7;
+const CALL = 8;
 
 /** The identity of this node in its greetings. */
 export type SelfIdentity = {
@@ -67,6 +69,10 @@ export function encodeRenewal(hash: Hash, self: SelfIdentity, to: NodeId): Uint8
   return encodeGreeting(hash, RENEWAL, self, to);
 }
 
+export function encodeCallGreeting(hash: Hash, self: SelfIdentity): Uint8Array {
+  return encodeGreeting(hash, CALL, self, "");
+}
+
 export function encodeWelcome(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
   return encodeGreeting(hash, WELCOME, self, to);
 }
@@ -79,7 +85,7 @@ export function encodeRefusal(hash: Hash, reason: string): Uint8Array {
 
 /** Decodes the first frame from a dialer. */
 export function decodeHello(frame: Frame): Result<Greeting, string> {
-  if (frame.kind !== HELLO && frame.kind !== RENEWAL) {
+  if (![HELLO, RENEWAL, CALL].includes(frame.kind)) {
     return err("the first frame is not a greeting");
   }
   return decode(frame.body, readGreeting);
@@ -91,6 +97,10 @@ export function decodeAnswer(frame: Frame): Result<Greeting, string> {
   if (frame.kind !== REFUSAL) return err("the answer is neither greeting nor refusal");
   const reason = decode(frame.body, (reader) => reader.text());
   return err(reason.ok ? `refused: ${printableText(reason.value)}` : reason.error);
+}
+
+export function isCall(frame: Frame): boolean {
+  return frame.kind === CALL;
 }
 
 /** Whether the dialer moves an existing link to this connection. */

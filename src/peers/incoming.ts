@@ -18,6 +18,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
+import { type Called, serveCall } from "./call.ts";
 import { decodeMessage } from "./codec.ts";
 import { encodeBare, MOVED, PING, PONG } from "./frame.ts";
 import { Liveness } from "./liveness.ts";
@@ -27,6 +28,7 @@ import {
   encodeRefusal,
   encodeWelcome,
   type Greeting,
+  isCall,
   isRenewal,
   type SelfIdentity,
   shown,
@@ -45,6 +47,7 @@ export type IncomingOptions = {
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
+  readonly onCall: (request: Called) => Promise<Uint8Array>;
   readonly onUp: (greeting: Greeting, key: PublicKeyBytes | null) => void;
   readonly onDown: (peer: NodeId) => void;
 };
@@ -68,7 +71,7 @@ type Link = {
 };
 
 /** A finished handshake. `renewal`: the peer moves an existing link to this connection. */
-type Greeted = { readonly greeting: Greeting; readonly renewal: boolean };
+type Greeted = { readonly greeting: Greeting; readonly purpose: "link" | "renewal" | "call" };
 
 const REPLACED: StreamEnd = { malformed: false, reason: "replaced" };
 const LOG_INTERVAL_MS = 60_000;
@@ -147,18 +150,25 @@ export class IncomingLinks {
     const { connection, key } = link;
     const stream = new FrameStream(connection, ports, limits.handshakeBytesMax);
     const greeted = await stream.withDeadline(() => this.#greet(stream, key));
+    if (greeted.ok && greeted.value.purpose === "call") {
+      // It counts as an unfinished handshake until it ends, which limits the number of calls.
+      const call = { connection, key, stream, greeting: greeted.value.greeting };
+      await serveCall(this.#options, call, this.#options.onCall);
+      this.#halfOpen.delete(connection);
+      return connection.close();
+    }
     this.#halfOpen.delete(connection);
     if (this.#closed) return connection.close();
     if (!greeted.ok) {
       connection.close();
       return this.refused(connection.remote, greeted.error);
     }
-    const { greeting, renewal } = greeted.value;
+    const { greeting, purpose } = greeted.value;
     const peer = greeting.from;
     // Level, membership or authorised keys may have changed during the handshake.
-    const fits = checkGreeting(greeting, self).ok && !identities.isOutdated(peer);
+    const fits = checkGreeting(greeting, self).ok && identities.isMember(greeting);
     if (!fits || transport.refuse(peer, key) !== null) return connection.close();
-    const before = this.#goLive(greeting, link, renewal);
+    const before = this.#goLive(greeting, link, purpose === "renewal");
     if (before !== undefined) await before.ended.promise;
     stream.raiseLimit(limits.peerFrameBytesMax);
     const end = await this.#receive(stream, peer, link);
@@ -203,13 +213,15 @@ export class IncomingLinks {
     if (!frame.ok) return err(frame.error.reason);
     const hello = decodeHello(frame.value);
     if (!hello.ok) return hello;
+    if (isCall(frame.value)) return ok({ greeting: hello.value, purpose: "call" });
     const refusal = this.#refuse(hello.value, key);
     if (refusal !== null) {
       await stream.write(encodeRefusal(ports.hash, refusal));
       return err(refusal);
     }
     const written = await stream.write(encodeWelcome(ports.hash, self, hello.value.from));
-    return written.ok ? ok({ greeting: hello.value, renewal: isRenewal(frame.value) }) : written;
+    const purpose = isRenewal(frame.value) ? "renewal" : "link";
+    return written.ok ? ok({ greeting: hello.value, purpose }) : written;
   }
 
   /** Why the peer is refused, or null. */

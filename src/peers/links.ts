@@ -3,15 +3,28 @@
  * two nodes need not agree on who connects to whom, and simultaneous dials are no special case.
  */
 
-import type { Address, Listener, PublicKeyBytes } from "../base/mod.ts";
+import {
+  type Address,
+  type Connection,
+  err,
+  limits,
+  type Listener,
+  type PublicKeyBytes,
+  type Result,
+} from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
+import { call, type Called } from "./call.ts";
 import type { SelfIdentity } from "./handshake.ts";
 import { PeerIdentities, type Refuse } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
 import { type LinkPorts, OutgoingLink } from "./outgoing.ts";
 import type { Refusal } from "./refusals.ts";
-import type { Authorised, Transport } from "./transport.ts";
+import { reasonOf } from "./stream.ts";
+import type { Authorised, Dialed, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
+
+/** The addresses at which each peer may be, the most likely one first. */
+export type Peers = ReadonlyMap<NodeId, readonly Address[]>;
 
 export type LinksOptions = {
   readonly ports: LinkPorts;
@@ -19,10 +32,12 @@ export type LinksOptions = {
   readonly self: SelfIdentity;
   /** Where peers reach this node. */
   readonly listen: Address;
-  readonly peers: ReadonlyMap<NodeId, Address>;
+  readonly peers: Peers;
   /** Called in every handshake. */
   readonly refuse: Refuse;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
+  /** Returns the answer. Never rejects. */
+  readonly onCall: (request: Called) => Promise<Uint8Array>;
   /** The link to `peer` is up, so messages can be sent. */
   readonly onUp: (peer: NodeId) => void;
   /**
@@ -54,34 +69,24 @@ export class Links {
   readonly #identities: PeerIdentities;
   readonly #outgoing = new Map<NodeId, OutgoingLink>();
   readonly #incoming: IncomingLinks;
+  readonly #calls = new Set<Connection>();
   #listener: Listener | null = null;
+  /** Messages that were dropped on links to former peers. */
+  #droppedBefore = 0;
+  #isClosed = false;
 
   constructor(options: LinksOptions) {
-    const { ports, transport, self, peers, refuse, onUp, onDown, onMessage } = options;
+    const { ports, transport, self, peers, refuse, onDown, onMessage, onCall } = options;
     this.#options = options;
     const identities = this.#identities = new PeerIdentities(refuse);
-    for (const [peer, address] of peers) {
-      this.#outgoing.set(
-        peer,
-        new OutgoingLink({
-          ports,
-          transport,
-          self,
-          identities,
-          peer,
-          address,
-          onUp: () => onUp(peer),
-          onDown: () => onDown(peer),
-        }),
-      );
-    }
     this.#incoming = new IncomingLinks({
       ports,
       transport,
       self,
       identities,
-      isPeer: (id) => peers.has(id),
+      isPeer: (id) => this.#outgoing.has(id),
       onMessage,
+      onCall,
       // A peer that connects can also be reached, so dial it now instead of after the retry delay.
       onUp: ({ from, boot }, key) => {
         this.#outgoing.get(from)?.wake(boot);
@@ -89,6 +94,61 @@ export class Links {
       },
       onDown,
     });
+    this.setPeers(peers);
+  }
+
+  /** Dials new peers, and closes the links of those that are missing in `peers`. */
+  setPeers(peers: Peers): void {
+    const { ports, transport, self, onUp, onDown } = this.#options;
+    if (this.#isClosed) return;
+    for (const [peer, link] of this.#outgoing) {
+      if (peers.has(peer) && !this.#identities.isOutdated(peer)) continue;
+      this.#outgoing.delete(peer);
+      this.#identities.forget(peer);
+      this.#droppedBefore += link.dropped;
+      link.close();
+      this.#incoming.disconnect(peer);
+      onDown(peer);
+    }
+    for (const [peer, addresses] of peers) {
+      this.#outgoing.get(peer)?.relocate(addresses);
+      if (this.#outgoing.has(peer)) continue;
+      const link = new OutgoingLink({
+        ports,
+        transport,
+        self,
+        identities: this.#identities,
+        peer,
+        addresses,
+        onUp: () => onUp(peer),
+        onDown: () => onDown(peer),
+      });
+      this.#outgoing.set(peer, link);
+      if (this.#listener !== null) link.start();
+    }
+  }
+
+  /** Makes a call to `address`, where one of `peers` is expected. Never rejects. */
+  async call(
+    { peers, address }: { readonly peers: readonly NodeId[]; readonly address: Address },
+    request: Uint8Array,
+  ): Promise<Result<Called, string>> {
+    let dialed: Dialed;
+    try {
+      dialed = await this.#options.transport.dial(peers, address, limits.dialTimeoutMs);
+    } catch (error) {
+      return err(reasonOf(error));
+    }
+    if (this.#isClosed) dialed.connection.close();
+    this.#calls.add(dialed.connection);
+    const answer = await call(this.#options, dialed, request);
+    this.#calls.delete(dialed.connection);
+    return answer.ok ? answer : err(answer.error.reason);
+  }
+
+  /** Whether the other side of a call has proven its name, as far as this cluster asks for that. */
+  isAuthorised({ id, key }: Called): boolean {
+    return this.#options.transport.refuse(id, key) === null;
   }
 
   /** Listens, then dials every peer. Rejects with NetworkError when it cannot listen. */
@@ -127,9 +187,9 @@ export class Links {
     return this.#incoming.isLive(peer);
   }
 
-  /** The number of peers to which messages can be sent. */
-  get upCount(): number {
-    return [...this.#outgoing.values()].filter((link) => link.up).length;
+  /** Whether there are links with `peer` in both directions. */
+  isConnected(peer: NodeId): boolean {
+    return this.isUp(peer) && this.canReceiveFrom(peer);
   }
 
   /** The data directory of `peer`, in hex; undefined before its first connection. */
@@ -161,8 +221,8 @@ export class Links {
   }
 
   /** Replaces the authorised keys. Links that use a removed key are closed immediately. */
-  authorise(authorised: Authorised): void {
-    this.#options.transport.authorise(authorised);
+  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[] = []): void {
+    this.#options.transport.authorise(authorised, guests);
     this.#incoming.reviewKeys();
     for (const link of this.#outgoing.values()) link.reviewKeys();
   }
@@ -174,10 +234,10 @@ export class Links {
 
   /** The authorised keys, and the keys in use on the links. */
   keys(): LinkKeys {
-    const { transport, peers } = this.#options;
+    const { transport } = this.#options;
     return {
       authorised: transport.authorised,
-      peers: [...peers.keys()].map((id) => ({
+      peers: [...this.#outgoing.keys()].map((id) => ({
         id,
         proven: this.#incoming.keyOf(id),
         dialed: this.#outgoing.get(id)?.key ?? null,
@@ -194,13 +254,15 @@ export class Links {
   }
 
   get counters(): IncomingCounters & { readonly dropped: number } {
-    let dropped = 0;
+    let dropped = this.#droppedBefore;
     for (const link of this.#outgoing.values()) dropped += link.dropped;
     return { ...this.#incoming.counters, dropped };
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#listener?.close();
+    for (const connection of this.#calls) connection.close();
     for (const link of this.#outgoing.values()) link.close();
     this.#incoming.close();
   }

@@ -7,9 +7,16 @@
  * May import: base; from raft its types and their codec.
  */
 
+export { call, type Called } from "./call.ts";
 export type { SelfIdentity } from "./handshake.ts";
-export { type LinkKeys, Links, type LinksOptions } from "./links.ts";
-export { type Authorised, KeyedTransport, PlainTransport, type Transport } from "./transport.ts";
+export { type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
+export {
+  type Authorised,
+  type Dialed,
+  KeyedTransport,
+  PlainTransport,
+  type Transport,
+} from "./transport.ts";
 export type { LinkPorts } from "./outgoing.ts";
 export type {
   Forward,

@@ -10,6 +10,7 @@ import {
   type Connection,
   err,
   type Hash,
+  isSameAddress,
   limits,
   type Log,
   ok,
@@ -49,12 +50,11 @@ export type OutgoingOptions = {
   readonly identities: PeerIdentities;
   readonly transport: Transport;
   readonly peer: NodeId;
-  readonly address: Address;
+  /** Where the peer may be, the most likely address first. */
+  readonly addresses: readonly Address[];
   readonly onUp: () => void;
   readonly onDown: () => void;
 };
-
-const DIAL_TIMEOUT_MS = 2_000;
 
 export class OutgoingLink {
   readonly #options: OutgoingOptions;
@@ -67,6 +67,9 @@ export class OutgoingLink {
   #renewAgain = false;
   /** The connection to which the link has moved, until the old one has ended. */
   #movedTo: Opened | null = null;
+  #addresses: readonly Address[];
+  /** The address of the last connection, which is tried first. */
+  #reachedAt: Address | null = null;
   #closed = false;
   #delayMs: number = limits.reconnectDelayMsMin;
   #retry: { readonly timer: Timer; readonly dial: () => void } | null = null;
@@ -76,6 +79,7 @@ export class OutgoingLink {
 
   constructor(options: OutgoingOptions) {
     this.#options = options;
+    this.#addresses = options.addresses;
     this.#queue = new SendQueue(
       options.ports.hash,
       (from, to, isMoved) => this.#moved(from, to, isMoved),
@@ -127,6 +131,15 @@ export class OutgoingLink {
   wake(boot: number): void {
     const connection = this.#queue.connection;
     if (connection !== null && boot > connection.boot) this.disconnect();
+    this.#dialNow();
+  }
+
+  /** Uses these addresses for the next connection. A link that is up stays. */
+  relocate(addresses: readonly Address[]): void {
+    const isNew = addresses.some((one) => !this.#addresses.some((old) => isSameAddress(one, old)));
+    this.#addresses = addresses;
+    if (!isNew || this.up) return;
+    this.#reachedAt = null;
     this.#dialNow();
   }
 
@@ -211,12 +224,26 @@ export class OutgoingLink {
     return reason;
   }
 
-  /** Dials the peer and does the handshake. */
+  /** Tries all addresses of the peer. The error is that of the first. */
   async #open(encode: typeof encodeHello): Promise<Result<Opened, string>> {
-    const { ports, transport, peer, address } = this.#options;
+    const rank = (one: Address) => this.#reachedAt && isSameAddress(one, this.#reachedAt) ? 0 : 1;
+    let first: { readonly error: string; readonly refusal: string | null } | undefined;
+    for (const address of this.#addresses.toSorted((a, b) => rank(a) - rank(b))) {
+      const opened = await this.#openAt(address, encode);
+      if (opened.ok) this.#reachedAt = address;
+      if (opened.ok || this.#closed) return opened;
+      first ??= { error: opened.error, refusal: this.#refusal };
+      this.#refusal = first.refusal;
+    }
+    return err(first?.error ?? "no address is known");
+  }
+
+  /** Dials the peer and does the handshake. */
+  async #openAt(address: Address, encode: typeof encodeHello): Promise<Result<Opened, string>> {
+    const { ports, transport, peer } = this.#options;
     let dialed: Dialed;
     try {
-      dialed = await transport.dial(peer, address, DIAL_TIMEOUT_MS);
+      dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
     } catch (error) {
       this.#refusal = null;
       return err(reasonOf(error));
@@ -237,16 +264,17 @@ export class OutgoingLink {
 
   /** Why a connection cannot be used after the handshake, or null. */
   #failureOf(greeted: Result<Greeting, string>, key: PublicKeyBytes | null): string | null {
-    const { transport, self, peer } = this.#options;
+    const { transport, identities, self, peer } = this.#options;
     if (this.#closed) return "closing";
     if (!greeted.ok) {
       // A peer that does not know this node's key closes the connection without an answer.
       const isUnanswered = key !== null && this.#refusal === null;
       return greeted.error + (isUnanswered ? `; ${peer} may not know this node's key` : "");
     }
-    // The level or the authorised keys may have changed during the handshake.
+    // Level, membership or authorised keys may have changed during the handshake.
     const fits = checkGreeting(greeted.value, self);
     if (!fits.ok) return fits.error;
+    if (!identities.isMember(greeted.value)) return `${peer} was removed`;
     return transport.refuse(peer, key) === null ? null : "the key was revoked";
   }
 

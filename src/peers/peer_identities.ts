@@ -54,6 +54,15 @@ export class PeerIdentities {
     return null;
   }
 
+  isMember({ from, directory }: Greeting): boolean {
+    return this.#refuse(from, hex(directory)) === null;
+  }
+
+  /** For a removed peer. A new member may take its name. */
+  forget(peer: NodeId): void {
+    this.#seen.delete(peer);
+  }
+
   /** Whether a connected peer would be refused now, because the membership has changed. */
   isOutdated(peer: NodeId): boolean {
     const directory = this.directoryOf(peer);

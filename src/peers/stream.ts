@@ -90,9 +90,12 @@ export class FrameStream {
    * Runs a handshake with a deadline. When it passes, the connection is closed, which ends the
    * reads and writes that `run` waits for.
    */
-  async withDeadline<T>(run: () => Promise<Result<T, string>>): Promise<Result<T, string>> {
+  async withDeadline<T>(
+    run: () => Promise<Result<T, string>>,
+    timeoutMs: number = limits.handshakeTimeoutMs,
+  ): Promise<Result<T, string>> {
     let late = false;
-    const timer = this.#clock.after(limits.handshakeTimeoutMs, () => {
+    const timer = this.#clock.after(timeoutMs, () => {
       late = true;
       this.#connection.close();
     });

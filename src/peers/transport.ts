@@ -33,13 +33,14 @@ export type Dialed = { readonly connection: Connection; readonly key: PublicKeyB
 
 export interface Transport {
   listen(address: Address, arrivals: Arrivals): Promise<Listener>;
-  dial(peer: NodeId, address: Address, timeoutMs: number): Promise<Dialed>;
+  /** Connects to `address`, where one of `peers` is expected. */
+  dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed>;
   /** Why a peer with `key` cannot be `id`; null when it can. */
   refuse(id: NodeId, key: PublicKeyBytes | null): string | null;
   /** Undefined without keys. */
   readonly authorised: Authorised | undefined;
-  /** Replaces the authorised keys. */
-  authorise(authorised: Authorised): void;
+  /** Replaces the authorised keys. Holders of the keys in `guests` may only make calls. */
+  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[]): void;
 }
 
 export class PlainTransport implements Transport {
@@ -54,7 +55,7 @@ export class PlainTransport implements Transport {
     return this.#network.listen(address, (connection) => accept(connection, null));
   }
 
-  async dial(_peer: NodeId, address: Address, timeoutMs: number): Promise<Dialed> {
+  async dial(_peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed> {
     return { connection: await this.#network.dial(address, timeoutMs), key: null };
   }
 
@@ -69,6 +70,7 @@ export class KeyedTransport implements Transport {
   readonly #endpoint: SecureEndpoint;
   readonly #self: NodeId;
   #authorised: Authorised;
+  #guests: readonly PublicKeyBytes[] = [];
   #listener: SecureListener | undefined;
 
   constructor(options: { endpoint: SecureEndpoint; self: NodeId; authorised: Authorised }) {
@@ -90,10 +92,10 @@ export class KeyedTransport implements Transport {
     return listener;
   }
 
-  /** Tries all keys of the peer, the last one first, because new keys are added at the end. */
-  async dial(peer: NodeId, address: Address, timeoutMs: number): Promise<Dialed> {
-    let wrong = new NetworkError("denied", `no key is authorised for ${peer}`);
-    for (const key of [...this.#authorised.get(peer) ?? []].reverse()) {
+  /** Tries all keys of the peers, the last one first, because new keys are added at the end. */
+  async dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed> {
+    let wrong = new NetworkError("denied", `no key is authorised for ${peers.join(", ")}`);
+    for (const key of peers.flatMap((peer) => this.#authorised.get(peer) ?? []).reverse()) {
       try {
         return { connection: await this.#endpoint.dial(address, timeoutMs, key), key };
       } catch (error) {
@@ -110,15 +112,17 @@ export class KeyedTransport implements Transport {
     return `the key is not authorised for ${id} at ${this.#self}`;
   }
 
-  authorise(authorised: Authorised): void {
+  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[]): void {
+    this.#guests = guests;
     this.#authorised = authorised;
     this.#listener?.trust(this.#trusted());
   }
 
   /**
-   * The keys of all other nodes. `refuse` checks the owner when the greeting has named the sender.
+   * The keys of other nodes and guests. `refuse` checks the owner when a greeting has named it.
    */
   #trusted(): PublicKeyBytes[] {
-    return [...this.#authorised].filter(([id]) => id !== this.#self).flatMap(([, keys]) => keys);
+    const others = [...this.#authorised].filter(([id]) => id !== this.#self);
+    return [...others.flatMap(([, keys]) => keys), ...this.#guests];
   }
 }

@@ -59,6 +59,17 @@ export async function addressesOf(host: string): Promise<string[]> {
   }
 }
 
+/** The targets of the SRV records of `name`. */
+export async function targetsOf(name: string): Promise<Address[]> {
+  try {
+    const records = await Deno.resolveDns(name, "SRV");
+    return records.map(({ target, port }) => ({ host: target.replace(/\.$/, ""), port }));
+  } catch (error) {
+    const { message } = error as Error;
+    throw new NetworkError("unreachable", `${name}: no SRV record is known for it (${message})`);
+  }
+}
+
 async function before<T>(timeoutMs: number, host: string, found: Promise<T>): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {

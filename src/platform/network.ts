@@ -10,7 +10,7 @@ import {
   type Network,
   NetworkError,
 } from "../base/mod.ts";
-import { addressesOf, dialEach } from "./addresses.ts";
+import { addressesOf, dialEach, targetsOf } from "./addresses.ts";
 import { remoteOf, SocketConnection } from "./socket_connection.ts";
 
 /** Error code and description for each error of the runtime. */
@@ -43,6 +43,7 @@ export const network: Network = {
   dial: (address, timeoutMs) =>
     dialEach(address, timeoutMs, (one, ms) => mapErrors(one, () => dial(one, ms))),
   resolve: addressesOf,
+  resolveService: targetsOf,
 };
 
 /**

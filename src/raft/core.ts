@@ -38,6 +38,11 @@ export type RaftOptions = {
    * a majority is always enough.
    */
   readonly directory?: string;
+  /**
+   * This node has joined a founded cluster. The start of the log may have an unbound voter of the
+   * same name, which was another node.
+   */
+  readonly hasJoined?: boolean;
   readonly random: Random;
   /**
    * A follower starts an election when it has not heard from a leader for this many ticks, plus a
@@ -162,7 +167,12 @@ export class Core {
   }
 
   get isVoter(): boolean {
-    return isVoter(this.membership, this.id, this.options.directory);
+    return this.#votesIn(this.membership);
+  }
+
+  #votesIn(membership: Membership): boolean {
+    const { id, directory, hasJoined = false } = this.options;
+    return isVoter(membership, id, directory) && !(hasJoined && isFounding(membership));
   }
 
   /** How many voters must agree on a decision: a majority, or all of them during founding (R12). */
@@ -177,8 +187,7 @@ export class Core {
    * committed. In the second case only its log may be long enough to win (§4.2.2, figure 4.6).
    */
   get mayCampaign(): boolean {
-    const { id, directory } = this.options;
-    return this.memberships.since(this.#commit).some((one) => isVoter(one, id, directory));
+    return this.memberships.since(this.#commit).some((one) => this.#votesIn(one));
   }
 
   /** All members but this node. */

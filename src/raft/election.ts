@@ -26,6 +26,7 @@ function isVoteBeingStored({ campaign, id }: Core): boolean {
  */
 function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   core.resetElectionTimer();
+  core.leader = null; // also a learner must not go on naming a leader that it does not hear
   if (!core.mayCampaign) return;
   core.becomeFollower(core.term, null);
   core.role = "candidate";

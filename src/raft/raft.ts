@@ -309,9 +309,13 @@ export class Raft {
     return this.#core.membership;
   }
 
+  get committedMembership(): Membership {
+    return this.#core.memberships.at(this.#core.commit);
+  }
+
   /** Whether the committed membership is still founding (R12). */
   get isFounding(): boolean {
-    return isFounding(this.#core.memberships.at(this.#core.commit));
+    return isFounding(this.committedMembership);
   }
 
   /** Whether a write is not durable yet. */

@@ -3,8 +3,10 @@
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
-import { type Config, hostAndPort, listenHost, type NodeConfig } from "../config/mod.ts";
-import { KevaClient } from "../client/mod.ts";
+import { type Config, isAuthenticated, listenHost, type NodeConfig } from "../config/mod.ts";
+import { KevaClient, type MemberList } from "../client/mod.ts";
+import { privateKeyPem } from "../keys/mod.ts";
+import { ed25519 } from "../platform/mod.ts";
 import { backupPlan } from "./backup_plan.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, openClientApi } from "./client_api.ts";
@@ -81,7 +83,23 @@ export class KevaNode {
       version: manifest.version,
       clusterName: config.cluster.name,
       members: config.nodes.map(member),
-      ...endpoint && { keys: { endpoint, authorised: byNode(authorised.value) } },
+      mayFound: config.cluster.mayFound,
+      seeds: config.cluster.seeds,
+      replaceAfterMs: config.cluster.replaceAfterMs,
+      sharedSettings: {
+        ...config.sharedSettings,
+        // Also for a configuration that a program has made: no member may serve strangers.
+        ...isAuthenticated(config) && { "access.clients": "authenticated" },
+        wait_time: String(config.self.electionTimeoutMs / 1000),
+      },
+      ...keys && endpoint && {
+        keys: {
+          endpoint,
+          own: keys.own.bytes,
+          authorised: byNode(authorised.value),
+          publicKeyOf: (secret) => ed25519.publicKey(privateKeyPem(secret)),
+        },
+      },
       directory: config.workingDirectory,
       timing: {
         electionTimeoutMs: config.self.electionTimeoutMs,
@@ -134,6 +152,12 @@ export class KevaNode {
     return this.#parts.node.status().role === "leader";
   }
 
+  /** The members, as far as this node knows them. Undefined while it serves no clients. */
+  get members(): MemberList["members"] | undefined {
+    const { node } = this.#parts;
+    return node.outage === null ? node.memberList().members : undefined;
+  }
+
   /** Reloads the keys of nodes, the server certificate and the policy. Errors are logged. */
   reload(): void {
     this.#parts.keyRing?.reload();
@@ -164,11 +188,6 @@ function affordable(wanted: number, reserved: number, process: Process, log: Log
   return Math.min(connections, wanted);
 }
 
-function member(node: NodeConfig): NodeMember {
-  return {
-    id: node.identity,
-    peer: hostAndPort(node.address, node.peerPort),
-    client: hostAndPort(node.address, node.userPort),
-    peerAddress: { host: node.address, port: node.peerPort },
-  };
+function member({ identity, address, peerPort, userPort }: NodeConfig): NodeMember {
+  return { id: identity, location: { host: address, peerPort, userPort } };
 }

@@ -10,7 +10,7 @@ import { err, type Hash, limits, ok, type Random, type Result, type Secret } fro
 import type { Replica } from "../node/mod.ts";
 import { isName } from "../access/mod.ts";
 import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "./access.ts";
-import { refusal, type ServiceError } from "./errors.ts";
+import { readFailure, refusal, type ServiceError } from "./errors.ts";
 import { isTokenText, newTokenText, saltedHash, type TokenCheck, tokenIdOf } from "./token_text.ts";
 import { storedTokens } from "./tokens.ts";
 
@@ -97,7 +97,8 @@ export class Authentication {
     if (text === undefined || id === null) return err(NO_TOKEN);
     const holder = this.#holders.get(id);
     if (holder === undefined || !isTokenText(text, holder.check, this.#options.hash)) {
-      return err(WRONG_TOKEN);
+      const { outage } = this.#options.replica;
+      return err(outage?.code === "joining" ? readFailure(outage) : WRONG_TOKEN);
     }
     const identified = ok(holder.caller);
     if (this.#known.size >= limits.knownTokensMax) this.#known.clear();

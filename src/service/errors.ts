@@ -7,7 +7,7 @@
  */
 
 import type { Result } from "../base/mod.ts";
-import type { Failure } from "../node/mod.ts";
+import type { Failure, MemberError } from "../node/mod.ts";
 import type { Revision } from "../kv/mod.ts";
 import type { Action } from "../access/mod.ts";
 
@@ -40,6 +40,8 @@ export const retryAfterSeconds = {
   keysInvalid: null,
   upgradeIncomplete: null,
   nodeElsewhere: null,
+  memberUnknown: null,
+  memberRefused: null,
 
   // The request is valid, but this node or the cluster could not serve it.
   policyLoading: 1,
@@ -47,6 +49,7 @@ export const retryAfterSeconds = {
   overloaded: 1,
   leaderChanged: 1,
   timeout: 1,
+  joining: 1,
   stopping: 1,
   dataWrong: 1,
   diskFull: 10,
@@ -86,11 +89,11 @@ export function readFailure(failure: Failure): ServiceError {
   return withLeader(failure, "none");
 }
 
-export function writeFailure(failure: Failure): ServiceError {
+export function writeFailure(failure: Failure | MemberError): ServiceError {
   return withLeader(failure, failure.effect);
 }
 
-function withLeader(failure: Failure, effect: Effect): ServiceError {
+function withLeader(failure: Failure | MemberError, effect: Effect): ServiceError {
   const error: ServiceError = { code: failure.code, effect, detail: failure.reason };
   return failure.leader === null ? error : { ...error, leader: failure.leader };
 }

@@ -119,6 +119,8 @@ export class KeyRing {
   async #change({ privateKeyPem, own }: OwnKey): Promise<void> {
     const { replica, endpoint, log } = this.#options;
     this.#own = own;
+    await replica.announceKey(own.bytes);
+    if (this.#own !== own) return; // replaced again meanwhile
     await endpoint.use(privateKeyPem);
     replica.renewLinks();
     log.info("own key changed", { key: this.#fingerprint(own) });
@@ -126,12 +128,16 @@ export class KeyRing {
 
   view(): KeysView {
     const { replica } = this.#options;
-    const { peers, refused } = replica.linkKeys();
+    const { authorised = new Map(), peers, refused } = replica.linkKeys();
+    const inUse = [...authorised].flatMap(([node, keys]: [string, readonly Uint8Array[]]) =>
+      keys.map((bytes) => ({ node, key: { bytes, comment: node } }))
+    );
+    const fromBook = without(inUse, this.#authorised);
     return {
       node: replica.id,
       keyed: true,
       own: publicKeyLine(this.#own),
-      authorised: this.#authorised.map(({ node, key }) => ({
+      authorised: [...this.#authorised, ...fromBook].map(({ node, key }) => ({
         node,
         fingerprint: this.#fingerprint(key),
         state: this.#stateOf(node, key, peers),
@@ -158,7 +164,8 @@ export class KeyRing {
   }
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
-    const { id } = this.#options.replica;
+    const { id, hasJoined } = this.#options.replica;
+    if (hasJoined) return true; // the others take its key from the address book
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }
 

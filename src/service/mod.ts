@@ -6,7 +6,7 @@
  * - every failure is a `ServiceError`; the service does not throw;
  * - a refused request has had no effect; for a failed write, the replica reports the effect;
  * - a request means the same in every protocol, because protocols only convert it.
- * May import: base, keys, access, node; kv types.
+ * May import: base, keys, access, members, node; kv types.
  */
 
 export type { Backup, ClusterStatus, MemberStatus, NodeMetrics, NodeStatus } from "../node/mod.ts";
@@ -27,6 +27,8 @@ export {
   type OwnKey,
 } from "./key_ring.ts";
 export type { ListAnswer, Listed, ListRequest } from "./list.ts";
+export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
+export type { MemberRequest } from "./members.ts";
 export {
   Policies,
   type PolicyAddOptions,

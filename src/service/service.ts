@@ -20,6 +20,7 @@ import { checksOf, conditionFailed } from "./conditions.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import { type ListAnswer, type ListRequest, pageOf } from "./list.ts";
+import { MemberService } from "./members.ts";
 import {
   refuseTransaction,
   stepFailed,
@@ -64,6 +65,7 @@ export class Service {
   readonly valueBytesMax: number;
   readonly requestTimeoutMsMax: number;
   readonly admin: Administration;
+  readonly members: MemberService;
   /** Long computations wait for this between their parts, so that other requests are served. */
   readonly pause: () => Promise<void>;
   readonly #replica: Replica;
@@ -78,11 +80,13 @@ export class Service {
     this.#clock = options.clock;
     this.pause = () => options.clock.yield();
     this.#access = options.access ?? openAccess;
-    this.admin = new Administration({
+    const parts = {
       ...options,
       access: this.#access,
       deadline: (options = {}) => this.#deadline(options),
-    });
+    };
+    this.admin = new Administration(parts);
+    this.members = new MemberService(parts);
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
     this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;

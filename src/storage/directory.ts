@@ -9,7 +9,7 @@ import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
 import { clusterOf, identityPath, readIdentity, renewIdentity, writeIdentity } from "./identity.ts";
-import { emptyLog, initialise, makeFolders } from "./initialise.ts";
+import { emptyLog, initialise, joiningPath, lockDirectory, makeFolders } from "./initialise.ts";
 import {
   type Decision,
   type FoundLog,
@@ -31,15 +31,9 @@ export async function openDataDirectory(
   const { disk, path } = options;
   assert(options.cluster.length === 16, "a cluster id has 16 bytes");
   assert(options.node !== "", "a node has a name");
-  const made = attempt(() => disk.makeDirectory(path));
-  if (!made.ok) return made;
-  const locked = attempt(() => disk.lock(`${path}/LOCK`));
+  const locked = lockDirectory(options);
   if (!locked.ok) return locked;
-  if (!locked.value.ok) {
-    const reason = "the data directory is in use by another process";
-    return err(storageError("busy", path, reason));
-  }
-  const lock = locked.value.value;
+  const lock = locked.value;
   const opened = await openLocked(options);
   if (!opened.ok) {
     lock.release();
@@ -72,7 +66,16 @@ async function openLocked(options: OpenOptions): Promise<Result<Opened, StorageE
   const judged = judgeDirectory(options);
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
-    const initialised = await attemptAsync(() => initialise(options, emptyLog(options.bootstrap)));
+    // The node would found a cluster of its own.
+    if (options.disk.exists(joiningPath(options.path))) {
+      return err(storageError("joining", options.path, "this node has not joined its cluster yet"));
+    }
+    const { bootstrap } = options;
+    if (bootstrap === null) {
+      const reason = "there is no data, and cluster.may_found is false";
+      return err(storageError("missing", options.path, reason));
+    }
+    const initialised = await attemptAsync(() => initialise(options, emptyLog(bootstrap)));
     if (!initialised.ok) return initialised;
   }
   const before = readIdentity(options.disk, options.hash, identityPath(options.path));
@@ -182,6 +185,7 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
     for (const name of names) disk.remove(`${folderPath}/${name}`);
     await disk.syncDirectory(folderPath);
   }
+  disk.remove(joiningPath(path));
   await renewIdentity(disk, hash, path, identity);
 }
 

@@ -12,6 +12,8 @@ export type StorageErrorCode =
   | "foreign"
   /** A new data directory was to be made where there is data. */
   | "used"
+  /** A join was interrupted. */
+  | "joining"
   /** Durable data has changed. */
   | "corrupt"
   /** A required file does not exist. */
@@ -47,6 +49,7 @@ const REMEDIES: Record<StorageErrorCode, string> = {
   busy: "Stop the other process, or give this node its own data directory.",
   foreign: "Point this node at its own data directory, or correct the cluster or the identity.",
   used: "Choose a new data directory, or move this one aside; nothing in it was changed.",
+  joining: 'Repeat "keva join", or delete the data directory.',
   corrupt: RESTORE_FROM_PEERS,
   missing: RESTORE_FROM_PEERS,
   version: "Start the version of Keva that wrote this directory, or a newer one.",

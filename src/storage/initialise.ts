@@ -3,17 +3,37 @@
  * been used, and an interrupted initialisation can be repeated from the start.
  */
 
-import { type Disk, DiskError, LEVELS } from "../base/mod.ts";
+import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from "../base/mod.ts";
 import { type Membership, ORIGIN } from "../raft/mod.ts";
+import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { clusterOf, ERA_LEVEL, NO_ERA, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
-import { createSegment, ID_BYTES } from "./segment.ts";
+import { membersFileBytes, membersPath } from "./members_file.ts";
+import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
 import type { OpenOptions } from "./types.ts";
 
 const FIRST_SEQUENCE = 1;
 /** The first frame has no frame before it. */
 const NO_CHECK = 0;
+
+/** Creates the directory if it is missing, and locks it. */
+export function lockDirectory(
+  { disk, path }: Pick<OpenOptions, "disk" | "path">,
+): Result<DiskLock, StorageError> {
+  const locked = attempt(() => {
+    disk.makeDirectory(path);
+    return disk.lock(`${path}/LOCK`);
+  });
+  if (!locked.ok) return locked;
+  if (locked.value.ok) return locked.value;
+  return err(storageError("busy", path, "the data directory is in use by another process"));
+}
+
+/** See `joining.ts`. */
+export function joiningPath(directory: string): string {
+  return `${directory}/joining`;
+}
 
 export function makeFolders(disk: Disk, path: string): void {
   for (const folder of ["wal", "snapshots", "incoming"]) disk.makeDirectory(`${path}/${folder}`);
@@ -27,13 +47,19 @@ export type NewDirectory =
     readonly era?: Uint8Array;
     /** The level of the cluster. Absent: the lowest. */
     readonly level?: number;
+    /** For a node that has joined: the id under which it did, and the address book. */
+    readonly joined?: { readonly id: Uint8Array; readonly book: Uint8Array };
   };
 
 /** `start`: the state in which the log begins. Throws DiskError. */
 export async function initialise(options: NewDirectory, start: Checkpoint): Promise<void> {
-  const { disk, hash, random, path, node, era = NO_ERA } = options;
+  const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
   makeFolders(disk, path);
-  const owner = { cluster: clusterOf(options), node, directory: random.bytes(ID_BYTES) };
+  // An address book may be left from data that was deleted by hand.
+  if (joined === undefined) disk.remove(membersPath(path));
+  else await writeDurably(disk, membersPath(path), membersFileBytes(hash, joined.book));
+  const directory = joined?.id ?? random.bytes(ID_BYTES);
+  const owner = { cluster: clusterOf(options), node, directory };
   const level = Math.max(options.level ?? LEVELS.min, era === NO_ERA ? LEVELS.min : ERA_LEVEL);
   const frame = new FrameWriter(hash, level);
   const segment = await createSegment(disk, frame, {
@@ -45,7 +71,7 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
   segment.file.close();
   // Otherwise a loss of power could remove the folders' names although the identity is durable.
   await disk.syncDirectory(path);
-  for (const ancestor of ancestors(path)) await syncIfAllowed(disk, ancestor);
+  await syncAncestors(disk, path);
   await writeIdentity(disk, hash, path, { ...owner, era, boot: 0, formatVersion: level });
 }
 
@@ -53,6 +79,10 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
 export function emptyLog(membership: Membership): Checkpoint {
   const hard = { term: 0, vote: null, commit: 0 };
   return { hard, mark: { position: ORIGIN, membership }, last: ORIGIN };
+}
+
+export async function syncAncestors(disk: Disk, path: string): Promise<void> {
+  for (const ancestor of ancestors(path)) await syncIfAllowed(disk, ancestor);
 }
 
 /** Without access to a folder, this process cannot have created it, so it need not be synced. */

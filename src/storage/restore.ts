@@ -7,7 +7,7 @@ import { err, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { clusterOf, identityPath } from "./identity.ts";
-import { initialise, makeFolders, type NewDirectory } from "./initialise.ts";
+import { initialise, lockDirectory, makeFolders, type NewDirectory } from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
 import { segmentName, TEMPORARY } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
@@ -34,16 +34,9 @@ export async function restoreDataDirectory<E>(
   options: NewDirectory,
   state: RestoredState<E>,
 ): Promise<Result<void, StorageError | E>> {
-  const { disk, path } = options;
-  const locked = attempt(() => {
-    disk.makeDirectory(path);
-    return disk.lock(`${path}/LOCK`);
-  });
-  if (!locked.ok) return locked;
-  const lock = locked.value;
-  if (!lock.ok) {
-    return err(storageError("busy", path, "the data directory is in use by another process"));
-  }
+  const { path } = options;
+  const lock = lockDirectory(options);
+  if (!lock.ok) return lock;
   try {
     const used = attempt(() => isUsed(options));
     if (!used.ok) return used;
@@ -61,7 +54,7 @@ export async function restoreDataDirectory<E>(
   }
 }
 
-function isUsed({ disk, path }: NewDirectory): boolean {
+export function isUsed({ disk, path }: NewDirectory): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
     disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMPORARY));
 }

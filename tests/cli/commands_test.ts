@@ -36,7 +36,7 @@ Deno.test("run() suggests the right command for a wrong one", async () => {
     "Get x": "get",
     "delte x": "delete",
     "versoin": "version",
-    "member list": "status",
+    "members": "member list",
     "endpoint health": "status",
     "snapshot save backup.db": "backup",
     "snapshot restore backup.db": "restore",

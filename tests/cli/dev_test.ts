@@ -62,14 +62,15 @@ Store a value at one node and read it at another:
   curl -X PUT -H "Content-Type: text/plain" -d hello http://127.0.0.1:3801/v1/storage/key/greeting
   curl http://127.0.0.1:3803/v1/storage/key/greeting
 
+"keva dev --help" shows how to add, kill and cut off nodes from another terminal.
 Ctrl-C stops all of them.
 
 `,
   );
   assert.deepEqual(children.map((child) => child.args.join(" ")), [
-    "serve -c ./keva-data/keva.toml -i host1 -w ./keva-data/host1 --until-stdin-ends",
-    "serve -c ./keva-data/keva.toml -i host2 -w ./keva-data/host2 --until-stdin-ends",
-    "serve -c ./keva-data/keva.toml -i host3 -w ./keva-data/host3 --until-stdin-ends",
+    "serve -c ./keva-data/keva.toml -i host1 -w ./keva-data/host1 --until-stdin-ends --cuts ./keva-data/host1.cuts",
+    "serve -c ./keva-data/keva.toml -i host2 -w ./keva-data/host2 --until-stdin-ends --cuts ./keva-data/host2.cuts",
+    "serve -c ./keva-data/keva.toml -i host3 -w ./keva-data/host3 --until-stdin-ends --cuts ./keva-data/host3.cuts",
   ]);
   raise("SIGINT");
   assert.equal(await exit, 0);

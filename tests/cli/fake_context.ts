@@ -225,7 +225,7 @@ function memoryDisk(files: Map<string, Uint8Array>): Disk {
     exists: (path) => files.has(normal(path)),
     permissions: (path) => (content(path), { mode: 0o600, isOwn: true }),
     makeDirectory: () => {},
-    rename: () => assert.fail(),
+    rename: (from, to) => void files.set(normal(to), content(from)).delete(normal(from)),
     remove: (path) => void files.delete(normal(path)),
     syncDirectory: () => Promise.resolve(),
     lock: () => ok({ release: () => {} }),

@@ -51,6 +51,8 @@ host1  1.2.3    leader       3     120      120    0  1.3 ms  1.0 ms  host1   ye
 host2  1.2.3    follower     3     120      119    1  2.5 ms  2.0 ms  host1   yes        127.0.0.1:3802
 host3  1.2.3    follower     3     120      118    2  3.8 ms  3.0 ms  host1   yes        127.0.0.1:3803
 
+3 voters tolerate 1 failure.
+
 All 3 nodes are up and host1 leads.
 `,
   );

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { isLoopback } from "../../src/base/mod.ts";
 import {
   type Config,
   isKeyed,
-  isLoopback,
   listenHost,
   loadConfig,
   type LoadedConfig,

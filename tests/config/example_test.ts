@@ -32,13 +32,13 @@ for (const setting of settings()) {
     const unit = setting.unit[0]?.toUpperCase() + setting.unit.slice(1);
     const expected = `${unit}; default ${setting.standard}; ${setting.allowed}.`;
     assert.ok(text.includes(expected), `"${expected}" is missing in:${text}`);
-    const isSentence = setting.name === "timing.heartbeat_ms" ||
+    const isSentence = ["timing.heartbeat_ms", "cluster.replace_after"].includes(setting.name) ||
       ["path", "address", "place", "URL", "name"].includes(setting.unit);
     if (!isSentence) assert.equal(value, setting.standard);
   });
 }
 
-Deno.test("keva.toml.example contains the defaults, except for paths, listen and the store", () => {
+Deno.test("keva.toml.example contains the defaults, except where there is none", () => {
   const inForce = example.replaceAll(/^# (\w+ = (?:[^ ]+|"[^"]*"))$/gm, "$1");
   const uncommented = inForce.split("\n").filter((line, i) => line !== example.split("\n")[i]);
   assert.equal(uncommented.length, settings().length);
@@ -50,7 +50,10 @@ Deno.test("keva.toml.example contains the defaults, except for paths, listen and
     ...standard,
     to: { kind: "path", path: "/backup" },
   });
-  assert.deepEqual({ ...config, keys: {} }, rest);
+  assert.deepEqual({ ...config, keys: {} }, {
+    ...rest,
+    cluster: { ...rest.cluster, replaceAfterMs: 600_000 },
+  });
 });
 
 Deno.test("keva.toml.example has three nodes that can run on one machine", () => {

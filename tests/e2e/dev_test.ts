@@ -51,6 +51,37 @@ Deno.test("keva dev: continues when a node dies, and prints how to restart it", 
     }
   }));
 
+Deno.test("keva dev: adds, removes, kills and cuts off nodes, and remembers its members", () =>
+  withDirectory(async (cwd, port) => {
+    const keva = async (line: string) => {
+      const { stdout, stderr } = await output(BINARY, { args: line.split(" "), cwd });
+      return textOf(stdout) + stderr;
+    };
+    const status = (pattern: RegExp) =>
+      until(`a status like ${pattern}`, async () => pattern.test(await keva("status")));
+    assert.match(await keva("dev heal"), /no "keva dev" runs/);
+    let { dev } = await started(cwd, port);
+    try {
+      assert.match(await keva("dev add"), /^host4 is a voter .* 4 voters tolerate 1 failure;/);
+      assert.match(await keva("dev remove host1"), /^host1 is removed/);
+      assert.match(await keva("dev kill host1"), /no node host1, only host2, host3 and host4/);
+      for (const [harm, cure] of [["kill host4", "start host4"], ["cut host4", "heal"]]) {
+        await keva(`dev ${harm}`);
+        await status(/no more may fail[^]*"keva member replace host4"/);
+        await keva(`dev ${cure}`);
+        await status(/All 3 nodes are up/);
+      }
+      await dev.line(/host1 ended/);
+      await stopWithCtrlC(dev);
+      ({ dev } = await started(cwd, port));
+      await status(/^host4 [^]*All 3 nodes are up/m);
+      assert.doesNotMatch(dev.text, /^host1 \|/m);
+      await stopWithCtrlC(dev);
+    } finally {
+      await dev.kill();
+    }
+  }));
+
 Deno.test("keva dev: its nodes stop when it is killed", () =>
   withDirectory(async (cwd, port) => {
     const { dev } = await started(cwd, port);

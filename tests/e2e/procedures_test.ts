@@ -139,7 +139,7 @@ clusterTest("docs/security.md: clients with certificates, their first token, and
   await n1.running.line(/certificate in use/, { from: before });
 });
 
-clusterTest("docs/runbooks.md: status, a damaged log, and a move to a new cluster", {}, async ({
+clusterTest("docs/runbooks.md: status, a damaged log, a new node, a new cluster", {}, async ({
   cluster,
 }) => {
   await cluster.start();
@@ -165,6 +165,11 @@ clusterTest("docs/runbooks.md: status, a damaged log, and a move to a new cluste
   await admin.type(runbooks.next("A node lost its data"));
   assert.match(n1.start().text, /^$/);
   await n1.running.line(/is bound to data directory .*, not /);
+  await n1.stop();
+  Deno.removeSync(n1.data, { recursive: true });
+  await admin.type(runbooks.next("A node lost its data"));
+  await admin.start(runbooks.next("A node lost its data")).line(/n1 has all data and is a voter/);
+  assert.deepEqual(await get(n1.client, bytesOf("k")), bytesOf("v"));
   await n1.stop();
 
   const move = "Move to a new cluster";
@@ -325,15 +330,14 @@ clusterTest("docs/runbooks.md: the address of a node changes", {
   );
   const moved = (table as string).replace("127.0.0.1", "127.0.0.3");
   Deno.writeTextFileSync(cluster.configFile, before + moved);
-  const admin = new Operator(cluster, n1);
-  const status = runbooks.next("The address of a node changes");
-  for (const node of [n3, n1, n2]) {
-    await node.stop();
-    node.start();
-    // Nodes that were not restarted yet use the old address of n3, but n3 can connect to them.
-    await node.running.line(/serves http/);
-    if (node !== n3) await node.ready();
-  }
+  const admin = new Operator(cluster, n3);
+  await n3.stop();
+  await n3.start().line(/serves http/);
+  const heading = "The address of a node changes";
+  const to = n3.location.replaceAll("127.0.0.1", "127.0.0.3");
+  await admin.type(runbooks.next(heading).replace(/\S+$/, to));
+  await n2.running.line(/member moved/);
+  const status = runbooks.next(heading);
   await until(
     "all up",
     async () => (await admin.try(status)).stdout.includes("All 3 nodes are up"),

@@ -85,7 +85,7 @@ Deno.test("digests: while its data is wrong, a node answers no request and does 
   const ready = await cluster.wait(node.drain(cluster.clock.now() + 2_000));
   assert.ok(ready.ok, "it can be stopped");
   const needed = await cluster.wait(open.drain(cluster.clock.now() + 2_000));
-  assert.match(needed.ok ? "" : needed.error, /is drained too/);
+  assert.match(needed.ok ? "" : needed.error, /is drained/);
   for (let n = 0; n < 20; n++) assert.ok((await cluster.put(other, `more ${n}`, "value")).ok);
   assert.equal(cluster.node(await cluster.leader()).status().wrongData, undefined);
 });

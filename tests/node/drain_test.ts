@@ -96,7 +96,7 @@ Deno.test("drain: of two nodes at the same time, at most one can be stopped", as
     const third = cluster.ids.find((id) => !pair.includes(id)) as string;
     assert.match(
       JSON.stringify(await drain(cluster, third, 500)),
-      /is drained too/,
+      /is drained/,
       "and a third one afterwards neither",
     );
   }

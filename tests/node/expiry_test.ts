@@ -117,6 +117,8 @@ for (const offsetMs of [HOUR_MS, -HOUR_MS]) {
         cluster.host(id).wallOffsetMs = offsetMs;
         valueOf(await cluster.wait(starting));
         await cluster.ready();
+        // It asks at its next tick. Without this, all nodes could restart within one.
+        await cluster.clock.until(() => cluster.node(id).status().clusterTimeMs !== undefined);
       }
     });
   });

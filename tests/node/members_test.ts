@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { refuseMember } from "../../src/node/members.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 
 /** Long enough for every election, reconnection and log message. */
@@ -131,18 +130,6 @@ Deno.test("members: the binding survives compaction, snapshots and restarts", as
   await cluster.clock.advance(LONG_MS);
   assert.match(cluster.node("n2").status().trouble ?? "", /refuse n2/);
   assert.equal(await cluster.get("n3", "k0"), "19");
-});
-
-Deno.test("refuseMember() accepts members with their directory, and unbound ones with any", () => {
-  const membership = {
-    voters: [{ id: "n1", directory: "aa" }, { id: "n2", directory: "" }],
-    learners: [{ id: "n3", directory: "cc" }],
-  };
-  assert.equal(refuseMember(membership, "n1", "aa"), null);
-  assert.equal(refuseMember(membership, "n2", "bb"), null);
-  assert.equal(refuseMember(membership, "n3", "cc"), null);
-  assert.match(refuseMember(membership, "n1", "bb") ?? "", /n1 is bound to data directory aa, not/);
-  assert.match(refuseMember(membership, "n4", "dd") ?? "", /n4 is no member/);
 });
 
 function isBound(cluster: SimCluster, id: string): boolean {

@@ -62,7 +62,7 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
       best.last.term > (other?.last.term ?? 0) && best.last.index < (other?.last.index ?? 0),
     );
     assert.deepEqual([recovery.voters, recovery.missing.length], [3, 1]);
-    assert.equal(recovery.isComplete, true);
+    assert.equal(await isComplete(recovery), true);
     assert.equal(await digestOf(recovery), expected);
     recovery.close();
   }
@@ -75,7 +75,7 @@ Deno.test("recovery from one of three nodes says whose writes may be lost, and c
   const { operationCount } = cluster.disk(cut);
   const recovery = open(disk, [`/${cut}`, `/${cut}`]);
   assert.deepEqual(recovery.missing, cluster.ids.filter((id) => id !== cut));
-  assert.equal(recovery.isComplete, false);
+  assert.equal(await isComplete(recovery), false);
   assert.equal(recovery.isNamed("sim"), true);
   assert.equal(recovery.isNamed("keva"), false);
   await digestOf(recovery);
@@ -98,7 +98,7 @@ Deno.test("recovery does not count a node that came back with an emptied disk", 
   const recovery = open(disk, ["/n2", "/n1"]);
   assert.deepEqual(recovery.found.map(({ id }) => id), ["n1", "n2"]);
   assert.deepEqual(recovery.missing, ["n2", "n3"]);
-  assert.equal(recovery.isComplete, false);
+  assert.equal(await isComplete(recovery), false);
   recovery.close();
   assert.match(refusal(disk, ["/n2"]), /^\/n2 has no data/);
 });
@@ -114,3 +114,27 @@ Deno.test("recovery refuses what is no data directory, damaged, or of another cl
   assert.match(refusal(disk, ["/n1", "/n2"]), /^\/n2\/wal\/\d+\.wal at byte \d+: .*without \/n2/);
   open(disk, ["/n1"]).close(); // A refusal has released the others.
 });
+
+Deno.test("recover: half of the disks are enough only if the members have never changed", async () => {
+  const cluster = await SimCluster.started({ nodes: 2 });
+  const isEnough = (id: string) => {
+    const disk = disksOf(new Map([[id, cluster.disk(id).afterCrash("drop")]]));
+    const ports = { clock: cluster.clock, disk, hash: nativeHash() };
+    const opened = openRecovery({ ports, paths: [`/${id}`] });
+    assert.ok(opened.ok);
+    return isComplete(opened.value);
+  };
+  const [leader, other] = [cluster.node(await cluster.leader()), await cluster.follower()];
+  assert.equal(await isEnough(other), true);
+  void leader.memberOperations.remove(other, Infinity);
+  await cluster.clock.until(() => leader.membership.voters.length === 1);
+  cluster.crash(other); // its log still has two voters
+  assert.ok((await cluster.put(leader.id, "only", "here")).ok);
+  assert.equal(await isEnough(other), false);
+});
+
+async function isComplete(recovery: Recovery): Promise<boolean> {
+  const loaded = await recovery.load(() => Promise.resolve());
+  assert.ok(loaded.ok);
+  return recovery.isComplete(loaded.value.state);
+}

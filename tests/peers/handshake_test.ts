@@ -249,7 +249,7 @@ Deno.test("a node refuses a second process under a peer's name, and raises the a
     const world = new World();
     const n1 = await node(world);
     const n2 = await world.start("n2", ["n1"], { boot: 5 });
-    await world.clock.until(() => n1.events.includes("up n2") && n2.links.upCount === 1);
+    await world.clock.until(() => n1.events.includes("up n2") && n2.links.isUp("n1"));
     assert.match(
       await say(world, hello("n2", "n1", twin)),
       /refused: n2 (had data directory|was at start)/,
@@ -314,7 +314,7 @@ Deno.test("a node that is dialed by mistake answers for itself, and is not taken
   const n3 = await world.start("n3", ["n1"], {}, "n2"); // n3 runs where n2 is expected
   const n1 = await world.start("n1", ["n2"]);
   await world.clock.advance(500);
-  assert.equal(n1.links.upCount, 0);
+  assert.equal(n1.links.isUp("n2"), false);
   assert.match(
     String(n1.log.of("link down")[0]?.fields.reason),
     /n1 wants to reach n2, but this is n3/,

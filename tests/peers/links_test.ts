@@ -211,7 +211,7 @@ Deno.test("Links write what one callback sends at once, and one write at a time"
   const n1 = spied(world, writes);
   await n1.start();
   const n2 = await world.start("n2", ["n1"]);
-  await world.clock.until(() => n2.links.upCount === 1 && n1.upCount === 1);
+  await world.clock.until(() => n2.links.isUp("n1") && n1.isUp("n2"));
   writes.length = 0;
   for (let id = 0; id < 100; id++) n1.send("n2", note(id));
   await world.clock.advance(10);
@@ -235,7 +235,7 @@ Deno.test("Links close() ends everything: no event, no timer, no dial afterwards
   await world.clock.advance(10_000);
   assert.equal(n1.events.length, events);
   assert.deepEqual(n2.events, ["up n1", "down n1", "down n1"]);
-  assert.equal(n2.links.upCount, 0);
+  assert.equal(n2.links.isUp("n1"), false);
 });
 
 Deno.test("Links close() while a dial or a greeting is under way", async () => {
@@ -248,7 +248,7 @@ Deno.test("Links close() while a dial or a greeting is under way", async () => {
     const before = n1.events.length;
     await world.clock.advance(5_000);
     assert.equal(n1.events.length, before);
-    assert.equal(n1.links.upCount, 0);
+    assert.equal(n1.links.isUp("n2"), false);
   }
 });
 
@@ -292,7 +292,8 @@ function spied(world: World, writes: number[]): Links {
     transport: new PlainTransport(network),
     self: identity("n1"),
     listen: addressOf("n1"),
-    peers: new Map([["n2", addressOf("n2")]]),
+    peers: new Map([["n2", [addressOf("n2")]]]),
+    onCall: ({ body }) => Promise.resolve(body),
     refuse: () => null,
     onMessage: () => {},
     onUp: () => {},

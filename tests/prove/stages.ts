@@ -38,6 +38,7 @@ export async function simulate(seeds: number, from: number): Promise<Figure[]> {
       wanted: 2_000_000 * share,
     },
     { what: "faults injected", reached: summary.faults, wanted: 50_000 * share },
+    { what: "changes of voters", reached: summary.voterChanges, wanted: 2_000 * share },
   ];
 }
 
@@ -93,6 +94,7 @@ export async function chaos(minutes: number, seed: number): Promise<Figure[]> {
       wanted: CHAOS_OPERATIONS_PER_MINUTE * minutes,
     },
     { what: "faults on real processes", reached: faults, wanted: 4 * minutes },
+    { what: "joins and removals on real processes", reached: 2 * run.visits, wanted: 2 * minutes },
   ];
 }
 

@@ -15,6 +15,7 @@ import {
 import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { until } from "../support/wait.ts";
 
 const hash = nativeHash();
 
@@ -98,7 +99,7 @@ Deno.test("KeyRing reload() changes this node's own key, then moves its links", 
   given.next = ok([OWN, next, N2]);
   given.own = ok({ privateKeyPem: "new", own: next.key });
   assert.ok(service.admin.reloadKeys(nobody).ok);
-  await Promise.resolve();
+  await until("new links", () => replica.renewals > 0);
   assert.deepEqual([used, replica.renewals], [["new"], 1]);
   assert.equal(viewOf(service).own, publicKeyLine(next.key));
   assert.equal(log.of("own key changed").length, 1);

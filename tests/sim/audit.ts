@@ -7,10 +7,20 @@
  */
 
 import assert from "node:assert/strict";
+import { decodeBook, lists } from "../../src/members/mod.ts";
+import { latestMembership } from "../../src/node/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { decodeMessage } from "../../src/peers/codec.ts";
-import type { Accepted, Message, Recovered, VoteReply } from "../../src/raft/mod.ts";
+import {
+  type Accepted,
+  majority,
+  type Member,
+  type Message,
+  type Recovered,
+  type VoteReply,
+} from "../../src/raft/mod.ts";
 import { identityPath, readIdentity } from "../../src/storage/identity.ts";
+import { readMembersFile } from "../../src/storage/mod.ts";
 import { recoverLog, recoverState } from "../../src/storage/recovery.ts";
 import { SnapshotFiles } from "../../src/storage/snapshots.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
@@ -29,13 +39,21 @@ const hash = nativeHash();
 export class Audit {
   readonly #cluster: () => SimCluster;
   readonly #isDamaged: (id: string) => boolean;
+  readonly #changesMembers: boolean;
   readonly #dueAt = new Map<string, number>();
   /** The last vote of each node. */
   readonly #votes = new Map<string, { readonly term: number; readonly candidate: string }>();
   /** The number of checked disks. */
   looks = 0;
 
-  constructor(options: { cluster: () => SimCluster; isDamaged: (id: string) => boolean }) {
+  constructor(
+    options: {
+      cluster: () => SimCluster;
+      isDamaged: (id: string) => boolean;
+      changesMembers: boolean;
+    },
+  ) {
+    this.#changesMembers = options.changesMembers;
     this.#cluster = options.cluster;
     this.#isDamaged = options.isDamaged;
   }
@@ -62,11 +80,42 @@ export class Audit {
   acknowledged(index: number): void {
     const cluster = this.#cluster();
     if (cluster.ids.some(this.#isDamaged) || !this.#isDue("clients")) return;
-    const holders = cluster.ids.filter((id) => lastIndex(this.#durable(id)) >= index);
+    const logs = new Map(cluster.ids.map((id) => [id, this.#durable(id)]));
+    const holders = cluster.ids.filter((id) => lastIndex(logs.get(id) ?? null) >= index);
+    const isSafe = this.#changesMembers
+      ? this.#isInEveryMajority(holders, [...logs.values()])
+      : 2 * holders.length > cluster.ids.length;
     assert.ok(
-      2 * holders.length > cluster.ids.length,
+      isSafe,
       `a client was told of write ${index} that only the disks of [${holders}] hold`,
     );
+  }
+
+  /** The voters may have changed since the commit, but no majority of them may lack the entry. */
+  #isInEveryMajority(holders: readonly string[], logs: readonly (Recovered | null)[]): boolean {
+    const termOf = (log: Recovered) => (log.entries.at(-1) ?? log.snapshot.position).term;
+    const [recovered] = logs.filter((log) => log !== null)
+      .sort((a, b) => termOf(b) - termOf(a) || lastIndex(b) - lastIndex(a));
+    if (recovered === undefined) return false;
+    const { voters } = latestMembership({ recovered });
+    // A lost disk may have had it, and cannot vote any more.
+    const lacking = voters.filter(({ id }) =>
+      !holders.includes(id) && this.#cluster().ids.includes(id)
+    );
+    return lacking.length < majority(voters.length);
+  }
+
+  /** Whether the address book on the disk of `id` has `member`. */
+  knows(id: string, member: Member): boolean {
+    const disk = this.#cluster().disk(id).afterCrash("drop");
+    const file = readMembersFile({ disk, hash, path: "data" });
+    const book = file.ok && file.value && decodeBook(file.value);
+    return typeof book === "object" && book.ok && lists(book.value, member);
+  }
+
+  /** Another node may take the name. */
+  forget(id: string): void {
+    this.#votes.delete(id);
   }
 
   #promised(id: string, message: Message): void {

@@ -127,7 +127,7 @@ export class Backups {
       );
       return [id, disk] as const;
     }).filter(([, disk]) => disk.exists("data/identity"));
-    const needed = swarm.nodes - majority(swarm.nodes) + 1;
+    const needed = cluster.ids.length - majority(cluster.ids.length) + 1;
     while (disks.length > needed) disks.splice(random.below(disks.length), 1);
     if (disks.length < needed) return;
     const ports = { clock: cluster.clock, disk: disksOf(new Map(disks)), hash };
@@ -135,20 +135,27 @@ export class Backups {
     if (!opened.ok && /has no data/.test(opened.error.reason)) return;
     assert.ok(opened.ok, `a recovery fails: ${opened.ok || opened.error.reason}`);
     const { found: [best], isComplete } = opened.value;
-    assert.ok(isComplete, `${needed} of ${swarm.nodes} disks are not enough`);
-    assert.ok(
-      best.last.index >= this.#acknowledged,
-      `a recovery up to ${best.last.index} lacks write ${this.#acknowledged}`,
-    );
-    // An older log may be longer, but lacks what was committed instead of its end.
-    const term = this.#options.committedTerm();
-    assert.ok(
-      best.last.term >= term,
-      `a recovery uses a log of term ${best.last.term}, but an entry of term ${term} is committed`,
-    );
+    const [acknowledged, term] = [this.#acknowledged, this.#options.committedTerm()];
+    const assertComplete = () => {
+      const { last } = best;
+      assert.ok(
+        last.index >= acknowledged,
+        `a recovery up to ${last.index} lacks write ${acknowledged}`,
+      );
+      // An older log may be longer, but lacks what was committed instead of its end.
+      assert.ok(
+        last.term >= term,
+        `a recovery uses a log of term ${last.term}, but an entry of term ${term} is committed`,
+      );
+    };
+    if (!swarm.memberChanges) assertComplete();
     if (random.chance(3, 4)) return; // Loading takes most of the time.
     const loaded = await opened.value.load(() => Promise.resolve());
     assert.ok(loaded.ok, `a recovery fails: ${loaded.ok || loaded.error.reason}`);
+    if (!isComplete(loaded.value.state)) {
+      return assert.ok(swarm.memberChanges, `${needed} of ${swarm.nodes} disks are not enough`);
+    }
+    assertComplete();
     this.#check("a recovery", loaded.value.state);
     trace.add("sim", `recovery from ${disks.map(([id]) => id)} up to ${best.last.index}`);
   }

@@ -24,6 +24,7 @@ export type Summary = {
   virtualHours: number;
   operations: number;
   faults: number;
+  voterChanges: number;
   expired: number;
   events: number;
   checks: number;
@@ -36,6 +37,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     virtualHours: 0,
     operations: 0,
     faults: 0,
+    voterChanges: 0,
     expired: 0,
     events: 0,
     checks: 0,
@@ -47,6 +49,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     summary.virtualHours += one.virtualMs / 3_600_000;
     summary.operations += one.operations;
     summary.faults += one.faults;
+    summary.voterChanges += one.voterChanges;
     summary.expired += one.expired;
     summary.events += one.events;
     summary.checks += one.checks;
@@ -91,6 +94,7 @@ const NOTHING = {
   events: 0,
   checks: 0,
   faults: 0,
+  voterChanges: 0,
   expired: 0,
   operations: 0,
   hash: "",
@@ -113,6 +117,7 @@ export function summaryText(summary: Summary): string {
   const number = (value: number) => Math.round(value).toLocaleString("en");
   return `${number(seeds)} seeds, ${number(failures)} failed: ${virtualHours.toFixed(1)} ` +
     `cluster-hours, ${number(operations)} operations, ${number(faults)} faults, ` +
+    `${number(summary.voterChanges)} changes of voters, ` +
     `${number(expired)} expired items, ${number(events)} events, ${
       number(checks)
     } invariant checks`;

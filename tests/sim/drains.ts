@@ -61,7 +61,7 @@ export class Drains {
   }
 
   async #drain(id: string): Promise<void> {
-    const { cluster, random, trace, stop } = this.#options;
+    const { cluster, random, swarm, trace, stop } = this.#options;
     const nodes = new Map(cluster.running.map((other) => [other, cluster.node(other)]));
     const node = cluster.node(id);
     const before = this.#acknowledged;
@@ -75,7 +75,9 @@ export class Drains {
       assert.ok(applied >= before, `${id} is drained, but ${other} has ${applied} of ${before}`);
     }
     const drained = cluster.running.filter((other) => cluster.node(other).outage !== null);
-    assert.ok(2 * drained.length < cluster.ids.length, `the majority ${drained} is drained`);
+    // Nodes that join or leave are out of service too.
+    const isMinority = swarm.memberChanges || 2 * drained.length < cluster.ids.length;
+    assert.ok(isMinority, `the majority ${drained} is drained`);
     const isStopped = random.chance(1, 2);
     await this.#sleep(random.below(REST_MS_MAX));
     if (!cluster.isRunning(id) || cluster.node(id) !== node) return;

@@ -50,6 +50,11 @@ export class Invariants {
     for (const id of this.#cluster.running) this.#checkNode(id, this.#cluster.node(id));
   }
 
+  /** Another node may take the name. */
+  forget(id: string): void {
+    this.#seen.delete(id);
+  }
+
   /** The digest of the state after the entry at `index`; undefined if no node was seen there. */
   digestAt(index: number): string | undefined {
     return this.#digests.get(index)?.digest;

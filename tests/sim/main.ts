@@ -3,11 +3,12 @@
 import { taskFlags } from "../../tools/command_line.ts";
 import { runBatch, summaryText } from "./batch.ts";
 import { runSeed } from "./run.ts";
-import { describeSwarm } from "./swarm.ts";
+import { describeSwarm, drawSwarm } from "./swarm.ts";
 
 const USAGE = `deno task sim --seed N                  runs one seed, and prints its trace
 deno task sim [--seeds N] [--minutes M] runs many seeds (default: for 5 minutes)
               [--from SEED]             the first seed (default: the hash of the commit)
+              [--members]               only seeds in which the members change
               [--jobs N]                how many run in parallel (default: one on each core)`;
 
 const flags = taskFlags(USAGE, {
@@ -16,6 +17,7 @@ const flags = taskFlags(USAGE, {
   minutes: "amount",
   from: "seed",
   jobs: "count",
+  members: "switch",
 });
 
 if (flags.seed === undefined) await many();
@@ -34,7 +36,9 @@ async function many(): Promise<void> {
   const minutes = flags.minutes ?? (flags.seeds === undefined ? 5 : 600);
   const count = flags.seeds ?? Infinity;
   const summary = await runBatch({
-    seeds: numbers(from, count),
+    seeds: numbers(from).filter((seed) => !flags.members || drawSwarm(seed).memberChanges).take(
+      count,
+    ),
     jobs: flags.jobs ?? navigator.hardwareConcurrency,
     endsAtMs: Date.now() + minutes * 60_000,
     onDone: ({ swarm, failure }) => {
@@ -47,8 +51,8 @@ async function many(): Promise<void> {
   Deno.exit(summary.failures === 0 && summary.seeds > 0 ? 0 : 1);
 }
 
-function* numbers(from: number, count: number): Generator<number> {
-  for (let seed = from; seed < from + count; seed++) yield seed;
+function* numbers(from: number): Generator<number> {
+  for (let seed = from;; seed++) yield seed;
 }
 
 /** Every commit runs other seeds, which can be repeated. */

@@ -25,12 +25,15 @@ export type NemesisOptions = {
   readonly trace: Trace;
   /** The process of a node has ended. */
   readonly onEnded: (id: string) => void;
+  /** A node says that it was removed from the cluster. */
+  readonly onRemoved: (id: string) => void;
   /** The last index in the log on the disk of a node. */
   readonly lastDurable: (id: string) => number;
   /** There was an error that no injected fault explains. */
   readonly onWrong: (error: Error) => void;
 };
 
+const REMOVED = /^\S+ was removed from /;
 const WALL_JUMP_MS = 3_600_000;
 
 export class Nemesis {
@@ -90,7 +93,7 @@ export class Nemesis {
   restart(id: string): void {
     const { cluster, trace } = this.#options;
     const idle = !cluster.isRunning(id) && !this.#starting.has(id) && !this.#stopping.has(id);
-    if (!idle || this.lost.has(id)) return;
+    if (!idle || this.lost.has(id) || !cluster.ids.includes(id)) return;
     this.#starting.add(id);
     trace.add(id, "starts");
     const launched = cluster.launch(id);
@@ -101,7 +104,8 @@ export class Nemesis {
       if (started.ok) return this.#expectWhole(id, started.value.consensus.last.index);
       const { reason } = started.error;
       trace.add(id, `does not start: ${reason}`);
-      if (this.damaged.has(id)) this.lost.set(id, reason);
+      if (REMOVED.test(reason)) this.#options.onRemoved(id);
+      else if (this.damaged.has(id)) this.lost.set(id, reason);
       else {
         // The level was raised before an older version was installed, so the operator returns.
         if (/^the data has level/.test(reason) && cluster.levelMax.delete(id)) {
@@ -120,8 +124,16 @@ export class Nemesis {
     this.restart(id);
   }
 
+  /** The machine of `id` is gone for good. */
+  scrap(id: string): void {
+    for (const ids of [this.#starting, this.#stopping, this.damaged, this.lost]) ids.delete(id);
+    this.#options.cluster.scrap(id);
+    this.#options.onEnded(id);
+  }
+
   /** A node has stopped because of an error. It is started again, as by a service manager. */
   halted(id: string, reason: string): void {
+    if (REMOVED.test(reason)) return this.#options.onRemoved(id);
     if (!this.damaged.has(id)) this.#expectInjected(id, reason);
     this.#stopping.delete(id); // The process cannot report the end of its shutdown any more.
     this.#options.onEnded(id);
@@ -184,7 +196,8 @@ export class Nemesis {
         }
         return;
       case "bitFlip":
-        return this.#flip(id);
+        // While members change, only their operator knows when the cluster can lose a node.
+        return swarm.memberChanges ? undefined : this.flip(id);
       case "reset":
         return cluster.network.reset(id, this.#anyNode());
       case "silence":
@@ -202,9 +215,9 @@ export class Nemesis {
   }
 
   #isFelt(fault: FaultKind, id: string): boolean {
-    const { cluster, swarm } = this.#options;
+    const { cluster } = this.#options;
     if (PROCESS_FAULTS.has(fault)) return cluster.isRunning(id) || this.#starting.has(id);
-    if (LINK_FAULTS.some((one) => one === fault)) return swarm.nodes > 1;
+    if (LINK_FAULTS.some((one) => one === fault)) return cluster.ids.length > 1;
     return fault !== "bitFlip"; // This fault counts itself.
   }
 
@@ -236,9 +249,9 @@ export class Nemesis {
   }
 
   /** Damages stored data, but never on so many nodes that the cluster could not continue. */
-  #flip(id: string): void {
-    const { cluster, random, swarm, trace } = this.#options;
-    const bearable = Math.floor((swarm.nodes - 1) / 2);
+  flip(id: string): void {
+    const { cluster, random, trace } = this.#options;
+    const bearable = Math.floor((cluster.ids.length - 1) / 2);
     if (this.damaged.size >= bearable || this.damaged.has(id) || !cluster.isRunning(id)) return;
     if (cluster.node(id).consensus.isFounding) return; // During the founding, all nodes are needed.
     this.#end(id, "crash", "drop");
@@ -293,11 +306,7 @@ export class Nemesis {
   #calmNetwork(): void {
     const { cluster, swarm } = this.#options;
     cluster.network.heal();
-    for (const from of cluster.ids) {
-      for (const to of cluster.ids) {
-        if (from !== to) cluster.network.route(from, to).set({ delayMsMax: swarm.delayMsMax });
-      }
-    }
+    for (const route of cluster.network.routes) route.set({ delayMsMax: swarm.delayMsMax });
   }
 
   #troubleDisk(fault: FaultKind, id: string): void {

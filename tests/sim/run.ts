@@ -16,6 +16,7 @@ import { Drains } from "./drains.ts";
 import { Expiries } from "./expiries.ts";
 import { bearFullDisks } from "./full_disks.ts";
 import { Invariants } from "./invariants.ts";
+import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
 import { checkBackups, haveBackup } from "./scheduled_backups.ts";
 import { applyLimits, drawSwarm, type Swarm } from "./swarm.ts";
@@ -32,6 +33,8 @@ export type Verdict = {
   readonly events: number;
   readonly checks: number;
   readonly faults: number;
+  /** How often a voter was added or removed. */
+  readonly voterChanges: number;
   /** Expired items, counted on each node. */
   readonly expired: number;
   /** Operations that the linearizability check has included. The others had no effect. */
@@ -98,6 +101,7 @@ class Run {
   readonly #backups: Backups;
   readonly #nemesis: Nemesis;
   readonly #upgrades: Upgrades;
+  readonly #members: MemberChanges;
   readonly #random: SeededRandom;
   #broken: unknown = null;
 
@@ -113,6 +117,7 @@ class Run {
       snapshotEntries: swarm.snapshotEntries,
       segmentBytes: swarm.segmentBytes,
       ...swarm.backupEveryMs > 0 && { backup: { everyMs: swarm.backupEveryMs, keep: KEEP } },
+      ...swarm.replaceAfterMs > 0 && { replaceAfterMs: swarm.replaceAfterMs },
       conditions: { delayMsMin: 0, delayMsMax: swarm.delayMsMax, fragment: swarm.fragment },
       prepareDisk: (disk, clock) => ordinarySyncs(clock, disk, disks, swarm),
       onLog: (id, line) => {
@@ -144,7 +149,9 @@ class Run {
         this.#tellers.nodeEnded(id);
         this.#backups.nodeEnded(id);
         this.#upgrades.nodeEnded(id);
+        this.#members.nodeEnded(id);
       },
+      onRemoved: (id) => this.#guard(() => this.#members.removed(id)),
       lastDurable: (id) => this.#audit.lastDurable(id),
       onWrong: (error) => this.wrong(error),
     });
@@ -166,6 +173,7 @@ class Run {
     });
     this.#audit = new Audit({
       cluster: () => this.#cluster,
+      changesMembers: swarm.memberChanges,
       isDamaged: (id) => this.#nemesis.damaged.has(id),
     });
     this.#invariants = new Invariants(this.#cluster);
@@ -187,10 +195,22 @@ class Run {
       onWrong: (error) => this.wrong(error),
     });
     this.#upgrades = new Upgrades({ ...parts, nemesis: this.#nemesis, random: random.fork() });
+    this.#members = new MemberChanges({
+      ...parts,
+      nemesis: this.#nemesis,
+      audit: this.#audit,
+      random: random.fork(),
+      onGone: (id) => {
+        this.#invariants.forget(id);
+        this.#audit.forget(id);
+      },
+      onWrong: (error) => this.wrong(error),
+    });
     this.#cluster.clock.onSettled = () =>
       this.#guard(() => {
         this.#invariants.check();
         this.#expiries.check();
+        this.#members.check();
       });
   }
 
@@ -205,6 +225,7 @@ class Run {
     this.#backups.start();
     this.#nemesis.start();
     this.#upgrades.start();
+    this.#members.start();
     await this.#advance(this.#swarm.safetyMs);
   }
 
@@ -219,8 +240,14 @@ class Run {
     this.#backups.finish();
     this.#watchers.hurry();
     this.#counters.finish();
+    this.#members.finish();
     const cluster = this.#cluster;
     let endMs = cluster.clock.now() + LIVENESS_MS;
+    while (this.#members.doing !== null) {
+      const { doing } = this.#members;
+      await this.#until(doing, endMs, () => this.#members.doing !== doing);
+      endMs = cluster.clock.now() + LIVENESS_MS;
+    }
     await this.#until("a healthy cluster", endMs, () => this.#healthy());
     await this.#until("every increment is done", endMs, () => this.#counters.open === 0);
     // Broken connections are only detected on use, so the first attempts may fail.
@@ -248,6 +275,11 @@ class Run {
         () => cluster.wait(this.#upgrades.complete()),
       );
     }
+    await this.#until("an address book", endMs, () =>
+      cluster.running.every((id) => {
+        const { level = 1, bookRevision } = cluster.node(id).status();
+        return bookRevision !== undefined || (level === 1 && !isComplete);
+      }));
     await this.#until("the removal of expired items", endMs, () => this.#expiries.isTidy);
     await cluster.converged();
     assert.equal(new Set(cluster.digests()).size, 1, "the states of the nodes differ");
@@ -341,6 +373,7 @@ class Run {
       virtualMs: this.#cluster.clock.now(),
       events: this.#cluster.clock.events,
       checks: this.#invariants.checks + this.#audit.looks,
+      voterChanges: this.#members.count,
       faults: this.#nemesis.injected,
       expired: this.#expiries.expired,
       operations: history.filter(({ outcome }) => outcome.kind !== "none").length,
@@ -361,7 +394,7 @@ class Run {
     const cluster = this.#cluster;
     const running = cluster.running;
     if (this.#clients.running + this.#tellers.running > 0 || this.#nemesis.isStopping) return false;
-    if (running.length < this.#swarm.nodes - this.#nemesis.lost.size) return false;
+    if (running.length < cluster.ids.length - this.#nemesis.lost.size) return false;
     const states = running.map((id) => cluster.node(id).consensus);
     const leader = states[0]?.leader;
     return leader !== null && states.every((state) => state.leader === leader) &&

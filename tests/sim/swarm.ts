@@ -96,6 +96,10 @@ export type Swarm = {
   readonly oldNodes: number;
   /** The interval of scheduled backups; 0: there are none. */
   readonly backupEveryMs: number;
+  /** Whether members are added, removed, moved and replaced. */
+  readonly memberChanges: boolean;
+  /** After this time a spare replaces a silent voter; 0: never. */
+  readonly replaceAfterMs: number;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -141,7 +145,9 @@ export function drawSwarm(seed: number): Swarm {
     backupEveryMs: pick([0, 0, 10_000, 30_000]),
   };
   const turnBytesMax = pick([512, 262_144]);
-  return { ...swarm, limits: { ...swarm.limits, turnBytesMax } };
+  const memberChanges = random.chance(1, 2);
+  const replaceAfterMs = memberChanges ? pick([0, 0, 2 * electionTimeoutMs]) : 0;
+  return { ...swarm, memberChanges, replaceAfterMs, limits: { ...swarm.limits, turnBytesMax } };
 }
 
 function drawLimits(

@@ -9,6 +9,16 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
     startedAtMs: 1_700_000_000_000,
     dataTimesWrong: 0,
     clockTimesSet: 11,
+    members: {
+      listed: [{
+        id: "n1",
+        role: "voter",
+        peerAddress: "n1:1",
+        clientAddress: "n1:2",
+        version: "1",
+      }],
+      events: new Map([["joined", 12]]),
+    },
     raft: {
       leaderChanges: 21,
       elections: 22,

@@ -1,6 +1,6 @@
 /** A Replica without a log and peers. It applies commands immediately. Tests can set its answers. */
 
-import { ChangeNotifier, err, ok, type Result } from "../../src/base/mod.ts";
+import { ChangeNotifier, err, ok, type Result, Secret } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
@@ -13,6 +13,8 @@ import type {
   Backup,
   ClusterStatus,
   Failure,
+  MemberList,
+  MemberOperations,
   NodeMetrics,
   NodeStatus,
   Replica,
@@ -21,8 +23,12 @@ import { nativeHash } from "../../src/platform/mod.ts";
 import { snapshotFrames } from "../../src/storage/mod.ts";
 import { fakeMetrics } from "./fake_metrics.ts";
 
+const INVITED = { invitation: new Secret("keva1_0000"), expiresMs: 1 };
+const REMOVED = { isComplete: true, voters: ["n1"] };
+
 export class FakeReplica implements Replica {
   readonly id = "n1";
+  readonly hasJoined = false;
   /** If set, all calls fail with it. */
   failure: Failure | null = null;
   /** If set, all answers wait for it. */
@@ -126,6 +132,28 @@ export class FakeReplica implements Replica {
 
   authorise(authorised: ReadonlyMap<string, readonly Uint8Array[]>): void {
     this.authorised = authorised;
+  }
+
+  announceKey(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  readonly memberChanges = new ChangeNotifier();
+
+  memberList(): MemberList {
+    const members = this.metrics().members.listed;
+    return { cluster: "keva", leader: this.id, members, invitations: [] };
+  }
+
+  readonly memberOperations: MemberOperations = {
+    invite: (name) => this.#answer({ name, ...INVITED }),
+    remove: (name) => this.#answer({ name, ...REMOVED }),
+    replace: (name) => this.#answer({ name, ...INVITED, ...REMOVED }),
+    move: () => this.#answer(undefined),
+  };
+
+  #answer<T>(value: T): Promise<Result<T, Failure>> {
+    return Promise.resolve(this.failure === null ? ok(value) : err(this.failure));
   }
 
   renewals = 0;

@@ -7,19 +7,24 @@ import {
   assert,
   type Hash,
   LEVELS,
+  type Location,
   type Log,
   type Network,
+  peerAddressOf,
   type Result,
   utf8,
 } from "../../src/base/mod.ts";
 import { type BackupPlan, openStore } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
-import { type Failure, type Node, type NodeMember, startNode } from "../../src/node/mod.ts";
+import { parseInvitation } from "../../src/members/mod.ts";
+import type { Seed } from "../../src/node/members/seeds.ts";
+import { type Failure, joinCluster, type Node, startNode } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
 import { SimHost } from "./sim_host.ts";
 import { SimNetwork } from "./sim_network.ts";
+import { simEndpoint } from "./sim_secure_network.ts";
 import type { Conditions } from "./sim_socket.ts";
 import { VirtualClock } from "./virtual_clock.ts";
 
@@ -30,6 +35,8 @@ export type SimClusterOptions = {
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
   readonly segmentBytes?: number;
+  readonly replaceAfterMs?: number;
+  readonly isKeyed?: boolean;
   readonly conditions?: Partial<Conditions>;
   /** Scheduled backups, each node to the directory `backup` on its own disk. */
   readonly backup?: Omit<BackupPlan, "store">;
@@ -51,7 +58,13 @@ export const ELECTION_TIMEOUT_MS = 1_000;
 export class SimCluster {
   readonly clock = new VirtualClock();
   readonly network: SimNetwork;
-  readonly ids: readonly string[];
+  /** The founders and the nodes that have joined, until they are scrapped. */
+  ids: readonly string[];
+  /** Of nodes that are not at their usual ports. The files of other nodes do not have them. */
+  readonly locations = new Map<string, Location>();
+  /** Of nodes with keys. */
+  readonly keys = new Map<string, Uint8Array>();
+  seeds: readonly Seed[] = [];
   /** The log lines of each node. */
   readonly logged = new Map<string, string[]>();
   /** The highest level that a node supports, if it is not that of this version. */
@@ -59,6 +72,9 @@ export class SimCluster {
   /** The reasons of nodes that stopped by themselves. */
   readonly halted = new Map<string, string>();
   readonly #options: SimClusterOptions;
+  readonly #founders: readonly string[];
+  /** The names of founders whose machines were replaced, and of all later nodes. */
+  readonly #newcomers = new Set<string>();
   readonly #random: SeededRandom;
   readonly #hash: Hash = nativeHash();
   readonly #disks = new Map<string, SimDisk>();
@@ -69,7 +85,7 @@ export class SimCluster {
     this.#options = options;
     this.#random = new SeededRandom(options.seed ?? 1);
     this.network = new SimNetwork(this.clock, this.#random, options.conditions);
-    this.ids = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`);
+    this.ids = this.#founders = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`);
     for (const id of this.ids) this.#setDisk(id, new SimDisk());
   }
 
@@ -78,6 +94,9 @@ export class SimCluster {
     const cluster = new SimCluster(options);
     for (const id of cluster.ids) await cluster.start(id);
     await cluster.ready();
+    await cluster.clock.until(() =>
+      cluster.ids.every((id) => cluster.node(id).status().bookRevision !== undefined)
+    );
     return cluster;
   }
 
@@ -123,12 +142,8 @@ export class SimCluster {
 
   /** Starts a node. Virtual time must advance until the promise settles. */
   async launch(id: string): Promise<Result<Node, { reason: string }>> {
-    const host = new SimHost({
-      clock: this.clock,
-      disk: this.disk(id),
-      network: this.#tapped(id, this.network.on(id)),
-    });
-    this.#hosts.set(id, host);
+    const host = this.#newHost(id);
+    const others = this.#newcomers.has(id) ? [] : this.#founders.filter((other) => other !== id);
     const { clock, disk, network, process } = host;
     const [random, hash, log] = [this.#random, this.#hash, this.#log(id)];
     const { backup } = this.#options;
@@ -144,7 +159,20 @@ export class SimCluster {
       version: "test",
       levelMax: this.levelMax.get(id) ?? LEVELS.max,
       clusterName: "sim",
-      members: this.ids.map(member),
+      members: [
+        ...others.map((id) => ({ id, location: usualLocation(id) })),
+        { id, location: this.locationOf(id) },
+      ].sort((a, b) => a.id < b.id ? -1 : 1),
+      seeds: this.seeds,
+      replaceAfterMs: this.#options.replaceAfterMs,
+      ...this.#options.isKeyed && {
+        keys: {
+          endpoint: simEndpoint(network, this.#keyOf(id)),
+          own: this.#keyOf(id),
+          authorised: new Map([id, ...others].map((one) => [one, [hash.sha256(utf8(one))]])),
+          publicKeyOf: (secret) => hash.sha256(secret),
+        },
+      },
       directory: "data",
       timing: {
         electionTimeoutMs: this.electionTimeoutMs,
@@ -165,6 +193,63 @@ export class SimCluster {
     if (node.ok) this.#nodes.set(id, node.value);
     else host.end();
     return node;
+  }
+
+  /**
+   * Asks for a new node to be admitted, but does not start it. `id` names its machine. Virtual time
+   * must advance until the promise settles.
+   */
+  async join(
+    id: string,
+    text: string,
+    { isSpare = false, timeoutMs = 10_000, location = this.locationOf(id) } = {},
+  ): Promise<Result<void, { reason: string }>> {
+    const [random, hash] = [this.#random, this.#hash];
+    const invitation = parseInvitation(hash, text);
+    assert(invitation.ok, "an invitation is valid");
+    if (!this.#disks.has(id)) this.#setDisk(id, new SimDisk());
+    this.#newcomers.add(id);
+    if (!this.keys.has(id)) this.keys.set(id, random.bytes(32));
+    const { clock, disk, network, process } = this.#newHost(id);
+    const invited = simEndpoint(network, hash.sha256(invitation.value.secret));
+    const joined = await joinCluster({
+      ports: { clock, disk, network, process, random, hash, log: this.#log(id) },
+      invitation: invitation.value,
+      directory: "data",
+      location,
+      listen: peerAddressOf(this.locationOf(id)),
+      seeds: this.seeds,
+      version: "test",
+      isSpare,
+      timeoutMs,
+      ...this.#options.isKeyed && { keys: { own: this.#keyOf(id), invited } },
+    });
+    this.ended(id);
+    if (joined.ok && !this.ids.includes(id)) this.ids = [...this.ids, id];
+    return joined;
+  }
+
+  /** The machine is gone, with its disk and its key. */
+  scrap(id: string): void {
+    this.ended(id);
+    this.wipe(id);
+    this.ids = this.ids.filter((other) => other !== id);
+    for (const map of [this.keys, this.levelMax, this.halted]) map.delete(id);
+  }
+
+  locationOf(id: string): Location {
+    return this.locations.get(id) ?? usualLocation(id);
+  }
+
+  #keyOf(id: string): Uint8Array {
+    return this.keys.get(id) ?? this.#hash.sha256(utf8(id));
+  }
+
+  #newHost(id: string): SimHost {
+    const network = this.#tapped(id, this.network.on(id));
+    const host = new SimHost({ clock: this.clock, disk: this.disk(id), network });
+    this.#hosts.set(id, host);
+    return host;
   }
 
   /** Power failure: the process ends, and its disk loses data that was not synced. */
@@ -310,11 +395,6 @@ export class SimCluster {
   }
 }
 
-function member(id: string): NodeMember {
-  return {
-    id,
-    peer: `${id}:1`,
-    client: `${id}:2`,
-    peerAddress: { host: id, port: 1 },
-  };
+function usualLocation(id: string): Location {
+  return { host: id, peerPort: 1, userPort: 2 };
 }

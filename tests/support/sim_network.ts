@@ -61,6 +61,10 @@ export class SimNetwork {
     return route;
   }
 
+  get routes(): Iterable<Route> {
+    return this.#routes.values();
+  }
+
   /** Delays all bytes between groups of hosts until `heal`. */
   partition(...groups: readonly (readonly string[])[]): void {
     for (const from of groups) {

@@ -1,7 +1,7 @@
-/** The members of the cluster, their upgrade, and the keys by which they know each other. */
+/** The status of the members, their upgrade, and the keys by which they know each other. */
 
 import * as z from "zod";
-import type { Caller, Service } from "../../service/mod.ts";
+import { type Caller, MEMBER_ROLES, type Service } from "../../service/mod.ts";
 import type { Request } from "./request.ts";
 import { type Response, resultResponse } from "./response.ts";
 import { json, RECORD_ERRORS, type Route, success } from "./route.ts";
@@ -37,6 +37,8 @@ const clusterAnswer = z.strictObject({
     id: text,
     peerAddress: text,
     clientAddress: text,
+    role: z.enum(MEMBER_ROLES).optional(),
+    isVoter: z.boolean().optional(),
     reachable: z.boolean(),
     lag: count.nullable(),
     status: status.optional(),

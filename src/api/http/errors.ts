@@ -114,6 +114,8 @@ const TABLE = {
     "Not all nodes have the new version",
     "Start all nodes with the new version, then finish the upgrade again.",
   ),
+  memberUnknown: row(404, "There is no such member", "Nothing was changed."),
+  memberRefused: row(409, "The members cannot be changed in this way", "Nothing was changed."),
   nodeElsewhere: row(
     421,
     "The request is for another node",
@@ -140,6 +142,7 @@ const TABLE = {
   overloaded: row(503, "The node has too much to do", RETRY),
   leaderChanged: row(503, "Leadership changed meanwhile", RETRY),
   timeout: row(503, "The cluster did not answer in time", RETRY),
+  joining: row(503, "The node does not have the data yet", "Send the request to another node."),
   stopping: row(503, "The node is shutting down", "Send the request to another node."),
   dataWrong: row(503, "The data of this node is wrong", "Send the request to another node."),
   diskFull: row(

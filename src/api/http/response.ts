@@ -32,6 +32,7 @@ const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 export const REPLAYED = "Idempotency-Replayed";
 /** Without this, nginx would buffer the response instead of passing it on at once. */
 export const UNBUFFERED = { "X-Accel-Buffering": "no" } as const;
+export const EVENT_HEADERS = { "Content-Type": "text/event-stream", ...UNBUFFERED };
 const PROBLEM_TYPE = "application/problem+json";
 
 export function jsonResponse(value: unknown): Response {

@@ -90,7 +90,7 @@ export function textParameter(description: string, example: string): ParameterDo
 
 /** Errors that several routes have in common. */
 export const READ_ERRORS: readonly ErrorCode[] = [
-  ...["noLeader", "overloaded", "timeout", "stopping", "dataWrong"] as const,
+  ...["noLeader", "overloaded", "timeout", "joining", "stopping", "dataWrong"] as const,
 ];
 export const WRITE_ERRORS: readonly ErrorCode[] = [
   ...READ_ERRORS,

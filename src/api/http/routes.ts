@@ -9,6 +9,7 @@ import { dkvRoutes } from "./dkv_routes.ts";
 import { healthRoutes } from "./health_routes.ts";
 import { keyRoutes } from "./key_routes.ts";
 import { listRoute } from "./list_route.ts";
+import { memberRoutes } from "./member_routes.ts";
 import { openApiDocument } from "./openapi.ts";
 import { policyRoutes } from "./policy_routes.ts";
 import { requestRoute } from "./request_route.ts";
@@ -27,6 +28,7 @@ export const routes: readonly Route[] = [
   backupRoute,
   ...clusterRoutes,
   ...drainRoutes,
+  ...memberRoutes,
   ...tokenRoutes,
   ...policyRoutes,
   ...healthRoutes,

@@ -32,7 +32,7 @@ import {
   wrong,
 } from "./parameters.ts";
 import type { Request } from "./request.ts";
-import { problemResponse, type Response, type ResponseStream, UNBUFFERED } from "./response.ts";
+import { EVENT_HEADERS, problemResponse, type Response, type ResponseStream } from "./response.ts";
 import { READ_ERRORS, type Route, success, textParameter } from "./route.ts";
 import { type Parameters, quote, type Target } from "./target.ts";
 
@@ -67,7 +67,6 @@ export const watchRoute: Route = {
   errors: [...READ_ERRORS, "keyTooLong"],
 };
 
-const HEADERS = { "Content-Type": "text/event-stream", ...UNBUFFERED };
 /** Makes a browser reconnect after 1 s; its default is 3 s. */
 const RETRY_LINE = "retry: 1000\n";
 /**
@@ -98,8 +97,8 @@ async function watchKeys(
     return problemResponse(refused);
   }
   const headers = initial || after !== undefined || refused !== null
-    ? HEADERS
-    : { ...HEADERS, "Keva-Revision": String(stream.revision) };
+    ? EVENT_HEADERS
+    : { ...EVENT_HEADERS, "Keva-Revision": String(stream.revision) };
   return { status: 200, headers, body: null, stream };
 }
 

@@ -1,6 +1,6 @@
 /** The metrics of a node. */
 
-import type { NodeMetrics } from "../../service/mod.ts";
+import { MEMBER_EVENTS, MEMBER_ROLES, type NodeMetrics } from "../../service/mod.ts";
 import { counter, type Family, gauge, histogram, type Sample, seconds } from "./family.ts";
 
 export function nodeFamilies(metrics: NodeMetrics): Family[] {
@@ -8,6 +8,7 @@ export function nodeFamilies(metrics: NodeMetrics): Family[] {
     ...stateFamilies(metrics),
     ...clockFamilies(metrics),
     ...raftFamilies(metrics),
+    ...memberFamilies(metrics),
     ...requestFamilies(metrics),
     ...walFamilies(metrics),
     ...snapshotFamilies(metrics),
@@ -53,6 +54,24 @@ function stateFamilies({ status, dataTimesWrong }: NodeMetrics): Family[] {
     gauge("keva_items", "Items in the state machine.", status.items),
     gauge("keva_disk_free_bytes", "Free space for the data directory.", status.diskFreeBytes),
     gauge("keva_disk_full", "Whether the log waits for disk space.", flag(status.diskFull)),
+  ];
+}
+
+function memberFamilies({ members: { listed, events } }: NodeMetrics): Family[] {
+  return [
+    gauge(
+      "keva_members",
+      "Members of the cluster with each role.",
+      MEMBER_ROLES.map((role) => ({
+        labels: { role },
+        value: listed.filter((member) => member.role === role).length,
+      })),
+    ),
+    counter(
+      "keva_member_events_total",
+      "Changes of members that this node has seen.",
+      MEMBER_EVENTS.map((kind) => ({ labels: { kind }, value: events.get(kind) ?? 0 })),
+    ),
   ];
 }
 

@@ -67,8 +67,7 @@ export class Clients {
   }
 
   /** Reads all keys that were used, through all nodes in turn. */
-  async readAll(): Promise<void> {
-    const { nodes } = this.#options;
+  async readAll(nodes: readonly Node[]): Promise<void> {
     const left = [...new Set(this.recorder.history().map(({ key }) => key))];
     const worker = async (node: Node): Promise<void> => {
       const http = new HttpClient(node.userPort);

@@ -15,6 +15,7 @@ export function reportText(run: ChaosRun): string {
     `  without a known effect: ${countsText(run.failures)}`,
     `${done.flatMap(({ step }) => step.faults).length} faults in ${done.length} steps`,
     `  ${countsText(faultCounts(done))}`,
+    `${run.visits} joins and as many removals`,
     `longest stall of writes by kind, in ms`,
     `  ${countsText(stalls(run))}`,
     `longest recovery until all nodes were ready: ${ms(run.recoveryMsMax)}`,

@@ -14,6 +14,7 @@ import { Mesh } from "./mesh.ts";
 import { type Done, Nemesis } from "./nemesis.ts";
 import { FAULT_KINDS, plan } from "./plan.ts";
 import { checkedCount } from "./report.ts";
+import { Visitor } from "./visitor.ts";
 
 export type ChaosOptions = {
   /** How long faults occur. */
@@ -32,6 +33,8 @@ export type ChaosRun = {
   readonly verdict: Verdict;
   readonly checkMs: number;
   readonly done: readonly Done[];
+  /** How often a node has joined, become a voter and been removed. */
+  readonly visits: number;
   readonly acknowledgedAt: readonly number[];
   /** How many operations had no effect or an unknown effect, by reason. */
   readonly failures: ReadonlyMap<string, number>;
@@ -95,15 +98,17 @@ async function storm(
     smallDisk: hasSmallDisk ? cluster.node(SMALL_DISK_NODE) : null,
     say: options.say ?? (() => {}),
   });
-  const clients = new Clients({ nodes: cluster.nodes, random, perNode: CLIENTS_PER_NODE });
+  const visitor = new Visitor(cluster, random.fork());
+  const nodes = [...cluster.nodes, visitor.node];
+  const clients = new Clients({ nodes, random, perNode: CLIENTS_PER_NODE });
   const startedAt = performance.now();
   const { operations, faults } = options.atLeast ?? { operations: 0, faults: 0 };
   const isOver = (): boolean =>
     performance.now() >= startedAt + options.durationMs && nemesis.faults >= faults &&
     checkedCount(clients.recorder.history()) >= operations;
-  await Promise.race([nemesis.run(isOver), clients.failed]);
+  await Promise.race([Promise.all([nemesis.run(isOver), visitor.run(isOver)]), clients.failed]);
   await clients.stop();
-  await clients.readAll();
+  await clients.readAll(cluster.nodes);
   const durationMs = performance.now() - startedAt;
   const statuses = await cluster.settled();
   const [{ applied, digest }] = statuses as [typeof statuses[number]];
@@ -117,6 +122,7 @@ async function storm(
     verdict,
     checkMs: performance.now() - checkedFrom,
     done: nemesis.done,
+    visits: visitor.visits,
     acknowledgedAt: clients.acknowledgedAt,
     failures: clients.failures,
     recoveryMsMax: nemesis.recoveryMsMax,

@@ -24,7 +24,10 @@ export type ClusterOptions = {
   readonly addresses?: readonly string[];
   /** Data directories of nodes that are not in the temporary directory. */
   readonly dataOf?: Readonly<Record<string, string>>;
-  /** Returns the port of a proxy through which `from` connects to `to`. */
+  /**
+   * Returns the port of a proxy through which `from` connects to `to`. So that no link avoids its
+   * proxy, each node puts an address into the address book at which it does not listen.
+   */
   readonly dialed?: (from: Node, to: Node) => number;
   /** The limit of open files for each node. By default it is that of this process. */
   readonly openFilesMax?: number;
@@ -39,6 +42,7 @@ export type ClusterOptions = {
 };
 
 const LOCAL = "127.0.0.1";
+const UNUSED_ADDRESS = "127.0.0.9";
 
 type NodePlace = {
   readonly binary: string;
@@ -48,9 +52,9 @@ type NodePlace = {
   readonly data: string;
   readonly cwd: string;
   readonly configFile: string;
-  readonly openFilesMax: number | undefined;
-  readonly tls: ClientTls | undefined;
-  readonly user: number | undefined;
+  readonly openFilesMax?: number | undefined;
+  readonly tls?: ClientTls | undefined;
+  readonly user?: number | undefined;
 };
 
 /** A node with its files, ports and process. */
@@ -67,7 +71,7 @@ export class Node {
   /** The processes before the last restart, for their logs. */
   readonly former: RunningProcess[] = [];
   readonly #cwd: string;
-  readonly #configFile: string;
+  #configFile: string;
   readonly #openFilesMax: number | undefined;
   readonly #user: number | undefined;
 
@@ -82,6 +86,15 @@ export class Node {
     this.#openFilesMax = place.openFilesMax;
     this.#user = place.user;
     this.client = new HttpClient(this.userPort, this.address, place.tls);
+  }
+
+  get endpoint(): string {
+    return `${this.address}:${this.userPort}`;
+  }
+
+  /** As `keva join --listen` takes it. */
+  get location(): string {
+    return `${this.address}:${this.peerPort},${this.endpoint}`;
   }
 
   get isRunning(): boolean {
@@ -100,10 +113,20 @@ export class Node {
 
   /** Starts a process with this node's identity, but with another data directory. */
   startElsewhere(data: string, more: readonly string[] = []): RunningProcess {
+    return this.run(["serve", "-c", this.#configFile, "-i", this.name, "-w", data, ...more]);
+  }
+
+  /** Starts `keva join`. Later starts use the configuration that it writes. */
+  join(invitation: string, more: readonly string[] = []): RunningProcess {
+    this.#configFile = `${this.data}/keva.toml`;
+    return this.run(["join", invitation, "--listen", this.location, "-w", this.data, ...more]);
+  }
+
+  /** Starts the process of this node with any arguments. */
+  run(args: readonly string[]): RunningProcess {
     if (this.isRunning) throw new Error(`${this.name} runs already`);
     if (this.process !== null) this.former.push(this.process);
     this.client.close();
-    const args = ["serve", "-c", this.#configFile, "-i", this.name, "-w", data, ...more];
     const [command, ...rest] = this.#limited([this.binary, ...args]) as [string, ...string[]];
     return this.process = new RunningProcess(command, {
       args: rest,
@@ -171,7 +194,9 @@ export class Node {
 export class Cluster {
   readonly binary: string;
   readonly directory: string;
+  /** The founders. */
   readonly nodes: readonly Node[];
+  readonly newcomers: Node[] = [];
 
   constructor(directory: string, options: ClusterOptions) {
     this.binary = options.binary ?? BINARY;
@@ -201,13 +226,24 @@ export class Cluster {
     }
   }
 
+  /** Ports and a directory for a node that is to join. */
+  newcomer(name: string): Node {
+    const { binary, directory: cwd } = this;
+    const ports = freePorts(2) as [number, number];
+    const data = `${cwd}/${name}`;
+    const configFile = `${data}/keva.toml`;
+    const node = new Node({ binary, name, address: LOCAL, ports, data, cwd, configFile });
+    this.newcomers.push(node);
+    return node;
+  }
+
   get configFile(): string {
     return `${this.directory}/keva.toml`;
   }
 
   /** All user ports, in the format of `--endpoints`. */
   get endpoints(): string {
-    return this.nodes.map(({ address, userPort }) => `${address}:${userPort}`).join(",");
+    return this.nodes.map(({ endpoint }) => endpoint).join(",");
   }
 
   get running(): Node[] {
@@ -279,7 +315,7 @@ export class Cluster {
   }
 
   logs(): string {
-    return this.nodes.flatMap(({ name, former, process }) =>
+    return [...this.nodes, ...this.newcomers].flatMap(({ name, former, process }) =>
       [...former, ...(process === null ? [] : [process])].flatMap(({ lines, pid }) => [
         `--- ${name} (process ${pid})`,
         ...lines.slice(-60),
@@ -288,7 +324,7 @@ export class Cluster {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.nodes.map(async (node) => {
+    await Promise.all([...this.nodes, ...this.newcomers].map(async (node) => {
       node.client.close();
       if (node.process !== null) await node.process.kill();
     }));
@@ -348,13 +384,15 @@ export async function withCluster(
 function configText(nodes: readonly Node[], options: ClusterOptions, reader?: Node): string {
   const { waitTime, settings, dialed } = options;
   const tables = nodes.map((node) => {
-    const { name, address, peerPort, userPort } = node;
+    const { name, peerPort, userPort } = node;
+    const address = node === reader ? UNUSED_ADDRESS : node.address;
     const isProxied = reader !== undefined && reader !== node && dialed !== undefined;
     return `[[node]]\nidentity = "${name}"\naddress = "${address}"\n` +
       `keva_port = ${isProxied ? dialed(reader, node) : peerPort}\n` +
       `user_port = ${userPort}\nwait_time = ${waitTime ?? 1}\n`;
   });
-  return [settings ?? "", ...tables].join("\n");
+  const listen = reader === undefined ? [] : [`[network]\nlisten = "${reader.address}"\n`];
+  return [settings ?? "", ...listen, ...tables].join("\n");
 }
 
 /**

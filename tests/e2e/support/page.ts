@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../../tools/paths.ts";
 import { BINARY, type Cluster, type Node } from "./cluster.ts";
 import { textOf } from "./kv.ts";
-import { output } from "./process.ts";
+import { output, type RunningProcess } from "./process.ts";
 import { commandsOf } from "./readme.ts";
 
 export type Typed = { readonly code: number; readonly stdout: string; readonly stderr: string };
@@ -72,12 +72,18 @@ export class Operator {
     return { code, stdout: textOf(stdout), stderr };
   }
 
+  /** Starts a command that runs the node. */
+  start(command: string): RunningProcess {
+    return this.#node.run(this.#here(command).split(/\s+/).slice(1));
+  }
+
   /** Replaces the host, directories and ports of the manual by those of the test. */
   #here(command: string): string {
     const { name, address, userPort, data } = this.#node;
     return command
       .replaceAll("/etc/keva", this.#cluster.directory)
       .replaceAll("/var/lib/keva", data)
+      .replace(/host\d:3811,host\d:3801/, this.#node.location)
       .replaceAll("host1:3801", `${address}:${userPort}`)
       .replaceAll("host1", name)
       .replaceAll("keva: ", `${SERVICE_USER}:${SERVICE_USER} `);

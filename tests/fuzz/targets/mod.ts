@@ -5,6 +5,7 @@ import { config } from "./config.ts";
 import { requests, targets } from "./http.ts";
 import { authorisedKeys, privateKeys } from "./keys.ts";
 import { commands, images, memberships, outcomes, replies } from "./kv.ts";
+import { calls, invitations } from "./members.ts";
 import { greetings, peerFrames, peerMessages } from "./peers.ts";
 import { policies } from "./policies.ts";
 import { tokens } from "./tokens.ts";
@@ -21,6 +22,8 @@ export const TARGETS: readonly Target[] = [
   peerFrames,
   peerMessages,
   greetings,
+  calls,
+  invitations,
   replies,
   requests,
   targets,

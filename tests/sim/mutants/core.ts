@@ -194,7 +194,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "removed-voter-never-stands",
     story: "A voter never stands for election after it has appended its own removal.",
     ...of("core.ts"),
-    find: "return this.memberships.since(this.#commit).some((one) => isVoter(one, id, directory));",
+    find: "return this.memberships.since(this.#commit).some((one) => this.#votesIn(one));",
     replace: "return this.isVoter;",
   },
   {

@@ -1,6 +1,7 @@
 /** Every mutant, by the part of the product that has the mistake. */
 
 import { CORE_MUTANTS } from "./core.ts";
+import { MEMBER_MUTANTS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
@@ -11,4 +12,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...PROTOCOL_MUTANTS,
   ...CORE_MUTANTS,
   ...REPLICA_MUTANTS,
+  ...MEMBER_MUTANTS,
 ];

@@ -73,7 +73,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "drained-without-the-others",
     story: "A node is called safe to stop although other nodes lack acknowledged writes.",
-    ...of("node/drain.ts"),
+    ...of("node/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
   },

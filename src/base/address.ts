@@ -1,0 +1,120 @@
+/** The names and addresses of nodes, as text. */
+
+import type { Address } from "./ports.ts";
+import { err, ok, type Result } from "./result.ts";
+
+/** Underscores are allowed, because Docker Compose uses them in host names. */
+const LABEL = /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/;
+const NUMBER = /^(\d+|0x[0-9a-f]*)$/i;
+const NAME_LENGTH_MAX = 253;
+
+/** The address, for IPv6 without brackets. Null if it is not valid. */
+export function parseHost(text: string): string | null {
+  const bare = /^\[(?<inside>.*)\]$/.exec(text)?.groups?.["inside"];
+  if (bare !== undefined) return isIpv6(bare) ? bare : null;
+  if (isIpv6(text)) return text;
+  const name = withoutDot(text);
+  const labels = name.split(".");
+  // Systems convert "3801", "127.1" and "010.0.0.1" to unexpected IPv4 addresses.
+  if (labels.every((label) => NUMBER.test(label))) {
+    return isIpv4(text) ? text : null;
+  }
+  return name.length <= NAME_LENGTH_MAX && labels.every((label) => LABEL.test(label)) ? text : null;
+}
+
+/** Accepts only four decimal numbers, the notation to which URL parsers convert all others. */
+function isIpv4(text: string): boolean {
+  return /^[\d.]+$/.test(text) && URL.parse(`http://${text}`)?.hostname === text;
+}
+
+function isIpv6(text: string): boolean {
+  return /^[\da-f:.]+$/i.test(text) && URL.canParse(`http://[${text}]`);
+}
+
+/** The same result for all spellings of an address: lower case, without a dot at the end. */
+export function plainHost(host: string): string {
+  const name = withoutDot(host.toLowerCase());
+  return URL.parse(`http://[${name}]`)?.hostname.slice(1, -1) ?? name;
+}
+
+function withoutDot(name: string): string {
+  return name.endsWith(".") ? name.slice(0, -1) : name;
+}
+
+/**
+ * Whether only this machine can reach the address. For names, this is certain only if they are
+ * reserved for loopback (RFC 6761). The addresses of other names can change after the check.
+ */
+export function isLoopback(host: string): boolean {
+  const name = plainHost(host);
+  return name === "localhost" || name.endsWith(".localhost") || name === "::1" ||
+    /^::ffff:7f[0-9a-f]{2}:/.test(name) ||
+    (name.startsWith("127.") && isIpv4(name));
+}
+
+/** `host:port` as in a URL. */
+export function hostAndPort(host: string, port: number): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+export function isSameAddress(one: Address, other: Address): boolean {
+  return one.host === other.host && one.port === other.port;
+}
+
+/** `host` or `host:port`. Null if it is not valid. */
+export function parseAddress(
+  text: string,
+): { readonly host: string; readonly port?: number } | null {
+  const alone = parseHost(text.trim());
+  if (alone !== null) return { host: alone };
+  const [, name = "", digits] = /^(.*):(\d{1,5})$/.exec(text.trim()) ?? [];
+  const [host, port] = [parseHost(name), Number(digits)];
+  return host !== null && port >= 1 && port <= 65_535 ? { host, port } : null;
+}
+
+/** Where a node is reached. A host name stays a name, and is resolved for each connection. */
+export type Location = {
+  readonly host: string;
+  readonly peerPort: number;
+  readonly userPort: number;
+};
+
+export function peerAddressOf({ host, peerPort }: Location): Address {
+  return { host, port: peerPort };
+}
+
+/** As the command line takes it. */
+export function locationText({ host, peerPort, userPort }: Location): string {
+  return `${hostAndPort(host, peerPort)},${hostAndPort(host, userPort)}`;
+}
+
+export function isSameLocation(one: Location, other: Location): boolean {
+  return locationText(one).toLowerCase() === locationText(other).toLowerCase();
+}
+
+/** The reverse of {@link locationText}. The second host may be left out. */
+export function parseLocation(text: string): Result<Location, string> {
+  const [first = "", second = "", ...more] = text.split(",");
+  const peer = parseAddress(first);
+  const isPort = peer !== null && /^\s*\d+\s*$/.test(second);
+  const user = parseAddress(isPort ? hostAndPort(peer.host, Number(second)) : second);
+  if (peer?.port === undefined || user?.port === undefined || more.length > 0) {
+    return err("must be HOST:PORT,HOST:PORT, first for other nodes and then for clients");
+  }
+  if (plainHost(peer.host) !== plainHost(user.host) || peer.port === user.port) {
+    return err("must have one host and two different ports");
+  }
+  return ok({ host: peer.host, peerPort: peer.port, userPort: user.port });
+}
+
+/** A node can listen on such an address, but others cannot reach it there. */
+export function isWildcard(host: string): boolean {
+  return ["0.0.0.0", "::"].includes(plainHost(host));
+}
+
+export const NODE_NAME = "1 to 64 visible ASCII characters without spaces";
+
+/** Such a name can be used in logs, tables and directories. */
+export function isNodeName(text: string): boolean {
+  return /^[\x21-\x7e]{1,64}$/.test(text);
+}

@@ -1,0 +1,98 @@
+/**
+ * What nodes without a link ask and answer each other, in calls (`peers/call.ts`).
+ *
+ * ```
+ * introduction  kind u8 (1), location, flag u8, book if the flag is 1
+ * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version
+ * admission     kind u8 (3), book
+ * refusal       kind u8 (4), final u8, reason
+ * ```
+ */
+
+import {
+  type ByteReader,
+  ByteWriter,
+  decode,
+  DecodeError,
+  type Location,
+  type Result,
+} from "../base/mod.ts";
+import {
+  type Book,
+  type BookEntry,
+  readBook,
+  readKeys,
+  readLocation,
+  writeBook,
+  writeKeys,
+  writeLocation,
+} from "./book.ts";
+import { SECRET_BYTES } from "./invitation.ts";
+
+/** Where a node is, and the newest book that it knows. The answer is an introduction too. */
+export type Introduction = {
+  readonly kind: "introduction";
+  readonly location: Location;
+  readonly book: Book | null;
+};
+
+/** A new node asks to join. Its name and data directory are in the greeting of the call. */
+export type Application = Pick<BookEntry, "location" | "keys" | "version"> & {
+  readonly kind: "application";
+  readonly secret: Uint8Array;
+  readonly isSpare: boolean;
+};
+
+export type CallMessage =
+  | Introduction
+  | Application
+  | { readonly kind: "admission"; readonly book: Book }
+  /** `isFinal`: nothing was changed, and asking again would not help. */
+  | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string };
+
+const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4 } as const;
+/** What is in an application must fit into a record. */
+const APPLICATION_BYTES_MAX = 1024;
+
+export function encodeCall(message: CallMessage): Uint8Array {
+  const writer = new ByteWriter().u8(KINDS[message.kind]);
+  switch (message.kind) {
+    case "introduction":
+      writeLocation(writer, message.location).u8(Number(message.book !== null));
+      return (message.book === null ? writer : writeBook(writer, message.book)).finish();
+    case "application":
+      writeLocation(writer.raw(message.secret).u8(Number(message.isSpare)), message.location);
+      return writeKeys(writer, message.keys).text(message.version).finish();
+    case "admission":
+      return writeBook(writer, message.book).finish();
+    case "refusal":
+      return writer.u8(Number(message.isFinal)).text(message.reason).finish();
+  }
+}
+
+export function decodeCall(bytes: Uint8Array): Result<CallMessage, string> {
+  return decode(bytes, readCall);
+}
+
+function readCall(reader: ByteReader): CallMessage {
+  switch (reader.tag(Object.values(KINDS), "kind of call")) {
+    case KINDS.introduction: {
+      const location = readLocation(reader);
+      return { kind: "introduction", location, book: reader.flag() ? readBook(reader) : null };
+    }
+    case KINDS.application:
+      if (reader.remaining > APPLICATION_BYTES_MAX) throw new DecodeError("application too long");
+      return {
+        kind: "application",
+        secret: reader.raw(SECRET_BYTES),
+        isSpare: reader.flag(),
+        location: readLocation(reader),
+        keys: readKeys(reader),
+        version: reader.text(),
+      };
+    case KINDS.admission:
+      return { kind: "admission", book: readBook(reader) };
+    default:
+      return { kind: "refusal", isFinal: reader.flag(), reason: reader.text() };
+  }
+}

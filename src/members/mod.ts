@@ -1,0 +1,15 @@
+/**
+ * Layer 2: the members of a cluster, as data and rules.
+ *
+ * Duty: the address book and the invitations, in the replicated state, in calls between nodes and as
+ * text; and the rules by which Raft's membership follows the address book.
+ * Invariants: pure and synchronous; numbered M1… in the files that maintain them.
+ * May import: base, raft, kv.
+ */
+
+export * from "./book.ts";
+export * from "./calls.ts";
+export * from "./invitation.ts";
+export * from "./list.ts";
+export * from "./records.ts";
+export * from "./rules.ts";

@@ -1,0 +1,152 @@
+/**
+ * The address book and the invitations as records of the replicated state.
+ *
+ * Invariant M3: every change checks and rewrites the head record, whose revision is that of the book.
+ * So a change takes effect only if nothing has changed since it was planned.
+ */
+
+import {
+  assert,
+  type ByteReader,
+  ByteWriter,
+  decode,
+  limits,
+  type PublicKeyBytes,
+} from "../base/mod.ts";
+import type { KvState, Mutation, StateRecord, Write } from "../kv/mod.ts";
+import type { NodeId } from "../raft/mod.ts";
+import {
+  type Book,
+  type BookEntry,
+  readBookEntry,
+  readKeys,
+  writeBookEntry,
+  writeKeys,
+} from "./book.ts";
+
+/** The first level with an address book. */
+export const BOOK_LEVEL = 2;
+
+const HEAD = { of: "setting", name: "members" } as const;
+
+export type StoredInvitation = {
+  /** SHA-256 of its secret, in hexadecimal. */
+  readonly hash: string;
+  readonly name: NodeId;
+  /** In cluster time; 0 if it was withdrawn. */
+  readonly expiresMs: number;
+  /** The public key that belongs to its secret; none in a cluster without keys. */
+  readonly keys: readonly PublicKeyBytes[];
+  readonly usedBy: { readonly directory: string; readonly host: string } | null;
+};
+
+export type StoredBook = Book & {
+  /** The id of the cluster, in hexadecimal. */
+  readonly cluster: string;
+  /** The latest removed members, oldest first, with the revisions of their removals. */
+  readonly removed: readonly (BookEntry & { readonly revision: number })[];
+  /** Oldest first. Used and expired ones stay for a while, so that a refusal can say why. */
+  readonly invitations: readonly StoredInvitation[];
+};
+
+/** New or changed parts of a book. */
+export type BookChange = {
+  readonly entries?: readonly BookEntry[];
+  readonly invitations?: readonly StoredInvitation[];
+};
+
+/** Null if there is none yet. A restored cluster has the book of the old one, which does not count. */
+export function storedBook(state: KvState, cluster: string): StoredBook | null {
+  const record = state.record(HEAD.of, HEAD.name);
+  if (record === undefined) return null;
+  const head = bodyOf(record, (reader) => ({ cluster: reader.text(), origin: reader.text() }));
+  if (head.cluster !== cluster) return null;
+  const all = oldestFirst(state.records("member"))
+    .map((one) => ({ ...bodyOf(one, readBookEntry), revision: one.revision }));
+  return {
+    ...head,
+    revision: record.revision,
+    entries: all.filter(({ goal }) => goal !== "removed").sort((a, b) => a.id < b.id ? -1 : 1),
+    removed: all.filter(({ goal }) => goal === "removed"),
+    invitations: oldestFirst(state.records("invitation"))
+      .map((one) => ({ hash: one.name, ...bodyOf(one, readInvitation) })),
+  };
+}
+
+/**
+ * The next command on the way to the first book of a cluster. In a restored cluster, the first
+ * commands delete the records of the old one.
+ */
+export function foundingCommand(
+  state: KvState,
+  book: Pick<StoredBook, "cluster" | "origin" | "entries">,
+): Write {
+  const revision = state.record(HEAD.of, HEAD.name)?.revision ?? 0;
+  const old = [...state.records("member"), ...state.records("invitation")];
+  if (old.length === 0) {
+    return changeCommand({ ...book, revision, removed: [], invitations: [] }, book);
+  }
+  return {
+    checks: [{ kind: "record", ...HEAD, revision }],
+    mutations: old.slice(0, limits.operationsPerCommandMax - 1)
+      .map(({ kind, name }) => ({ kind: "deleteRecord", of: kind, name })),
+  };
+}
+
+/** Also deletes the oldest removed members and invitations above their limits. */
+export function changeCommand(book: StoredBook, change: BookChange): Write {
+  const { entries = [], invitations = [] } = change;
+  const head = new ByteWriter().text(book.cluster).text(book.origin).finish();
+  const mutations: Mutation[] = [{ kind: "setRecord", ...HEAD, body: head }];
+  for (const { directory } of book.removed.slice(0, -limits.removedMembersMax)) {
+    mutations.push({ kind: "deleteRecord", of: "member", name: directory });
+  }
+  for (const { hash } of book.invitations.slice(0, -limits.invitationsMax)) {
+    mutations.push({ kind: "deleteRecord", of: "invitation", name: hash });
+  }
+  for (const entry of entries) {
+    const body = writeBookEntry(new ByteWriter(), entry).finish();
+    mutations.push({ kind: "setRecord", of: "member", name: entry.directory, body });
+  }
+  for (const invitation of invitations) {
+    const body = invitationBody(invitation);
+    mutations.push({ kind: "setRecord", of: "invitation", name: invitation.hash, body });
+  }
+  return { checks: [{ kind: "record", ...HEAD, revision: book.revision }], mutations };
+}
+
+/** The invitations that can still be used at `nowMs`. */
+export function openInvitations(book: StoredBook, nowMs: number): StoredInvitation[] {
+  return book.invitations.filter(({ usedBy, expiresMs }) => usedBy === null && nowMs < expiresMs);
+}
+
+/** Whether a node has ever joined this cluster, or was told to leave it. */
+export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
+  return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
+}
+
+function invitationBody({ name, expiresMs, keys, usedBy }: StoredInvitation): Uint8Array {
+  const writer = writeKeys(new ByteWriter().text(name).u64(expiresMs), keys);
+  writer.u8(Number(usedBy !== null));
+  if (usedBy !== null) writer.text(usedBy.directory).text(usedBy.host);
+  return writer.finish();
+}
+
+function readInvitation(reader: ByteReader): Omit<StoredInvitation, "hash"> {
+  return {
+    name: reader.text(),
+    expiresMs: reader.u64(),
+    keys: readKeys(reader),
+    usedBy: reader.flag() ? { directory: reader.text(), host: reader.text() } : null,
+  };
+}
+
+function oldestFirst(records: StateRecord[]): StateRecord[] {
+  return records.sort((a, b) => a.revision - b.revision);
+}
+
+function bodyOf<T>(record: StateRecord, read: (reader: ByteReader) => T): T {
+  const body = decode(record.body, read);
+  assert(body.ok, "only this file writes the records of the address book");
+  return body.value;
+}

@@ -1,0 +1,114 @@
+/**
+ * Which changes of members are allowed, and the steps by which Raft's membership follows the book.
+ *
+ * Invariants:
+ * - M4 the voters change only if a majority of the new voters is up and has stored the book. So
+ *   writes continue, and after a restart these voters can find each other.
+ * - M5 a member leaves the book only after Raft has committed that it is no voter.
+ */
+
+import { listText } from "../base/mod.ts";
+import { isVoter, majority, type Member, type Membership, type NodeId } from "../raft/mod.ts";
+import { type Book, type BookEntry, entryOf, lists } from "./book.ts";
+
+/** What the leader knows. Book and membership are committed. */
+export type Situation = {
+  readonly book: Book;
+  readonly membership: Membership;
+  readonly leader: NodeId;
+  /** Members that are up, can store entries, and have all data and the book. */
+  readonly ready: ReadonlySet<NodeId>;
+  /** Leaving members that are still answering their clients. */
+  readonly finishing: ReadonlySet<NodeId>;
+};
+
+export type Step =
+  | { readonly kind: "change"; readonly membership: Membership }
+  /** The leader is leaving, so one of these voters must take over. */
+  | { readonly kind: "handOver"; readonly to: readonly NodeId[] }
+  | { readonly kind: "remove"; readonly entry: BookEntry };
+
+/** Whether the membership is what the book asks for. */
+export function isSettled(book: Book, membership: Membership): boolean {
+  return nextLearners(book, membership) === null &&
+    book.entries.every(({ id, goal }) =>
+      goal === "spare" || (goal === "voter" && isVoter(membership, id))
+    );
+}
+
+/** Null if nothing is left to do, or nothing can be done now. */
+export function nextStep({ book, membership, leader, ready, finishing }: Situation): Step | null {
+  const { voters, learners } = membership;
+  const next = nextLearners(book, membership);
+  if (next !== null) return change(voters, next);
+  const hasMajority = (members: readonly Member[]) =>
+    members.filter(({ id }) => ready.has(id)).length >= majority(members.length);
+  const goalOf = ({ id }: Member) => entryOf(book, id)?.goal;
+  // Promotions come first, so that a spare replaces a voter without a moment with fewer voters.
+  for (const learner of learners) {
+    const isDue = goalOf(learner) === "voter" && ready.has(learner.id);
+    const more = [...voters, learner];
+    if (isDue && hasMajority(more)) return change(more, without(learners, learner));
+  }
+  for (const entry of book.entries.filter(({ goal }) => goal === "leaving")) {
+    if (!isVoter(membership, entry.id)) {
+      if (finishing.has(entry.id)) continue;
+      return { kind: "remove", entry };
+    }
+    const fewer = without(voters, entry);
+    if (!hasMajority(fewer)) continue;
+    // As a learner it still gets the log, which it needs to answer its open requests.
+    if (entry.id !== leader) return change(fewer, [...learners, entry]);
+    const to = fewer.filter((one) => ready.has(one.id) && goalOf(one) === "voter");
+    if (to.length > 0) return { kind: "handOver", to: to.map(({ id }) => id) };
+  }
+  return null;
+}
+
+/**
+ * Null if the learners are right. Old ones go before new ones come: if both had the same name, a
+ * message for the old node could reach the new one.
+ */
+function nextLearners(book: Book, { voters, learners }: Membership): readonly Member[] | null {
+  const kept = learners.filter((learner) => lists(book, learner));
+  if (kept.length < learners.length) return kept;
+  const all = book.entries.filter(({ id }) => !voters.some((voter) => voter.id === id));
+  return all.length > learners.length ? all : null;
+}
+
+function change(voters: readonly Member[], learners: readonly Member[]): Step {
+  return { kind: "change", membership: { voters, learners } };
+}
+
+function without(members: readonly Member[], { id }: Member): Member[] {
+  return members.filter((member) => member.id !== id);
+}
+
+export type RemovalFacts = Pick<Situation, "book" | "membership"> & {
+  /** Why members cannot help to store writes, as in "cannot be reached". */
+  readonly lacks: ReadonlyMap<NodeId, string>;
+};
+
+/** Why `id` must not be removed now, as the rest of a sentence; null if it may be. */
+export function refuseRemoval(
+  id: NodeId,
+  { book, membership, lacks }: RemovalFacts,
+): string | null {
+  if (!isVoter(membership, id)) return null;
+  const others = membership.voters.map((voter) => voter.id).filter((voter) => voter !== id);
+  const leaving = others.filter((voter) => entryOf(book, voter)?.goal !== "voter");
+  const staying = others.filter((voter) => !leaving.includes(voter));
+  if (staying.length === 0) return "it is the last voter; let another node join first";
+  // A failed voter may be what keeps the other one from leaving, so it can always be removed.
+  if (leaving.length > 0 && !lacks.has(id)) {
+    return `${listText(leaving)} is still being removed, and voters leave one at a time`;
+  }
+  const down = staying.filter((voter) => lacks.has(voter));
+  const up = staying.length - down.length;
+  if (up >= majority(staying.length)) return null;
+  return `${listText(down.map((voter) => `${voter} ${lacks.get(voter)}`))}, so ${up} of the ` +
+    `${staying.length} remaining voters would be up, and writes need ${
+      majority(staying.length)
+    }; ` +
+    `bring back or remove ${listText(down)} first`;
+}

@@ -1,0 +1,224 @@
+/**
+ * The newest address book that this node knows, and what follows from it for the links: which peers
+ * there are, where to dial them, and with which keys. Until the cluster has a book, all of this comes
+ * from the configuration.
+ *
+ * Invariant N6: every link leads to a member with its recorded data directory. While none is
+ * recorded, it leads to the first directory that was seen. A node with a member's name but another
+ * directory has lost votes and acknowledgements that others rely on.
+ */
+
+import {
+  type Address,
+  hex,
+  isSameAddress,
+  isSameLocation,
+  locationText,
+  peerAddressOf,
+  type PublicKeyBytes,
+} from "../../base/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
+import {
+  type Book,
+  type BookEntry,
+  decodeBook,
+  encodeBook,
+  entryOf,
+  lists,
+  type StoredBook,
+  storedBook,
+} from "../../members/mod.ts";
+import type { Authorised, Peers } from "../../peers/mod.ts";
+import { type Member, memberOf, type Membership } from "../../raft/mod.ts";
+import { type Identity, readMembersFile, writeMembersFile } from "../../storage/mod.ts";
+import type { NodeOptions } from "../options.ts";
+
+const STORE_RETRY_MS = 1_000;
+
+export class AddressBook {
+  readonly self: Member;
+  /** The id of the cluster, in hexadecimal. */
+  readonly cluster: string;
+  /** Called when peers, addresses or keys may have changed. */
+  onChange = (): void => {};
+  readonly #node: NodeOptions;
+  #newest: Book | null = null;
+  /** The empty book that says that this node was removed. */
+  #removal: Book | null = null;
+  #applied: StoredBook | null = null;
+  #recordsVersion = -1;
+  #storedRevision = 0;
+  #storing: Promise<void> | null = null;
+  #storeAt = 0;
+  #keysInFiles: Authorised;
+  /** Where members were found by a call, by their data directories. */
+  readonly #found = new Map<string, Address>();
+
+  constructor(node: NodeOptions, identity: Identity, state: KvState) {
+    this.#node = node;
+    this.self = { id: node.self, directory: hex(identity.directory) };
+    this.cluster = hex(identity.cluster);
+    this.#keysInFiles = node.keys?.authorised ?? new Map();
+    this.#load();
+    this.follow(state);
+  }
+
+  /** After a removal, the last one that had this node. */
+  get newest(): Book | null {
+    return this.#newest;
+  }
+
+  /** The book in the applied state, which may be older. */
+  get applied(): StoredBook | null {
+    return this.#applied;
+  }
+
+  get storedRevision(): number {
+    return this.#storedRevision;
+  }
+
+  /** All members; without a book, those of the configuration. */
+  get entries(): readonly BookEntry[] {
+    return this.#newest?.entries ?? this.#node.members.map(({ id, location }) => {
+      const keys = this.#keysInFiles.get(id) ?? [];
+      return { id, directory: "", goal: "voter", isFounder: true, location, keys, version: "" };
+    });
+  }
+
+  get hasJoined(): boolean {
+    return entryOf(this.#newest, this.self.id)?.isFounder === false;
+  }
+
+  /** Why this node cannot go on; null while it is a member. */
+  get removal(): string | null {
+    if (this.#removal === null) return null;
+    const { self, clusterName, directory } = this.#node;
+    return `${self} was removed from ${clusterName} at revision ${this.#removal.revision} and ` +
+      `cannot return with its data in ${directory}; to add it again, use a new invitation and an ` +
+      "empty data directory";
+  }
+
+  /** Call this after entries were applied. */
+  follow(state: KvState): void {
+    if (state.recordsVersion === this.#recordsVersion) return;
+    this.#recordsVersion = state.recordsVersion;
+    const applied = storedBook(state, this.cluster);
+    if (applied === null || applied.revision === this.#applied?.revision) return;
+    this.#applied = applied;
+    if (!this.learn(applied)) this.onChange(); // the guests may have changed
+  }
+
+  /** Takes `book` if it is newer (M1), and returns whether it was. */
+  learn(book: Book): boolean {
+    const known = this.#newest;
+    if (this.#removal !== null) return false;
+    if (known !== null && (book.origin !== known.origin || book.revision <= known.revision)) {
+      return false;
+    }
+    if (lists(book, this.self)) this.#newest = book;
+    else if (known !== null || book.entries.length === 0) this.#removal = { ...book, entries: [] };
+    else return false; // this node has not been a member, for example after its disk was emptied
+    for (const directory of this.#found.keys()) {
+      if (!book.entries.some((one) => one.directory === directory)) this.#found.delete(directory);
+    }
+    this.onChange();
+    return true;
+  }
+
+  /** `member` is at `address`, which the book may not know yet. */
+  found(member: Member, address: Address): void {
+    if (this.#newest === null || !lists(this.#newest, member)) return;
+    const before = this.#found.get(member.directory);
+    if (before !== undefined && isSameAddress(before, address)) return;
+    this.#found.set(member.directory, address);
+    this.onChange();
+  }
+
+  setKeysInFiles(authorised: Authorised): void {
+    this.#keysInFiles = authorised;
+    this.onChange();
+  }
+
+  /** The address in the configuration is only a seed, so it comes last. */
+  get peers(): Peers {
+    const others = this.entries.filter(({ id }) => id !== this.self.id);
+    return new Map(others.map(({ id, directory, location }) => {
+      const configured = this.#node.members.find((member) => member.id === id)?.location;
+      const all = [
+        this.#found.get(directory),
+        peerAddressOf(location),
+        configured && peerAddressOf(configured),
+      ].filter((one) => one !== undefined);
+      return [id, all.filter((one, at) => at === all.findIndex((o) => isSameAddress(o, one)))];
+    }));
+  }
+
+  /**
+   * Founders know each other by the keys in their files, so that deleting a key there revokes it. All
+   * other keys come from the book, unless it has none because the cluster is only now getting keys.
+   */
+  get authorised(): Authorised {
+    return new Map(this.entries.map(({ id, isFounder, keys }) => {
+      const isInFiles = (isFounder && !this.hasJoined) || keys.length === 0;
+      return [id, isInFiles ? this.#keysInFiles.get(id) ?? [] : keys];
+    }));
+  }
+
+  /** The keys of invited nodes, and of removed ones, which call to find out what has happened. */
+  get guests(): PublicKeyBytes[] {
+    const { invitations = [], removed = [] } = this.#applied ?? {};
+    return [...invitations, ...removed].flatMap(({ keys }) => keys);
+  }
+
+  /** Why a node gets no link, for the logs of both nodes. Null if it is accepted. */
+  refuse({ id, directory }: Member, membership: Membership): string | null {
+    const member = this.#newest === null ? memberOf(membership, id) : entryOf(this.#newest, id);
+    if (member === undefined) return `${id} is no member of this cluster`;
+    if (member.directory === "" || member.directory === directory) return null;
+    return `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +
+      `lost, or another process uses its name; see "keva member replace ${id}" and "A node lost ` +
+      `its data" in docs/runbooks.md`;
+  }
+
+  /** What the configuration says about other nodes, but the book does not. */
+  get contradictions(): string[] {
+    return this.#node.members.flatMap(({ id, location }) => {
+      if (id === this.self.id || this.#newest === null) return [];
+      const entry = entryOf(this.#newest, id);
+      if (entry === undefined) return [`${id} is no member`];
+      if (isSameLocation(entry.location, location)) return [];
+      return [`${id} is at ${locationText(entry.location)}`];
+    });
+  }
+
+  /** Writes the newest book to the disk, unless it is there. Call it regularly, as it may fail. */
+  store(): void {
+    const { ports, directory: path } = this.#node;
+    const book = this.#removal ?? this.#newest;
+    if (book === null || book.revision === this.#storedRevision) return;
+    if (this.#storing !== null || ports.clock.now() < this.#storeAt) return;
+    this.#storing = writeMembersFile({ ...ports, path }, encodeBook(book)).then((written) => {
+      this.#storing = null;
+      if (written.ok) return void (this.#storedRevision = book.revision);
+      this.#storeAt = Math.max(this.#storeAt, ports.clock.now() + STORE_RETRY_MS);
+      ports.log.debug("address book not stored", { reason: written.error.reason });
+    });
+  }
+
+  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#storeAt = Infinity;
+    await this.#storing;
+  }
+
+  /** A damaged file is ignored, because the snapshot or another node usually has a book too. */
+  #load(): void {
+    const { ports, directory: path } = this.#node;
+    const read = readMembersFile({ ...ports, path });
+    if (!read.ok) {
+      return ports.log.warn("file ignored", { path: read.error.path, reason: read.error.reason });
+    }
+    const book = read.value && decodeBook(read.value);
+    if (book?.ok && this.learn(book.value)) this.#storedRevision = book.value.revision;
+  }
+}

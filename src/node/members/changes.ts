@@ -1,0 +1,338 @@
+/**
+ * The changes of members that operators and new nodes ask for. Any node serves them: it checks them
+ * against the current address book, and writes them only if the book is still the same (M3). All of
+ * them are safe to repeat.
+ */
+
+import {
+  err,
+  hex,
+  hostAndPort,
+  isSameLocation,
+  isWildcard,
+  limits,
+  listText,
+  type Location,
+  locationText,
+  ok,
+  peerAddressOf,
+  type Result,
+  Secret,
+  sleep,
+} from "../../base/mod.ts";
+import {
+  type Application,
+  type Book,
+  BOOK_LEVEL,
+  type BookChange,
+  type BookEntry,
+  changeCommand,
+  entryOf,
+  invitationText,
+  lists,
+  openInvitations,
+  refuseRemoval,
+  SECRET_BYTES,
+  type StoredBook,
+  type StoredInvitation,
+} from "../../members/mod.ts";
+import type { Called } from "../../peers/mod.ts";
+import type { Member, NodeId } from "../../raft/mod.ts";
+import { lackOf } from "../cluster_view.ts";
+import { ownLocation } from "../options.ts";
+import { failures } from "../submission.ts";
+import type { Invited, MemberAnswer, MemberError, MemberOperations, Removed } from "../types.ts";
+import type { Discovery } from "./discovery.ts";
+import type { MemberParts } from "./parts.ts";
+import { probe } from "./probe.ts";
+
+/** Null: nothing is left to change. */
+type Plan = Result<BookChange | null, MemberError>;
+
+const POLL_MS = 20;
+const CONTACTS_MAX = 3;
+
+export class MemberChanges implements MemberOperations {
+  readonly #parts: MemberParts;
+  readonly #discovery: Discovery;
+
+  constructor(parts: MemberParts, discovery: Discovery) {
+    this.#parts = parts;
+    this.#discovery = discovery;
+  }
+
+  invite(name: NodeId, deadlineAt: number): MemberAnswer<Invited> {
+    return this.#invite(name, deadlineAt, (book) => {
+      const entry = entryOf(book, name);
+      if (entry === undefined || entry.goal === "leaving") return ok(null);
+      return refused(
+        `${name} is a member already; choose another name, or run "keva member replace ${name}"`,
+      );
+    });
+  }
+
+  async replace(name: NodeId, deadlineAt: number): MemberAnswer<Invited & Removed> {
+    const invited = await this.#invite(name, deadlineAt, async (book) => {
+      const isUp = entryOf(book, name)?.goal !== "leaving" && await this.#isUp(name);
+      if (!isUp) return await this.#planRemoval(book, name);
+      return refused(
+        `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
+      );
+    });
+    if (!invited.ok) return invited;
+    return ok({ ...invited.value, ...await this.#untilRemoved(name, deadlineAt) });
+  }
+
+  async remove(name: NodeId, deadlineAt: number): MemberAnswer<Removed> {
+    const changed = await this.#change(deadlineAt, async (book) => {
+      const invitations = this.#withdrawn(book, name);
+      return invitations.length > 0 ? ok({ invitations }) : await this.#planRemoval(book, name);
+    });
+    return changed.ok ? ok(await this.#untilRemoved(name, deadlineAt)) : changed;
+  }
+
+  async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
+    const { node, book } = this.#parts;
+    // First, because the cluster may have no majority until it has found this member.
+    const found = name === node.self
+      ? { ...book.self, location: ownLocation(node) }
+      : await this.#discovery.visit([name], peerAddressOf(to));
+    const changed = await this.#change(deadlineAt, (book) => {
+      const entry = entryOf(book, name);
+      if (entry === undefined) return unknown(book, name);
+      if (found?.directory !== entry.directory) {
+        const address = hostAndPort(to.host, to.peerPort);
+        return refused(`${name} does not answer at ${address}; start it with that address first`);
+      }
+      if (!isSameLocation(found.location, to) && !isWildcard(found.location.host)) {
+        const own = locationText(found.location);
+        return refused(
+          `${name} is configured for ${own}; use that address, or change its keva.toml`,
+        );
+      }
+      return ok(
+        isSameLocation(entry.location, to) ? null : { entries: [{ ...entry, location: to }] },
+      );
+    });
+    return changed.ok ? ok() : changed;
+  }
+
+  /** Adds a new node and uses up its invitation, in one command. */
+  async admit(caller: Called, application: Application): MemberAnswer<Book> {
+    const { node: { ports, self, clusterName }, clusterTimeMs } = this.#parts;
+    const { id, directory, host } = caller;
+    const { secret, location, keys, version, isSpare } = application;
+    const hash = hex(ports.hash.sha256(secret));
+    return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (book) => {
+      const invitation = book.invitations.find((one) => one.hash === hash && one.name === id);
+      if (invitation === undefined) {
+        return refused(
+          `${self} of ${clusterName} does not know this invitation; ${inviteAgain(id)}`,
+        );
+      }
+      const isRepeated = invitation.usedBy?.directory === directory && lists(book, caller);
+      if (isRepeated) return ok(null); // the first answer was lost
+      const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
+        refuseNewcomer(book, caller, location);
+      if (refusal !== null) return refused(refusal);
+      if (entryOf(book, id) !== undefined) return busy(`the old ${id} is still being removed`);
+      const unreached = await probe(ports, peerAddressOf(location), directory);
+      if (unreached !== null) {
+        return refused(
+          `${self} cannot reach ${id} at ${hostAndPort(location.host, location.peerPort)} ` +
+            `(${unreached}); check the address and the firewall, and use the invitation again`,
+        );
+      }
+      const goal = isSpare ? "spare" : "voter";
+      return ok({
+        entries: [{ id, directory, goal, isFounder: false, location, keys, version }],
+        invitations: [{ ...invitation, usedBy: { directory, host } }],
+      });
+    });
+  }
+
+  /** Stores an invitation together with the entries of `plan`. Earlier ones for the name end. */
+  async #invite(
+    name: NodeId,
+    deadlineAt: number,
+    plan: (book: StoredBook) => Plan | Promise<Plan>,
+  ): MemberAnswer<Invited> {
+    const { node, era, clusterTimeMs } = this.#parts;
+    const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
+    const secret = random.bytes(SECRET_BYTES);
+    const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
+    const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null };
+    let expiresMs = 0;
+    const changed = await this.#change(deadlineAt, async (book) => {
+      const planned = await plan(book);
+      if (!planned.ok) return planned;
+      if (this.#contacts(book).length === 0) {
+        return refused(
+          "no member has an address that a new node could reach; set one in keva.toml, and put " +
+            "0.0.0.0 into network.listen",
+        );
+      }
+      expiresMs = Math.floor(clusterTimeMs()) + limits.invitationMs;
+      const invitations = [...this.#withdrawn(book, name), { ...stored, expiresMs }];
+      return ok({ ...planned.value, invitations });
+    });
+    if (!changed.ok) return changed;
+    const contacts = this.#contacts(changed.value);
+    const text = invitationText(hash, { clusterName, name, era, secret, contacts, settings });
+    return ok({ name, invitation: new Secret(text), expiresMs });
+  }
+
+  /** Asks the leader too, because only the link to this node may be down. */
+  async #isUp(name: NodeId): Promise<boolean> {
+    const { ask, raft: { leader } } = this.#parts;
+    const [own, leaders] = await Promise.all([
+      ask(name),
+      leader === null ? undefined : ask(leader),
+    ]);
+    return own !== undefined || leaders?.linked?.includes(name) === true;
+  }
+
+  /** This node first, because it has the invitation already; then members that are up. */
+  #contacts({ entries }: Book): BookEntry[] {
+    const { node, links } = this.#parts;
+    const rank = ({ id }: BookEntry) => id === node.self ? 0 : links.isUp(id) ? 1 : 2;
+    return entries.filter(({ goal, location }) => goal !== "leaving" && !isWildcard(location.host))
+      .sort((a, b) => rank(a) - rank(b)).slice(0, CONTACTS_MAX);
+  }
+
+  #withdrawn(book: StoredBook, name: NodeId): StoredInvitation[] {
+    // Expired ones too, because they may still be valid by the time that another node knows.
+    return openInvitations(book, 0).filter((one) => one.name === name)
+      .map((one) => ({ ...one, expiresMs: 0 }));
+  }
+
+  async #planRemoval(book: StoredBook, name: NodeId): Promise<Plan> {
+    const { raft, ask } = this.#parts;
+    const entry = entryOf(book, name);
+    if (entry === undefined) {
+      const wasKnown = book.removed.some(({ id }) => id === name) ||
+        book.invitations.some((one) => one.name === name);
+      return wasKnown ? ok(null) : unknown(book, name);
+    }
+    if (entry.goal === "leaving") return ok(null);
+    // On a full disk the log, and so the membership, may be behind the state.
+    if (raft.commit < book.revision) return busy("this node could not store the latest changes");
+    const lacks = new Map<NodeId, string>();
+    await Promise.all(book.entries.map(async ({ id }) => {
+      const lack = lackOf(await ask(id), 0);
+      if (lack !== null) lacks.set(id, lack);
+    }));
+    const refusal = refuseRemoval(name, { book, membership: raft.committedMembership, lacks });
+    if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
+    return ok({ entries: [{ ...entry, goal: "leaving" }] });
+  }
+
+  /** The leader does the rest, also if this takes longer than the request may. */
+  async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removed> {
+    const { book, raft } = this.#parts;
+    const isComplete = await this.#until(
+      deadlineAt,
+      () =>
+        name === book.self.id
+          ? book.removal !== null
+          : entryOf(book.newest, name)?.goal !== "leaving",
+    );
+    const voters = raft.membership.voters.map(({ id }) => id).filter((id) => id !== name).sort();
+    return { name, isComplete, voters };
+  }
+
+  /** Returns a book with the change. Plans again if another change was faster. */
+  async #change(
+    deadlineAt: number,
+    plan: (book: StoredBook) => Plan | Promise<Plan>,
+  ): MemberAnswer<Book> {
+    const { node, book, raft, execute } = this.#parts;
+    while (true) {
+      const current = await this.#currentBook(deadlineAt);
+      if (!current.ok) return current;
+      const planned = await plan(current.value);
+      if (!planned.ok) return planned;
+      if (planned.value === null) return current;
+      if (node.ports.clock.now() >= deadlineAt) return busy("the change was not checked in time");
+      const outcome = await execute(changeCommand(current.value, planned.value), deadlineAt);
+      if (!outcome.ok) return outcome;
+      if (outcome.value.kind === "checkFailed") continue;
+      if (outcome.value.kind !== "applied") {
+        return failed("recordsFull", `There are ${limits.recordsMax} records already`);
+      }
+      const { revision } = outcome.value;
+      const isKnown = () => (book.newest?.revision ?? 0) >= revision;
+      await this.#until(deadlineAt, isKnown);
+      return isKnown() ? ok(book.newest as Book) : err(failures.timedOut(raft.leader));
+    }
+  }
+
+  async #currentBook(deadlineAt: number): MemberAnswer<StoredBook> {
+    const { book, raft, level, linearize } = this.#parts;
+    const confirmed = await linearize(deadlineAt);
+    if (!confirmed.ok) return confirmed;
+    const isOld = () => level.min < BOOK_LEVEL && !raft.isFounding;
+    // A new cluster writes its first book a moment after it has begun to serve.
+    await this.#until(deadlineAt, () => book.applied !== null || isOld());
+    if (book.applied !== null) return ok(book.applied);
+    return isOld()
+      ? failed("upgradeIncomplete", 'Members can be changed only after "keva upgrade finish"')
+      : busy("the cluster is still being founded");
+  }
+
+  async #until(deadlineAt: number, holds: () => boolean): Promise<boolean> {
+    const { node: { ports: { clock } }, isStopped } = this.#parts;
+    while (!holds() && clock.now() < deadlineAt && !isStopped()) await sleep(clock, POLL_MS);
+    return holds();
+  }
+}
+
+function refuseInvitation(invitation: StoredInvitation, nowMs: number): string | null {
+  const { name, usedBy, expiresMs } = invitation;
+  if (usedBy !== null) {
+    return `this invitation was already used for ${name} by ${usedBy.host}; if that was not you, ` +
+      `run "keva member remove ${name}"`;
+  }
+  if (nowMs < expiresMs) return null;
+  const ended = expiresMs === 0 ? "was withdrawn, or replaced by a newer one" : "has expired";
+  return `this invitation ${ended}; ${inviteAgain(name)}`;
+}
+
+function refuseNewcomer(
+  book: StoredBook,
+  { id: name, directory }: Member,
+  { host, peerPort }: Location,
+): string | null {
+  // The new entry would overwrite that of the owner.
+  const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
+  if (known !== undefined) return `this is the data directory of ${known.id}; use an empty one`;
+  const others = book.entries.filter(({ id }) => id !== name);
+  if (others.length >= limits.nodesMax) return `a cluster has at most ${limits.nodesMax} members`;
+  const owner = others.find(({ location }) =>
+    location.host.toLowerCase() === host.toLowerCase() && location.peerPort === peerPort
+  );
+  if (owner === undefined) return null;
+  return `${hostAndPort(host, peerPort)} is the address of ${owner.id}; choose another one, or ` +
+    `remove ${owner.id} first`;
+}
+
+function inviteAgain(name: NodeId): string {
+  return `"keva member invite ${name}" makes a new one`;
+}
+
+function unknown({ entries }: Book, name: NodeId): Result<never, MemberError> {
+  const names = listText(entries.map(({ id }) => id));
+  return failed("memberUnknown", `There is no member ${name}; the cluster consists of ${names}`);
+}
+
+function refused(reason: string): Result<never, MemberError> {
+  return failed("memberRefused", reason);
+}
+
+function busy(reason: string): Result<never, MemberError> {
+  return failed("timeout", reason);
+}
+
+function failed(code: MemberError["code"], reason: string): Result<never, MemberError> {
+  return err({ code, effect: "none", reason, leader: null });
+}

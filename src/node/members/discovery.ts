@@ -1,0 +1,143 @@
+/**
+ * Finds members to which there is no link. This node calls them, and its seeds, and both sides tell
+ * each other where they are and which address book they know. So a node that was away learns of new
+ * members, of new addresses, and of its own removal. Nobody becomes a member in this way.
+ */
+
+import { type Address, hostAndPort, type Location, peerAddressOf } from "../../base/mod.ts";
+import {
+  type Book,
+  BOOK_LEVEL,
+  type CallMessage,
+  decodeCall,
+  encodeCall,
+  entryOf,
+  type Introduction,
+  lists,
+} from "../../members/mod.ts";
+import type { Called } from "../../peers/mod.ts";
+import { type Member, memberIds, type NodeId } from "../../raft/mod.ts";
+import { ownLocation } from "../options.ts";
+import type { MemberParts } from "./parts.ts";
+import { resolveSeed } from "./seeds.ts";
+
+/** The pause between two searches. It doubles while members stay away. */
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 4_000;
+
+export class Discovery {
+  readonly #parts: MemberParts;
+  /** The addresses and seeds that are being called or resolved. */
+  readonly #busy = new Set<string>();
+  #pauseMs = PAUSE_MS_MIN;
+  #searchAt = 0;
+  #twinUntil = 0;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+    this.hurry();
+  }
+
+  /** Whether another cluster of the same name keeps calling this node as one of its members. */
+  get hasTwin(): boolean {
+    return this.#parts.node.ports.clock.now() < this.#twinUntil;
+  }
+
+  /** A link has broken, or the book has changed. */
+  hurry(): void {
+    const soon = this.#parts.node.ports.clock.now() + PAUSE_MS_MIN;
+    if (this.#pauseMs > PAUSE_MS_MIN || this.#searchAt === 0) this.#searchAt = soon;
+    this.#pauseMs = PAUSE_MS_MIN;
+  }
+
+  tick(): void {
+    const { node, book, links, raft, level } = this.#parts;
+    const now = node.ports.clock.now();
+    if (now < this.#searchAt) return;
+    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+    this.#searchAt = now + this.#pauseMs;
+    if (book.newest === null && level.min < BOOK_LEVEL) return; // older nodes know no calls
+    const { peers } = book;
+    for (const [id, addresses] of peers) {
+      // The leader may be a new member, which only the other nodes know.
+      if (links.isConnected(id) && raft.leader !== null) continue;
+      for (const address of addresses) this.#search([id], address);
+    }
+    const missing = [...peers.keys()].filter((id) => !links.isUp(id));
+    if (missing.length === 0) return;
+    for (const seed of node.seeds ?? []) {
+      void this.#once(`seed ${seed.host} ${seed.port}`, async () => {
+        const addresses = await resolveSeed(node.ports, seed, ownLocation(node).peerPort);
+        for (const address of addresses) this.#search(missing, address);
+      });
+    }
+  }
+
+  /** Calls `address`. Returns the node that is there, with the location that it claims. */
+  async visit(
+    peers: readonly NodeId[],
+    address: Address,
+  ): Promise<Member & { readonly location: Location } | undefined> {
+    const { book, links, isStopped } = this.#parts;
+    if (isStopped()) return undefined;
+    const answer = await links.call({ peers, address }, encodeCall(this.#introduce(book.newest)));
+    if (!answer.ok || !links.isAuthorised(answer.value)) return undefined;
+    const message = decodeCall(answer.value.body);
+    if (!message.ok || message.value.kind !== "introduction") return undefined;
+    if (message.value.book !== null) book.learn(message.value.book);
+    book.found(answer.value, address);
+    return { ...answer.value, location: message.value.location };
+  }
+
+  answer(caller: Called, { location, book: theirs }: Introduction): CallMessage {
+    const { book, links } = this.#parts;
+    const removal = this.#removalOf(caller, theirs);
+    if (removal !== null) return this.#introduce(removal);
+    if (!links.isAuthorised(caller)) {
+      return { kind: "refusal", isFinal: true, reason: "the key is not authorised" };
+    }
+    if (theirs !== null && lists(theirs, caller) && !book.learn(theirs)) this.#checkTwin(theirs);
+    // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
+    if (caller.key !== null && !links.isUp(caller.id)) book.found(caller, peerAddressOf(location));
+    return this.#introduce(book.newest);
+  }
+
+  #introduce(book: Book | null): Introduction {
+    return { kind: "introduction", location: ownLocation(this.#parts.node), book };
+  }
+
+  /** The empty book for a caller that was removed. It is not told who the members are now. */
+  #removalOf(caller: Member, theirs: Book | null): Book | null {
+    const { newest, applied } = this.#parts.book;
+    if (newest === null || lists(newest, caller)) return null;
+    const { origin } = newest;
+    const removed = applied?.removed.find(({ directory }) => directory === caller.directory);
+    const wasListed = theirs?.origin === origin && theirs.revision < newest.revision;
+    if (removed === undefined && !wasListed) return null;
+    return { origin, revision: removed?.revision ?? newest.revision, entries: [] };
+  }
+
+  /**
+   * The first node of a cluster that has grown may still be alone in its configuration. With an
+   * emptied disk it founds a second cluster, which would serve clients of the first without its data.
+   */
+  #checkTwin(theirs: Book): void {
+    const { node, book, raft } = this.#parts;
+    const isAlone = memberIds(raft.membership).length === 1 && !book.hasJoined;
+    const isOther = theirs.origin !== book.newest?.origin && !lists(theirs, book.self);
+    if (!isAlone || !isOther || entryOf(theirs, node.self) === undefined) return;
+    this.#twinUntil = node.ports.clock.now() + 3 * PAUSE_MS_MAX;
+  }
+
+  #search(peers: readonly NodeId[], address: Address): void {
+    const name = `${peers} ${hostAndPort(address.host, address.port)}`;
+    void this.#once(name, () => this.visit(peers, address));
+  }
+
+  async #once(name: string, work: () => Promise<unknown>): Promise<void> {
+    if (this.#busy.has(name)) return;
+    this.#busy.add(name);
+    await work();
+    this.#busy.delete(name);
+  }
+}

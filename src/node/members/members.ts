@@ -1,0 +1,260 @@
+/**
+ * The members of the cluster as one node sees them. It keeps the links in line with the address book,
+ * reports changes, and runs the other parts of this folder.
+ *
+ * Invariant N10: a node that has taken the name of a removed member is never counted as that member.
+ */
+
+import { ChangeNotifier, type PublicKeyBytes } from "../../base/mod.ts";
+import {
+  type CallMessage,
+  decodeCall,
+  encodeCall,
+  entryOf,
+  listed,
+  type ListedMember,
+  lists,
+  type MemberEvent,
+  memberEvents,
+  openInvitations,
+} from "../../members/mod.ts";
+import type { Called } from "../../peers/mod.ts";
+import {
+  isFounding,
+  isVoter,
+  memberIds,
+  memberOf,
+  type Membership,
+  type Message,
+  type NodeId,
+} from "../../raft/mod.ts";
+import type { MemberList } from "../types.ts";
+import { MemberChanges } from "./changes.ts";
+import { Discovery } from "./discovery.ts";
+import { OwnEntry } from "./own_entry.ts";
+import type { MemberParts } from "./parts.ts";
+import { Reconciler } from "./reconciler.ts";
+
+/** The time that other nodes have to start before their absence is logged. */
+const PATIENCE_MS = 3_000;
+const REPEAT_MS = 60_000;
+/** A removed node runs on for a moment, so that its clients can ask it for the other members. */
+const FAREWELL_MS = 2_000;
+
+/** What a follower or voter says. All other messages come from a leader or a candidate. */
+const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
+  ["voteReply", "accepted", "rejected", "echo", "readRequest"],
+);
+
+export class Members {
+  readonly operations: MemberChanges;
+  /** Notifies its listeners when `list` may have changed. */
+  readonly changes = new ChangeNotifier();
+  /** Since the start. */
+  readonly eventCounts = new Map<MemberEvent["kind"], number>();
+  readonly #parts: MemberParts;
+  readonly #discovery: Discovery;
+  readonly #reconciler: Reconciler;
+  readonly #ownEntry: OwnEntry;
+  #membership: Membership;
+  #leader: NodeId | null = null;
+  #listed: readonly ListedMember[];
+  #version = 0;
+  /** Peers whose names stand for other data directories in Raft's membership. */
+  #namesakes: ReadonlySet<NodeId> = new Set();
+  #hasTwin = false;
+  #isJoining = false;
+  #isLeaving = false;
+  #logAt: number;
+  #compareAt: number;
+  #contradictions = "";
+  #haltAt = Infinity;
+
+  constructor(parts: MemberParts) {
+    const { node, raft, book } = parts;
+    this.#parts = parts;
+    this.#discovery = new Discovery(parts);
+    this.#reconciler = new Reconciler(parts);
+    this.#ownEntry = new OwnEntry(parts);
+    this.operations = new MemberChanges(parts, this.#discovery);
+    this.#membership = raft.membership;
+    this.#listed = book.entries.map((entry) => listed(entry, raft.membership));
+    this.#logAt = this.#compareAt = node.ports.clock.now() + PATIENCE_MS;
+    book.onChange = () => this.#bookChanged();
+    this.#refresh();
+  }
+
+  get list(): MemberList {
+    const { node, raft, book, clusterTimeMs } = this.#parts;
+    const open = book.applied === null ? [] : openInvitations(book.applied, clusterTimeMs());
+    return {
+      cluster: node.clusterName,
+      leader: raft.leader,
+      members: this.#listed,
+      invitations: open.map(({ name, expiresMs }) => ({ name, expiresMs })),
+    };
+  }
+
+  get ids(): NodeId[] {
+    return this.#listed.map(({ id }) => id);
+  }
+
+  /** This node does not have the data of its cluster, and so lacks tokens, policy and items. */
+  get isJoining(): boolean {
+    return this.#isJoining || this.#hasTwin;
+  }
+
+  /** This node was removed, or is about to be, and must send its clients to other nodes. */
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** Why this node cannot take part, and what to do. Null if nothing is known. */
+  get trouble(): string | null {
+    const { raft, links, book, node: { self } } = this.#parts;
+    if (this.#hasTwin) {
+      return `${self} is a member of a running cluster, but not with this data directory; run ` +
+        `"keva member replace ${self}" there, and join with an empty one`;
+    }
+    const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
+    if (raft.leader === null && refusals.length > 0) {
+      return `other nodes refuse ${self} (${refusals.join("; ")})`;
+    }
+    // Elections use the last membership in the log, even if it is not known to be committed.
+    if (!isFounding(raft.membership) || book.newest !== null) return null;
+    const missing = memberIds(raft.membership).filter((id) => id !== self && !links.isUp(id));
+    return missing.length === 0
+      ? "the cluster is new and is being founded"
+      : `the cluster is new and needs all of its nodes once: ${
+        missing.join(", ")
+      } cannot be reached`;
+  }
+
+  /** The highest level that each member supports; null while it cannot be reached. */
+  get levels(): ReadonlyMap<NodeId, number | null> {
+    const { links, level, node: { self } } = this.#parts;
+    return new Map(this.ids.sort().map((id) => [id, id === self ? level.max : links.levelOf(id)]));
+  }
+
+  /**
+   * Whether `message` must be dropped (N10). The log of this node may be so old that it still has the
+   * removed member. The new node may then lead this one, but must neither vote for it nor follow it.
+   */
+  confusesMembers({ kind, from, to }: Message): boolean {
+    this.#followMembership();
+    return this.#namesakes.size > 0 && this.#namesakes.has(ANSWERS.has(kind) ? from : to);
+  }
+
+  announceKey(key: PublicKeyBytes): Promise<void> {
+    return this.#ownEntry.announceKey(key);
+  }
+
+  /** Called once per turn, after entries were applied. */
+  review(): void {
+    const { raft, book, state } = this.#parts;
+    book.follow(state());
+    this.#followMembership();
+    if (raft.leader === this.#leader) return;
+    this.#leader = raft.leader;
+    this.changes.notify(++this.#version);
+  }
+
+  disconnected(): void {
+    this.#discovery.hurry();
+  }
+
+  tick(): void {
+    const { node: { ports: { clock } }, book, halt } = this.#parts;
+    book.store();
+    if (book.removal !== null) {
+      this.#haltAt = Math.min(this.#haltAt, clock.now() + FAREWELL_MS);
+      if (clock.now() >= this.#haltAt) halt(book.removal);
+      return;
+    }
+    this.#reconciler.tick();
+    this.#discovery.tick();
+    if (this.#hasTwin !== this.#discovery.hasTwin) {
+      this.#hasTwin = !this.#hasTwin;
+      this.changes.notify(++this.#version);
+    }
+    this.#ownEntry.tick();
+    this.#logTrouble();
+    this.#logContradictions();
+  }
+
+  async answerCall(caller: Called): Promise<Uint8Array> {
+    return encodeCall(await this.#answer(caller));
+  }
+
+  async #answer(caller: Called): Promise<CallMessage> {
+    const decoded = decodeCall(caller.body);
+    const request = decoded.ok ? decoded.value : undefined;
+    if (request?.kind === "introduction") return this.#discovery.answer(caller, request);
+    if (request?.kind !== "application") {
+      return { kind: "refusal", isFinal: true, reason: "the request is not valid" };
+    }
+    const admitted = await this.operations.admit(caller, request);
+    if (admitted.ok) return { kind: "admission", book: admitted.value };
+    const { code, reason } = admitted.error;
+    return { kind: "refusal", isFinal: code === "memberRefused", reason };
+  }
+
+  #followMembership(): void {
+    const { raft, links } = this.#parts;
+    if (raft.membership === this.#membership) return;
+    this.#membership = raft.membership;
+    this.#refresh();
+    links.review();
+  }
+
+  #bookChanged(): void {
+    const { node, book, links } = this.#parts;
+    this.#refresh();
+    links.authorise(book.authorised, book.guests);
+    links.setPeers(book.peers);
+    book.store();
+    this.#discovery.hurry();
+    this.#compareAt = node.ports.clock.now() + PATIENCE_MS;
+  }
+
+  #refresh(): void {
+    const { node, book, raft: { membership } } = this.#parts;
+    const namesakes = book.entries.filter(({ id, directory, isFounder }) =>
+      !isFounder && id !== node.self &&
+      (memberOf(membership, id)?.directory ?? directory) !== directory
+    );
+    this.#namesakes = new Set(namesakes.map(({ id }) => id));
+    this.#isJoining = book.hasJoined && (book.applied === null || !lists(book.applied, book.self));
+    this.#isLeaving = book.removal !== null ||
+      (entryOf(book.newest, node.self)?.goal === "leaving" && !isVoter(membership, node.self));
+    const before = this.#listed;
+    this.#listed = book.entries.map((entry) => listed(entry, membership));
+    for (const { kind, id } of memberEvents(before, this.#listed)) {
+      this.eventCounts.set(kind, (this.eventCounts.get(kind) ?? 0) + 1);
+      node.ports.log.info(`member ${kind}`, { member: id });
+    }
+    this.changes.notify(++this.#version);
+  }
+
+  /** Repeated, but rarely enough not to hide other messages. */
+  #logTrouble(): void {
+    const { clock, log } = this.#parts.node.ports;
+    if (clock.now() < this.#logAt) return;
+    const reason = this.trouble;
+    if (reason === null) return;
+    this.#logAt = clock.now() + REPEAT_MS;
+    log.error("this node takes no part", { reason });
+  }
+
+  /** Waits until the book is at rest, because nodes that have moved still correct their entries. */
+  #logContradictions(): void {
+    const { node: { ports: { clock, log } }, book } = this.#parts;
+    if (clock.now() < this.#compareAt) return;
+    this.#compareAt = Infinity;
+    const actually = book.contradictions.join("; ");
+    if (actually !== "" && actually !== this.#contradictions) {
+      log.warn("the nodes in the configuration are outdated and serve only as seeds", { actually });
+    }
+    this.#contradictions = actually;
+  }
+}

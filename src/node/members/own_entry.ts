@@ -1,0 +1,76 @@
+/** Keeps this node's entry in the address book up to date: its address, its keys and its version. */
+
+import {
+  hex,
+  isSameLocation,
+  isWildcard,
+  limits,
+  type PublicKeyBytes,
+  sleep,
+} from "../../base/mod.ts";
+import { type BookEntry, changeCommand, entryOf } from "../../members/mod.ts";
+import { ownLocation } from "../options.ts";
+import type { MemberParts } from "./parts.ts";
+
+const RETRY_MS = 500;
+const POLL_MS = 50;
+/** How long a replaced key stays valid, so that all links can move to the new one. */
+const OLD_KEY_MS = 15_000;
+
+export class OwnEntry {
+  readonly #parts: MemberParts;
+  /** The newest one last. */
+  #keys: readonly PublicKeyBytes[];
+  #oldKeyUntil = Infinity;
+  #updateAt = 0;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+    this.#keys = parts.node.keys === undefined ? [] : [parts.node.keys.own];
+  }
+
+  /**
+   * Resolves when this node may use `key`. Members that take keys from the book must get it first,
+   * over the links with the old key.
+   */
+  async announceKey(key: PublicKeyBytes): Promise<void> {
+    const { node: { ports: { clock, log } }, book, isStopped } = this.#parts;
+    const isWaiting = this.#oldKeyUntil === Infinity;
+    const keys = this.#keys = [...isWaiting ? this.#keys.slice(0, 1) : this.#keys.slice(-1), key];
+    this.#oldKeyUntil = Infinity;
+    if (book.entries.some(({ isFounder }) => !isFounder)) {
+      log.info("the old key stays in use until the cluster has stored the new one");
+      while (this.#corrected() !== null && !isStopped()) await sleep(clock, POLL_MS);
+      await sleep(clock, limits.recordChangeWaitMs); // for the other nodes to apply it
+    }
+    if (this.#keys === keys) this.#oldKeyUntil = clock.now() + OLD_KEY_MS;
+  }
+
+  tick(): void {
+    const { node: { ports: { clock } }, book: { applied, newest }, raft, execute } = this.#parts;
+    if (clock.now() < this.#updateAt) return;
+    this.#updateAt = clock.now() + RETRY_MS;
+    if (clock.now() >= this.#oldKeyUntil) this.#keys = this.#keys.slice(-1);
+    if (applied === null || applied.revision !== newest?.revision || raft.leader === null) return;
+    const entry = this.#corrected();
+    if (entry === null) return;
+    this.#updateAt = Infinity;
+    void execute(
+      changeCommand(applied, { entries: [entry] }),
+      clock.now() + limits.requestTimeoutMs,
+    )
+      .then(() => this.#updateAt = clock.now() + RETRY_MS);
+  }
+
+  /** Null if the entry is right. */
+  #corrected(): BookEntry | null {
+    const { node, book } = this.#parts;
+    const entry = entryOf(book.newest, node.self);
+    if (entry === undefined) return null;
+    const own = ownLocation(node);
+    const location = isWildcard(own.host) ? entry.location : own;
+    const isRight = isSameLocation(location, entry.location) && entry.version === node.version &&
+      entry.keys.map(hex).join() === this.#keys.map(hex).join();
+    return isRight ? null : { ...entry, location, keys: this.#keys, version: node.version };
+  }
+}

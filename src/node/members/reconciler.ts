@@ -1,0 +1,219 @@
+/**
+ * What the leader does about members. It founds the cluster, adapts Raft's membership to the address
+ * book, and replaces silent voters by spares. Each step follows from committed state alone, so the
+ * next leader continues where this one stops.
+ */
+
+import { hex, limits } from "../../base/mod.ts";
+import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
+import {
+  BOOK_LEVEL,
+  type BookEntry,
+  changeCommand,
+  foundingCommand,
+  isSettled,
+  nextStep,
+  type Step,
+  type StoredBook,
+} from "../../members/mod.ts";
+import {
+  type Index,
+  isFounding,
+  isVoter,
+  type Member,
+  memberIds,
+  memberOf,
+  type NodeId,
+} from "../../raft/mod.ts";
+import { lackOf } from "../cluster_view.ts";
+import type { NodeStatus } from "../types.ts";
+import type { MemberParts } from "./parts.ts";
+
+const ORIGIN_BYTES = 16;
+/** The pause after a command has failed. */
+const RETRY_MS = 1_000;
+/** A book has room for the keys that a founder may really have in use. */
+const FOUNDER_KEYS_MAX = 8;
+
+export class Reconciler {
+  readonly #parts: MemberParts;
+  #isBusy = false;
+  #retryAt = 0;
+  /**
+   * A member has all data if it has this index. Under load it is always behind the commit index, so
+   * this is a commit index from less than an election timeout ago.
+   */
+  #mark: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
+  /** Since when voters have no link, and since when leaving members are no voters. */
+  readonly #silentSince = new Map<NodeId, number>();
+  readonly #finishingSince = new Map<string, number>();
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+  }
+
+  tick(): void {
+    const { raft } = this.#parts;
+    if (raft.role !== "leader") return this.#silentSince.clear();
+    if (isFounding(raft.membership)) return this.#bind();
+    this.#noteSilence();
+    if (this.#isBusy || this.#now < this.#retryAt || !this.#isCurrent) return;
+    const work = this.#work();
+    this.#isBusy = work !== null;
+    void work?.then(() => this.#isBusy = false);
+  }
+
+  #work(): Promise<void> | null {
+    const { book: { applied: book }, raft, state } = this.#parts;
+    if (book === null) return state().level < BOOK_LEVEL ? null : this.#writeFirstBook();
+    if (!isSettled(book, raft.membership) || this.#overdueVoter(book)) return this.#advance(book);
+    this.#finishingSince.clear();
+    return null;
+  }
+
+  /** A new leader that has not applied its first entry would undo changes that it has not seen. */
+  get #isCurrent(): boolean {
+    const { raft, state } = this.#parts;
+    return raft.role === "leader" && raft.termAt(state().applied) === raft.status.term &&
+      raft.membership === raft.committedMembership;
+  }
+
+  // --- Founding ---------------------------------------------------------------------------------
+
+  /**
+   * Records all directories in one entry, so that the founding ends for all members at once. If
+   * Raft refuses the change, the next tick tries again. The new cluster gets the highest level that
+   * all its nodes support.
+   */
+  #bind(): void {
+    const { node, raft, links, level, state, execute } = this.#parts;
+    const voters = raft.membership.voters.map((voter) => this.#bound(voter));
+    const founded = { voters, learners: raft.membership.learners };
+    const others = memberIds(founded).filter((id) => id !== node.self);
+    const common = Math.min(level.max, ...others.map((id) => links.levelOf(id) ?? 0));
+    if (isFounding(founded) || common === 0) return;
+    const position = raft.change(founded);
+    if (!position.ok) return;
+    const directories = Object.fromEntries(voters.map(({ id, directory }) => [id, directory]));
+    node.ports.log.info("members bound to their data directories", {
+      index: position.value.index,
+      ...directories,
+    });
+    if (common <= level.min) return;
+    const raise = raiseLevelCommand(state().records("setting"), common);
+    void execute(raise, this.#now + limits.requestTimeoutMs);
+  }
+
+  #bound(member: Member): Member {
+    const { book: { self }, links } = this.#parts;
+    if (member.directory !== "") return member;
+    const known = member.id === self.id ? self.directory : links.directoryOf(member.id);
+    return { ...member, directory: known ?? "" };
+  }
+
+  /** From the configuration of this node. Each member corrects its own entry afterwards. */
+  #writeFirstBook(): Promise<void> {
+    const { node, book, raft, state } = this.#parts;
+    const entries = book.entries.map((entry) => ({
+      ...entry,
+      ...memberOf(raft.membership, entry.id),
+      keys: entry.keys.slice(-FOUNDER_KEYS_MAX),
+      version: node.version,
+    }));
+    const origin = hex(node.ports.random.bytes(ORIGIN_BYTES));
+    return this.#execute(foundingCommand(state(), { cluster: book.cluster, origin, entries }));
+  }
+
+  // --- Changes ----------------------------------------------------------------------------------
+
+  async #advance(book: StoredBook): Promise<void> {
+    const { node, raft, ask } = this.#parts;
+    if (this.#now >= this.#mark.until) {
+      this.#mark = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
+    }
+    const statuses = await Promise.all(book.entries.map(({ id }) => ask(id)));
+    if (!this.#isCurrent || this.#parts.book.applied !== book) return;
+    const those = (holds: (entry: BookEntry, status: NodeStatus) => boolean) =>
+      new Set(book.entries.flatMap((entry, at) => {
+        const status = statuses[at];
+        return status !== undefined && holds(entry, status) ? [entry.id] : [];
+      }));
+    const ready = those(({ id }, status) => this.#isReady(id, status, book));
+    const finishing = those((entry, status) => this.#isFinishing(entry, status));
+    const { membership } = raft;
+    const step = nextStep({ book, membership, leader: node.self, ready, finishing });
+    await (step === null ? this.#replaceSilent(book, ready) : this.#take(step, book));
+  }
+
+  #isReady(id: NodeId, status: NodeStatus, book: StoredBook): boolean {
+    const { node, raft } = this.#parts;
+    const { index } = this.#mark;
+    const isStored = id === node.self || (raft.matched.get(id) ?? 0) >= index;
+    return isStored && lackOf(status, index) === null &&
+      (status.bookRevision ?? 0) >= book.revision;
+  }
+
+  /** Its requests end by their timeouts, so the leader does not wait longer than those. */
+  #isFinishing({ id, directory, goal }: BookEntry, status: NodeStatus): boolean {
+    if (goal !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
+    const since = this.#finishingSince.get(directory) ?? this.#now;
+    this.#finishingSince.set(directory, since);
+    return status.hasLeft !== true && this.#now < since + limits.requestTimeoutMs;
+  }
+
+  async #take(step: Step, book: StoredBook): Promise<void> {
+    const { raft, input } = this.#parts;
+    switch (step.kind) {
+      case "change":
+        return input(() => raft.change(step.membership));
+      case "handOver": {
+        const unfit = memberIds(raft.membership).filter((id) => !step.to.includes(id));
+        return input(() => raft.transfer(new Set(unfit)));
+      }
+      case "remove":
+        await this.#execute(changeCommand(book, { entries: [{ ...step.entry, goal: "removed" }] }));
+    }
+  }
+
+  // --- Spares -----------------------------------------------------------------------------------
+
+  #noteSilence(): void {
+    const { node, raft, links } = this.#parts;
+    if (node.replaceAfterMs === undefined) return;
+    for (const id of this.#silentSince.keys()) {
+      if (links.isConnected(id) || !isVoter(raft.membership, id)) this.#silentSince.delete(id);
+    }
+    for (const { id } of raft.membership.voters) {
+      const isSilent = id !== node.self && !links.isConnected(id);
+      if (isSilent && !this.#silentSince.has(id)) this.#silentSince.set(id, this.#now);
+    }
+  }
+
+  /** A voter that has been silent for too long, if there is a spare and nobody else is leaving. */
+  #overdueVoter({ entries }: StoredBook): BookEntry | undefined {
+    const { replaceAfterMs = Infinity } = this.#parts.node;
+    const has = (wanted: BookEntry["goal"]) => entries.some(({ goal }) => goal === wanted);
+    if (!has("spare") || has("leaving")) return undefined;
+    const before = this.#now - replaceAfterMs;
+    return entries.find(({ id }) => (this.#silentSince.get(id) ?? Infinity) <= before);
+  }
+
+  async #replaceSilent(book: StoredBook, ready: ReadonlySet<NodeId>): Promise<void> {
+    const voter = this.#overdueVoter(book);
+    const spare = book.entries.find(({ id, goal }) => goal === "spare" && ready.has(id));
+    if (voter === undefined || spare === undefined) return;
+    const { log } = this.#parts.node.ports;
+    log.warn("a spare replaces a silent voter", { spare: spare.id, voter: voter.id });
+    const entries = [{ ...spare, goal: "voter" }, { ...voter, goal: "leaving" }] as const;
+    await this.#execute(changeCommand(book, { entries }));
+  }
+
+  async #execute(command: Command): Promise<void> {
+    const outcome = await this.#parts.execute(command, this.#now + limits.requestTimeoutMs);
+    if (!outcome.ok || outcome.value.kind === "recordsFull") this.#retryAt = this.#now + RETRY_MS;
+  }
+
+  get #now(): number {
+    return this.#parts.node.ports.clock.now();
+  }
+}

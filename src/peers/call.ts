@@ -1,0 +1,111 @@
+/**
+ * A call: one request and one answer on a connection of their own, between nodes that have no link.
+ * With calls, a new node asks to join, and members that have lost each other exchange addresses.
+ *
+ * It begins like a link, with a greeting and a welcome. Then each side sends one frame of kind 9,
+ * which this folder does not decode.
+ */
+
+import {
+  ByteWriter,
+  err,
+  type Hash,
+  hex,
+  limits,
+  ok,
+  type PublicKeyBytes,
+  type Result,
+} from "../base/mod.ts";
+import type { Member } from "../raft/mod.ts";
+import { writeFrame } from "./frame.ts";
+import {
+  checkGreeting,
+  decodeAnswer,
+  encodeCallGreeting,
+  encodeRefusal,
+  encodeWelcome,
+  type Greeting,
+  isRefusal,
+  type SelfIdentity,
+} from "./handshake.ts";
+import type { LinkPorts } from "./outgoing.ts";
+import { FrameStream } from "./stream.ts";
+import type { Dialed } from "./transport.ts";
+
+const BODY = 9;
+
+/** What the other side of a call has sent. Only its key is proven. */
+export type Called = Member & {
+  readonly key: PublicKeyBytes | null;
+  readonly host: string;
+  readonly body: Uint8Array;
+};
+
+/** `isRefused`: the other node is of another cluster or level. */
+export type CallError = { readonly reason: string; readonly isRefused: boolean };
+
+type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: SelfIdentity };
+
+/** Sends `request`, returns the answer, and closes the connection. */
+export async function call(
+  { ports, self }: Side,
+  dialed: Dialed,
+  request: Uint8Array,
+): Promise<Result<Called, CallError>> {
+  const stream = new FrameStream(dialed.connection, ports, limits.callBytesMax);
+  let isRefused = false;
+  const welcome = await stream.withDeadline(async () => {
+    await stream.write(encodeCallGreeting(ports.hash, self));
+    const frame = await stream.next();
+    if (!frame.ok) return err(frame.error.reason);
+    isRefused = isRefusal(frame.value);
+    return decodeAnswer(frame.value);
+  });
+  const answer = !welcome.ok ? welcome : await stream.withDeadline(async () => {
+    await stream.write(bodyFrame(ports.hash, request));
+    return await receive(stream, welcome.value, dialed);
+  }, limits.callTimeoutMs);
+  dialed.connection.close();
+  return answer.ok ? answer : err({ reason: answer.error, isRefused });
+}
+
+export type IncomingCall = Dialed & { readonly stream: FrameStream; readonly greeting: Greeting };
+
+/** Serves a call whose greeting has arrived. */
+export async function serveCall(
+  { ports, self }: Side,
+  incoming: IncomingCall,
+  answer: (request: Called) => Promise<Uint8Array>,
+): Promise<void> {
+  const { stream, greeting } = incoming;
+  // A caller does not know which node is at a seed.
+  const fits = checkGreeting({ ...greeting, to: self.id }, self);
+  await stream.withDeadline(async () => {
+    if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));
+    await stream.write(encodeWelcome(ports.hash, self, greeting.from));
+    stream.raiseLimit(limits.callBytesMax);
+    const request = await receive(stream, greeting, incoming);
+    if (!request.ok) return request;
+    await stream.write(bodyFrame(ports.hash, await answer(request.value)));
+    await stream.next(); // the caller closes first, so that the answer is not cut off
+    return ok();
+  }, limits.callTimeoutMs);
+}
+
+async function receive(
+  stream: FrameStream,
+  { from, directory }: Greeting,
+  { key, connection }: Dialed,
+): Promise<Result<Called, string>> {
+  const frame = await stream.next();
+  if (!frame.ok) return err(frame.error.reason);
+  const { kind, body } = frame.value;
+  if (kind !== BODY) return err("unexpected frame");
+  return ok({ id: from, directory: hex(directory), key, host: connection.remote.host, body });
+}
+
+function bodyFrame(hash: Hash, bytes: Uint8Array): Uint8Array {
+  const writer = new ByteWriter();
+  writeFrame(writer, hash, BODY, (body) => body.raw(bytes));
+  return writer.finish();
+}

@@ -1,0 +1,136 @@
+/** The members of the cluster: their list, a watch of it, and changes. */
+
+import {
+  type Clock,
+  err,
+  isNodeName,
+  limits,
+  NODE_NAME,
+  ok,
+  parseLocation,
+  type Result,
+} from "../base/mod.ts";
+import { type MemberEvent, memberEvents } from "../members/mod.ts";
+import type { Invited, MemberAnswer, MemberList, Removed, Replica } from "../node/mod.ts";
+import type { Access, Caller } from "./access.ts";
+import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
+import type { RequestOptions } from "./types.ts";
+
+export type MemberServiceOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly access: Access;
+  readonly deadline: (options?: RequestOptions) => number;
+};
+
+export type MemberRequest = RequestOptions & { readonly name: string };
+
+/** The list, and what has happened since the one before. */
+export type MemberUpdate = MemberList & { readonly events: readonly MemberEvent[] };
+
+export class MemberService {
+  readonly #options: MemberServiceOptions;
+
+  constructor(options: MemberServiceOptions) {
+    this.#options = options;
+  }
+
+  /** As far as this node knows, so that it also works without a majority. */
+  list(caller: Caller): Result<MemberList, ServiceError> {
+    const { access, replica } = this.#options;
+    const refused = access.refuse(caller, "inspect");
+    if (refused !== null) return err(refused);
+    return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
+  }
+
+  watch(caller: Caller): Result<MemberWatch, ServiceError> {
+    const list = this.list(caller);
+    return list.ok ? ok(new MemberWatch(this.#options, () => this.list(caller))) : list;
+  }
+
+  invite(caller: Caller, request: MemberRequest): Answer<Invited> {
+    return this.#change(caller, request, (members, until) => members.invite(request.name, until));
+  }
+
+  replace(caller: Caller, request: MemberRequest): Answer<Invited & Removed> {
+    return this.#change(caller, request, (members, until) => members.replace(request.name, until));
+  }
+
+  remove(caller: Caller, request: MemberRequest): Answer<Removed> {
+    return this.#change(caller, request, (members, until) => members.remove(request.name, until));
+  }
+
+  async move(caller: Caller, request: MemberRequest & { readonly to: string }): Answer<MemberList> {
+    const to = parseLocation(request.to);
+    if (!to.ok) return err(refusal("parameterInvalid", `The new address ${to.error}.`));
+    return await this.#change(caller, request, async (members, until) => {
+      const moved = await members.move(request.name, to.value, until);
+      return moved.ok ? ok(this.#options.replica.memberList()) : moved;
+    });
+  }
+
+  async #change<T>(
+    caller: Caller,
+    request: MemberRequest,
+    run: (members: Replica["memberOperations"], deadlineAt: number) => MemberAnswer<T>,
+  ): Answer<T> {
+    const { access, replica, deadline } = this.#options;
+    const refused = access.refuse(caller, "admin");
+    if (refused !== null) return err(refused);
+    if (!isNodeName(request.name)) {
+      return err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
+    }
+    const answer = await run(replica.memberOperations, deadline(request));
+    return answer.ok ? answer : err(writeFailure(answer.error));
+  }
+}
+
+/** Nothing is queued for a slow reader: it gets the newest list, and the events that lead to it. */
+export class MemberWatch {
+  readonly #options: MemberServiceOptions;
+  readonly #list: () => Result<MemberList, ServiceError>;
+  #last: MemberList | null = null;
+  #wake = (): void => {};
+  #isEnded = false;
+
+  constructor(options: MemberServiceOptions, list: () => Result<MemberList, ServiceError>) {
+    this.#options = options;
+    this.#list = list;
+  }
+
+  /**
+   * The next list; "unchanged" after a while without one. Null when the watch has ended, the node is
+   * out of service, or the caller has lost the permission.
+   */
+  async next(): Promise<MemberUpdate | "unchanged" | null> {
+    const update = this.#take();
+    if (update !== "unchanged") return update;
+    const { replica, access, clock } = this.#options;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const sources = [replica.memberChanges, replica.outages, access.changes];
+    const stops = sources.map((source) => source.listen(resolve));
+    const timer = clock.after(limits.watchProgressIntervalMs, resolve);
+    this.#wake = resolve;
+    await promise;
+    timer.cancel();
+    for (const stop of stops) stop();
+    return this.#take();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#wake();
+  }
+
+  #take(): MemberUpdate | "unchanged" | null {
+    const list = this.#list();
+    if (this.#isEnded || !list.ok) return null;
+    const last = this.#last;
+    if (JSON.stringify(list.value) === JSON.stringify(last)) return "unchanged";
+    this.#last = list.value;
+    return {
+      ...list.value,
+      events: memberEvents((last ?? list.value).members, list.value.members),
+    };
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Makes the data directory of a node that joins a cluster. The cluster needs the id of the directory
+ * first. Until it has answered, the id is in the file `joining`, so that an interrupted join can be
+ * repeated as the same member.
+ */
+
+import { bytesEqual, err, hex, ok, type Result } from "../base/mod.ts";
+import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { clusterOf, identityPath, readIdentity } from "./identity.ts";
+import {
+  emptyLog,
+  initialise,
+  joiningPath,
+  lockDirectory,
+  type NewDirectory,
+  syncAncestors,
+} from "./initialise.ts";
+import { isUsed } from "./restore.ts";
+import { ID_BYTES, writeDurably } from "./segment.ts";
+
+/** The file that says with which invitation the node has joined. */
+const JOINED = "joined";
+
+export type JoiningDirectory = {
+  readonly id: Uint8Array;
+  /** This node has joined with this invitation before, so nothing is left to make. */
+  readonly isComplete: boolean;
+  /** The cluster has admitted the node, and has sent its address book. */
+  complete(book: Uint8Array): Promise<Result<void, StorageError>>;
+  /** The cluster has refused the node. */
+  abandon(): void;
+  release(): void;
+};
+
+/** Refuses a directory with the data of another node or cluster. */
+export async function openJoiningDirectory(
+  options: NewDirectory,
+  invitationHash: Uint8Array,
+): Promise<Result<JoiningDirectory, StorageError>> {
+  const { disk, path } = options;
+  const lock = lockDirectory(options);
+  if (!lock.ok) return lock;
+  const found = await findId(options, invitationHash);
+  if (!found.ok) {
+    lock.value.release();
+    return found;
+  }
+  const { id, state } = found.value;
+  // Without voters, this node cannot elect itself before it has the log of the cluster.
+  const start = emptyLog({ voters: [], learners: [] });
+  return ok({
+    id,
+    isComplete: state === "complete",
+    complete: (book) =>
+      attemptAsync(async () => {
+        await writeDurably(disk, `${path}/${JOINED}`, invitationHash);
+        await initialise({ ...options, joined: { id, book } }, start);
+      }),
+    abandon: () => void (state === "new" && attempt(() => disk.remove(joiningPath(path)))),
+    release: () => lock.value.release(),
+  });
+}
+
+type Found = { readonly id: Uint8Array; readonly state: "new" | "interrupted" | "complete" };
+
+async function findId(
+  options: NewDirectory,
+  invitationHash: Uint8Array,
+): Promise<Result<Found, StorageError>> {
+  const { disk, hash, random, path } = options;
+  const identity = readIdentity(disk, hash, identityPath(path));
+  if (!identity.ok) return identity;
+  if (identity.value !== undefined) {
+    const { cluster, node, directory } = identity.value;
+    const used = attempt(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
+    if (used.ok && bytesEqual(used.value, invitationHash)) {
+      return ok({ id: directory, state: "complete" });
+    }
+    const owner = !bytesEqual(cluster, clusterOf(options))
+      ? `${node} of another cluster (${hex(cluster)})`
+      : `${node === options.node ? "an earlier " : ""}${node}`;
+    return err(storageError("used", path, `it has the data of ${owner}`));
+  }
+  const file = joiningPath(path);
+  const earlier = attempt(() => disk.read(file, ID_BYTES));
+  if (earlier.ok && earlier.value.length === ID_BYTES) {
+    return ok({ id: earlier.value, state: "interrupted" });
+  }
+  const used = attempt(() => isUsed(options));
+  if (!used.ok) return used;
+  if (used.value) return err(storageError("used", path, "there is data already"));
+  return await attemptAsync(async () => {
+    const id = random.bytes(ID_BYTES);
+    await writeDurably(disk, file, id);
+    await syncAncestors(disk, path);
+    return { id, state: "new" } as const;
+  });
+}

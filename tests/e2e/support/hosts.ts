@@ -1,0 +1,70 @@
+/** Hosts in network namespaces, on a bridge that has no connection to any other network. */
+
+import { output, RunningProcess } from "./process.ts";
+
+/** If this process may not make namespaces, prints which tests are left out. */
+export async function canMakeHosts(): Promise<boolean> {
+  const args = ["--net", "ip", "link", "add", "bridge", "type", "bridge"];
+  const { code } = await output("unshare", { args }).catch(() => ({ code: 1 }));
+  if (code !== 0) console.log("left out: network namespaces, because they need root and iproute2");
+  return code === 0;
+}
+
+export class Hosts {
+  readonly #prefix = `keva-${Deno.pid}-`;
+  readonly #names: string[] = [];
+  readonly #processes: RunningProcess[] = [];
+  /** Programs on the hosts see its `resolv.conf` instead of that of this machine. */
+  readonly #directory: string;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  async add(name: string, address: string): Promise<void> {
+    if (this.#names.length === 0) {
+      await this.#make("switch");
+      await this.#ip("switch", "link add name bridge up type bridge");
+    }
+    await this.#make(name);
+    await this.#ip(
+      "switch",
+      `link add name ${name} type veth peer name eth netns ${this.#prefix}${name}`,
+    );
+    await this.#ip("switch", `link set dev ${name} master bridge up`);
+    for (const device of ["lo", "eth"]) await this.#ip(name, `link set dev ${device} up`);
+    await this.setAddress(name, address);
+  }
+
+  async setAddress(name: string, address: string): Promise<void> {
+    await this.#ip(name, "address flush dev eth");
+    await this.#ip(name, `address add ${address}/24 dev eth`);
+  }
+
+  start(name: string, ...command: string[]): RunningProcess {
+    const script = 'mount --bind resolv.conf /etc/resolv.conf && exec "$@"';
+    const args = ["netns", "exec", this.#prefix + name, "sh", "-c", script, "sh", ...command];
+    const process = new RunningProcess("ip", { args, cwd: this.#directory });
+    this.#processes.push(process);
+    return process;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#processes.map((process) => process.kill()));
+    for (const name of this.#names) await ip(`netns delete ${this.#prefix}${name}`);
+  }
+
+  async #make(name: string): Promise<void> {
+    await ip(`netns add ${this.#prefix}${name}`);
+    this.#names.push(name);
+  }
+
+  #ip(name: string, words: string): Promise<void> {
+    return ip(`-n ${this.#prefix}${name} ${words}`);
+  }
+}
+
+async function ip(words: string): Promise<void> {
+  const { code, stderr } = await output("ip", { args: words.split(" ") });
+  if (code !== 0) throw new Error(`ip ${words}: ${stderr}`);
+}

@@ -1,0 +1,284 @@
+/**
+ * An operator who changes the members all the time: adds voters and spares, removes one or two at once,
+ * moves nodes to other ports, and replaces nodes whose disks are lost or damaged. Names are used again.
+ *
+ * - Every change that has begun is finished when the faults end.
+ * - A new voter has data, and a majority of the new voters has an address book with it (M4).
+ * - An invitation admits one node, and a removed node never returns (M2).
+ * - A removed node that can reach a member ends its process.
+ */
+
+import assert from "node:assert/strict";
+import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
+import { entryOf, isSettled, type StoredBook, storedBook } from "../../src/members/mod.ts";
+import type { Node } from "../../src/node/mod.ts";
+import { clusterId } from "../../src/node/start.ts";
+import { nativeHash } from "../../src/platform/mod.ts";
+import { isVoter, majority, type Membership } from "../../src/raft/mod.ts";
+import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";
+import type { SeededRandom } from "../support/seeded_random.ts";
+import type { SimCluster } from "../support/sim_cluster.ts";
+import { Asking } from "./asking.ts";
+import type { Audit } from "./audit.ts";
+import type { Nemesis } from "./nemesis.ts";
+import type { Swarm } from "./swarm.ts";
+import type { Trace } from "./trace.ts";
+
+export type MemberChangesOptions = {
+  readonly cluster: SimCluster;
+  readonly nemesis: Nemesis;
+  readonly audit: Audit;
+  readonly random: SeededRandom;
+  readonly swarm: Swarm;
+  readonly trace: Trace;
+  /** The node is gone for good. Another one may take its name. */
+  readonly onGone: (id: string) => void;
+  readonly onWrong: (error: unknown) => void;
+};
+
+const NAMES = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"];
+const MEMBERS_MAX = 5;
+const POLL_MS = 100;
+const CLUSTER = hex(clusterId(nativeHash(), "sim"));
+
+export class MemberChanges {
+  /** What the operator waits for; null at the end. */
+  doing: string | null = null;
+  /** The number of times that a leader has changed the voters. */
+  count = 0;
+  readonly #options: MemberChangesOptions;
+  readonly #asking: Asking;
+  /** The newest book that any node has applied. */
+  #newest: StoredBook | null = null;
+  #recordsVersion = 0;
+  /** The data directories of members that were leaving or gone. */
+  readonly #leaving = new Set<string>();
+  readonly #usedInvitations = new Map<string, string>();
+  readonly #memberships = new WeakMap<Node, Membership>();
+  #active = true;
+
+  constructor(options: MemberChangesOptions) {
+    this.#options = options;
+    this.#asking = new Asking(options.cluster);
+  }
+
+  start(): void {
+    if (this.#options.swarm.memberChanges) void this.#run().catch(this.#options.onWrong);
+  }
+
+  /** Finishes the current change, and then leaves only voters. */
+  finish(): void {
+    this.#active = false;
+  }
+
+  nodeEnded(id: string): void {
+    this.#asking.nodeEnded(id);
+  }
+
+  /** A node has ended, or does not start, and says that it was removed. */
+  removed(id: string): void {
+    this.check();
+    assert.equal(entryOf(this.#newest, id), undefined, `the member ${id} says that it was removed`);
+    this.#scrap(id);
+  }
+
+  /** Called after every event. */
+  check(): void {
+    const { cluster, swarm } = this.#options;
+    if (!swarm.memberChanges || this.doing === null) return;
+    for (const id of cluster.running) {
+      const node = cluster.node(id);
+      if (node.state.recordsVersion > this.#recordsVersion) this.#checkBook(node);
+      const before = this.#memberships.get(node);
+      if (before === node.membership) continue;
+      this.#memberships.set(node, node.membership);
+      if (before !== undefined && node.consensus.role === "leader") this.#checkVoters(node, before);
+    }
+  }
+
+  #checkBook({ state }: Node): void {
+    this.#recordsVersion = state.recordsVersion;
+    this.#newest = storedBook(state, CLUSTER);
+    if (this.#newest === null) return;
+    const { entries, removed } = this.#newest;
+    assert.ok(entries.some(({ goal }) => goal === "voter"), "all voters are leaving");
+    for (const { id, directory, goal } of [...entries, ...removed]) {
+      if (goal === "leaving" || goal === "removed") this.#leaving.add(directory);
+      else assert.ok(!this.#leaving.has(directory), `M2: ${id} has returned`);
+    }
+  }
+
+  #checkVoters({ membership: { voters } }: Node, before: Membership): void {
+    const { audit, nemesis, cluster } = this.#options;
+    if (voters.length === before.voters.length) return;
+    this.count++;
+    const added = voters.find(({ id }) => !isVoter(before, id));
+    if (added === undefined || nemesis.damaged.size > 0 || !cluster.ids.includes(added.id)) return;
+    assert.ok(audit.lastDurable(added.id) > 0, `${added.id} becomes a voter without any data`);
+    const knowing = voters.filter(({ id }) => audit.knows(id, added));
+    assert.ok(
+      knowing.length >= majority(voters.length),
+      `M4: only ${knowing.length} of ${voters.length} voters have stored that ${added.id} exists`,
+    );
+  }
+
+  async #run(): Promise<void> {
+    const { cluster, random, swarm } = this.#options;
+    await this.#until("an address book", async () => {
+      if (swarm.oldNodes === 0) await this.#ask(({ admin }) => admin.finishUpgrade(nobody));
+      return this.#newest !== null || !this.#active;
+    });
+    while (this.#active) {
+      await this.#act();
+      await this.#settle();
+      const restsUntil = cluster.clock.now() + random.below(swarm.faultEveryMs);
+      await this.#until("a rest", () => !this.#active || cluster.clock.now() >= restsUntil);
+    }
+    if (this.#newest !== null) await this.#leaveOnlyVoters();
+    this.doing = null;
+  }
+
+  async #act(): Promise<void> {
+    const { random, swarm } = this.#options;
+    const members = this.#members();
+    const dice = random.below(10);
+    // A spare may replace a voter at any time. Together with a lost disk, that could be too much.
+    const mayLose = this.#members("voter").length >= 3 && swarm.replaceAfterMs === 0;
+    if (dice < 2 && mayLose) return await this.#replace(this.#pick(members));
+    if (dice === 2) return await this.#move(this.#pick(members));
+    if (dice === 3 || random.below(MEMBERS_MAX - 1) < members.length - 1) {
+      const names = [this.#pick(members), ...random.chance(1, 3) ? [this.#pick(members)] : []];
+      return void await Promise.all(names.map((name) => this.#remove(name)));
+    }
+    await this.#add(NAMES.find((name) => !members.includes(name)) as string);
+  }
+
+  async #add(name: string): Promise<void> {
+    const { cluster, random } = this.#options;
+    this.#scrap(name);
+    const used = this.#usedInvitations.get(name);
+    if (used !== undefined) {
+      const joined = await cluster.join(name, used, { timeoutMs: 0 });
+      assert.ok(!joined.ok, `an invitation has admitted a second ${name}`);
+      this.#scrap(name);
+    }
+    await this.#join(name, "invite", random.chance(1, 4));
+  }
+
+  async #replace(name: string): Promise<void> {
+    const { cluster, nemesis, random, swarm, trace } = this.#options;
+    trace.add("operator", `${name} loses its disk`);
+    if (swarm.faults.includes("bitFlip")) {
+      nemesis.flip(name);
+      await sleep(cluster.clock, random.below(2 * swarm.electionTimeoutMs));
+    }
+    this.#scrap(name);
+    await this.#join(name, "replace", false);
+  }
+
+  async #join(name: string, how: "invite" | "replace", isSpare: boolean): Promise<void> {
+    const { cluster, nemesis, random, trace } = this.#options;
+    let invitation: string | undefined;
+    await this.#until(`${name} joins after ${how}`, async () => {
+      invitation ??= (await this.#ask(({ members }) => members[how](nobody, { name })))
+        ?.invitation.reveal();
+      if (invitation === undefined) return false;
+      const joining = cluster.join(name, invitation, { isSpare, timeoutMs: 0 });
+      const outage = random.chance(1, 4) ? [sleep(cluster.clock, random.below(100))] : [];
+      const joined = await Promise.race([joining, ...outage]);
+      if (joined === undefined) cluster.crash(name, "random");
+      else if (!joined.ok) trace.add(name, `does not join: ${joined.error.reason}`);
+      return joined?.ok === true;
+    });
+    this.#usedInvitations.set(name, invitation as string);
+    nemesis.restart(name);
+  }
+
+  /** Once only. It may be refused, or take effect without an answer. */
+  async #remove(name: string): Promise<void> {
+    this.#options.trace.add("operator", `removes ${name}`);
+    await this.#ask(({ members }) => members.remove(nobody, { name }));
+  }
+
+  async #move(name: string): Promise<void> {
+    const { cluster, nemesis } = this.#options;
+    const { peerPort, ...rest } = cluster.locationOf(name);
+    const location = { ...rest, peerPort: peerPort + 2 };
+    cluster.locations.set(name, location);
+    nemesis.replaceProcess(name);
+    await this.#until(`${name} moves`, async () => {
+      await this.#ask(({ members }) => members.move(nobody, { name, to: locationText(location) }));
+      return (entryOf(this.#newest, name)?.location ?? location).peerPort === location.peerPort;
+    });
+  }
+
+  /** Waits until the voters are what the book says, and no earlier request can take effect. */
+  async #settle(): Promise<void> {
+    const { cluster } = this.#options;
+    const isDone = (id: string) =>
+      cluster.isRunning(id) && cluster.node(id).consensus.role === "leader" &&
+      isSettled(this.#newest as StoredBook, cluster.node(id).membership);
+    await this.#until("the end of the change", async () => {
+      const leader = cluster.running.find(isDone);
+      if (leader === undefined) return false;
+      const { membership } = cluster.node(leader);
+      // This is committed after the membership, and fails the checks of all older commands (M3).
+      const fence = await this.#ask(({ members }) => members.invite(nobody, { name: "x" }), leader);
+      return fence !== undefined && isDone(leader) &&
+        cluster.node(leader).membership === membership;
+    });
+  }
+
+  async #leaveOnlyVoters(): Promise<void> {
+    const { cluster } = this.#options;
+    await this.#until("the removal of spares", async () => {
+      for (const name of this.#members("spare")) await this.#remove(name);
+      return this.#members("spare").length === 0;
+    });
+    await this.#settle();
+    const members = this.#members();
+    const knowsMember = (node: Node) =>
+      node.status().bookRevision !== undefined &&
+      node.memberList().members.some(({ id, peerAddress }) =>
+        members.includes(id) && peerAddress === `${id}:${cluster.locationOf(id).peerPort}`
+      );
+    for (const id of cluster.ids.filter((id) => !members.includes(id))) {
+      const isOver = () => !cluster.isRunning(id) || !knowsMember(cluster.node(id));
+      await this.#until(`the exit of the removed ${id}`, isOver);
+      this.#scrap(id);
+    }
+  }
+
+  #scrap(id: string): void {
+    this.#options.nemesis.scrap(id);
+    this.#options.onGone(id);
+  }
+
+  /** Undefined if it fails. A paused node is not asked, as it would act during a later change. */
+  async #ask<T>(
+    operation: (service: Service) => Promise<Result<T, ServiceError>>,
+    id = this.#pick(this.#options.cluster.ids),
+  ): Promise<T | undefined> {
+    const { cluster, trace } = this.#options;
+    if (!cluster.isRunning(id) || cluster.host(id).paused) return undefined;
+    const answer = await this.#asking.ask(id, operation);
+    if (answer?.ok) return answer.value;
+    trace.add("operator", `${id}: ${answer?.error.detail ?? "no answer"}`);
+    return undefined;
+  }
+
+  async #until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+    this.doing = what;
+    this.#options.trace.add("operator", `waits for: ${what}`);
+    while (!await holds()) await sleep(this.#options.cluster.clock, POLL_MS);
+  }
+
+  #members(wanted?: "voter" | "spare"): string[] {
+    const entries = this.#newest?.entries ?? [];
+    return entries.filter(({ goal }) => goal === (wanted ?? goal)).map(({ id }) => id);
+  }
+
+  #pick(ids: readonly string[]): string {
+    return ids[this.#options.random.below(ids.length)] as string;
+  }
+}

@@ -1,0 +1,87 @@
+/** Mistakes in changes of members. Those inside Raft are in `core.ts`. */
+
+import type { Mutant } from "./mutant.ts";
+
+function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
+  return { file: `src/${file}`, net: "sim", suits: ({ memberChanges }) => memberChanges };
+}
+
+export const MEMBER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "member-invitation-reused",
+    story: "An invitation is still valid after it has admitted a node.",
+    ...of("node/members/changes.ts"),
+    find: "invitations: [{ ...invitation, usedBy: { directory, host } }],",
+    replace: "",
+  },
+  {
+    name: "member-promoted-without-data",
+    story: "A new node becomes a voter before it has the data.",
+    ...of("members/rules.ts"),
+    find: ' === "voter" && ready.has(learner.id);',
+    replace: ' === "voter";',
+  },
+  {
+    name: "member-unbound-voter",
+    story: "A new voter is proposed without its data directory.",
+    ...of("members/rules.ts"),
+    find: "const more = [...voters, learner];",
+    replace: 'const more = [...voters, { ...learner, directory: "" }];',
+  },
+  {
+    name: "member-learner-counts-for-majority",
+    story: "The copy of a learner counts for the majority that commits an entry.",
+    ...of("raft/replication.ts"),
+    find: "const held = core.membership.voters.map(",
+    replace: "const held = [...core.membership.voters, ...core.membership.learners].map(",
+  },
+  {
+    name: "member-leaving-leader-continues",
+    story: "A leader that is to be removed goes on leading.",
+    ...of("node/members/reconciler.ts"),
+    find: "return input(() => raft.transfer(new Set(unfit)));",
+    replace: "return;",
+  },
+  {
+    name: "member-removed-node-continues",
+    story: "A removed node does not end its process.",
+    ...of("node/members/members.ts"),
+    find: "if (clock.now() >= this.#haltAt) halt(book.removal);",
+    replace: "",
+  },
+  {
+    name: "member-gone-while-voter",
+    story: "A voter leaves the address book while Raft still counts it.",
+    ...of("members/rules.ts"),
+    find: "if (!isVoter(membership, entry.id)) {",
+    replace: "if (entry.id !== leader) {",
+  },
+  {
+    name: "member-last-voter-removed",
+    story: "The last voter may be removed.",
+    ...of("members/rules.ts"),
+    find: "if (staying.length === 0) return ",
+    replace: "if (staying.length === 0) return null && ",
+  },
+  {
+    name: "member-change-on-old-book",
+    story: "A change takes effect although another one came after it was checked.",
+    ...of("members/records.ts"),
+    find: 'checks: [{ kind: "record", ...HEAD, revision: book.revision }], mutations',
+    replace: "checks: [], mutations",
+  },
+  {
+    name: "member-book-not-stored",
+    story: "A node reports an address book that is not on its disk.",
+    ...of("storage/members_file.ts"),
+    find: "writeDurably(disk, membersPath(path), membersFileBytes(hash, book))",
+    replace: "Promise.resolve()",
+  },
+  {
+    name: "member-older-book-taken",
+    story: "A node takes an older address book for a newer one.",
+    ...of("node/members/address_book.ts"),
+    find: "book.revision <= known.revision",
+    replace: "book.revision === known.revision",
+  },
+];
