@@ -1,11 +1,10 @@
 /** Backups in a directory. A file has a temporary name until it is accepted. */
 
 import { type Disk, DiskError, type DiskFile, printableText } from "../base/mod.ts";
+import { BulkWriter } from "../storage/mod.ts";
 import { type BackupStore, type NewFile, type StoredFile, StoreError } from "./store.ts";
 
 const TEMPORARY = ".tmp";
-/** Bytes from one sync to the next. Not more, because a node may use the same disk. */
-const SYNC_BYTES = 4 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 
 export class DirectoryStore implements BackupStore {
@@ -50,7 +49,7 @@ export class DirectoryStore implements BackupStore {
     });
     const discard = () => guard(what, () => this.#disk.remove(temporary));
     try {
-      await guard(what, () => store(file, chunks));
+      await guard(what, () => store(this.#disk, file, chunks));
     } catch (error) {
       await discard().catch(() => {}); // the first error says more
       throw error;
@@ -132,24 +131,14 @@ async function* chunksOf(
   }
 }
 
-async function store(file: DiskFile, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  // The next bytes are written during a sync.
-  let syncing = Promise.resolve();
+async function store(disk: Disk, file: DiskFile, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  let writer: BulkWriter | undefined;
   try {
-    let [offset, syncedTo] = [0, 0];
-    for await (const chunk of chunks) {
-      file.writeAt(offset, chunk);
-      offset += chunk.length;
-      if (offset - syncedTo < SYNC_BYTES) continue;
-      await syncing;
-      syncing = file.sync();
-      syncing.catch(() => {}); // reported when it is waited for
-      syncedTo = offset;
-    }
-    await syncing;
-    await file.sync();
+    writer = new BulkWriter(disk, file);
+    for await (const chunk of chunks) await writer.append(chunk);
+    await writer.finish();
   } finally {
-    await syncing.catch(() => {});
+    writer?.close();
     file.close();
   }
 }

@@ -21,6 +21,9 @@ const CODES_MAX = 1024;
 /** The smallest buffer that a writer allocates when it grows. */
 const CAPACITY_BYTES_MIN = 256;
 
+const SHORT_PART = 48;
+const LONG_INPUT = 4096;
+
 export const EMPTY: Uint8Array = new Uint8Array(0);
 
 export function utf8(text: string): Uint8Array {
@@ -136,7 +139,7 @@ export class ByteWriter {
   u64(value: number): this {
     assert(value >= 0 && Number.isSafeInteger(value), "a non-negative safe integer");
     const at = this.#grow(8);
-    return this.patchU32(at, value % HIGH).patchU32(at + 4, Math.floor(value / HIGH));
+    return this.patchU32(at, value >>> 0).patchU32(at + 4, Math.floor(value / HIGH));
   }
 
   /** A signed 64-bit integer in eight bytes, in two's complement. */
@@ -154,6 +157,15 @@ export class ByteWriter {
     }
     const at = this.#grow(bytes.length);
     this.#buffer.set(bytes, at);
+    return this;
+  }
+
+  /** Like `raw` for a part of `bytes`. A short part is copied in less time than a view of it takes. */
+  part(bytes: Uint8Array, from: number, length: number): this {
+    if (length > SHORT_PART) return this.raw(bytes.subarray(from, from + length));
+    const at = this.#grow(length);
+    const buffer = this.#buffer;
+    for (let i = 0; i < length; i++) buffer[at + i] = bytes[from + i] as number;
     return this;
   }
 
@@ -266,10 +278,16 @@ export class DecodeError extends Error {
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;
+  /** The buffer of a long input. Many views are made faster from it than by `subarray`. */
+  readonly #memory: ArrayBufferLike | null = null;
+  readonly #start: number = 0;
   #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
+    if (bytes.length < LONG_INPUT) return;
+    this.#memory = bytes.buffer;
+    this.#start = bytes.byteOffset;
   }
 
   get offset(): number {
@@ -324,7 +342,8 @@ export class ByteReader {
    */
   raw(length: number): Uint8Array {
     const at = this.#take(length);
-    return this.#bytes.subarray(at, at + length);
+    if (this.#memory === null) return this.#bytes.subarray(at, at + length);
+    return new Uint8Array(this.#memory, this.#start + at, length);
   }
 
   bytes(): Uint8Array {
@@ -334,6 +353,7 @@ export class ByteReader {
   text(): string {
     const at = this.#offset;
     const length = this.u16();
+    if (length === 0) return "";
     const start = this.#take(length);
     const short = shortAscii(this.#bytes, start, start + length);
     if (short !== null) return short;

@@ -148,6 +148,11 @@ export interface DiskFile {
    * A short write of the operating system is continued, never counted as done.
    */
   writeAt(offset: number, bytes: Uint8Array): void;
+  /**
+   * The same on another thread, where there are threads. Until it has ended, `bytes` must not change,
+   * and this handle may only be closed.
+   */
+  writeInBackground?(offset: number, bytes: Uint8Array): Promise<void>;
   size(): number;
   truncate(sizeBytes: number): void;
   /**

@@ -150,7 +150,7 @@ async function save(context: Context, keva: KevaClient, { target, signal }: Targ
   const name = given || backupName({ cluster, id, revision, atMs });
   const chunks = received(context, backup);
   const { size, digest, sizeBytes } = await saveStored(context, { store, name, chunks, signal });
-  const time = utcText(atMs).slice(11);
+  const time = utcTime(atMs);
   context.stdout.write(
     `Wrote ${printableText(pathIn(store, name))} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
@@ -173,8 +173,9 @@ async function* received(
   }
 }
 
-/** As in `2026-01-31 20:17:53`, which is how Swedish writes it. */
-function utcText(atMs: number): string {
-  const style = { dateStyle: "short", timeStyle: "medium", timeZone: "UTC" } as const;
-  return new Intl.DateTimeFormat("sv", style).format(atMs);
+/** As in `20:17:53`. `Intl` would take 30 ms to load. */
+function utcTime(atMs: number): string {
+  const seconds = Math.floor(atMs / 1000);
+  const parts = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60];
+  return parts.map((part) => String(Math.floor(part)).padStart(2, "0")).join(":");
 }

@@ -44,16 +44,24 @@ async function* chunksOf(
   },
 ): AsyncGenerator<Uint8Array, void, void> {
   const reader = body.getReader();
+  // One timer for all chunks, because there are thousands per second.
+  let waitingSince = Infinity;
+  const watch = setInterval(
+    () => performance.now() - waitingSince > SILENCE_MS_MAX && end(),
+    1_000,
+  );
   try {
     while (true) {
-      const silence = setTimeout(end, SILENCE_MS_MAX);
-      const { done, value } = await reader.read().finally(() => clearTimeout(silence));
+      waitingSince = performance.now();
+      const { done, value } = await reader.read();
+      waitingSince = Infinity;
       if (done) return;
       yield value;
     }
   } catch (cause) {
     throw signal?.aborted ? givenUp(cause) : brokenOff(url, cause);
   } finally {
+    clearInterval(watch);
     signal?.removeEventListener("abort", end);
     end();
   }

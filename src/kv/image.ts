@@ -134,7 +134,10 @@ function itemBytes({ keyBytes, typeBytes, length }: StoredItem): number {
 }
 
 function writeItem(block: ByteWriter, stored: StoredItem): void {
-  block.bytes(stored.key).text(stored.contentType).u64(stored.revision).bytes(stored.value);
+  const { slab: { bytes }, offset, keyBytes, typeBytes } = stored;
+  block.u32(keyBytes).part(bytes, offset, keyBytes);
+  block.u16(typeBytes).part(bytes, offset + keyBytes, typeBytes);
+  block.u64(stored.revision).bytes(stored.value);
 }
 
 function expiryBytes([text]: [string, number]): number {

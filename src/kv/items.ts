@@ -86,13 +86,10 @@ export class Items {
 
   /**
    * Prepares to read all items of `run`, which takes half the time then. Their bytes are scattered over
-   * the memory, and the processor waits for many of them at once if it does nothing else in between.
+   * the memory.
    */
   fetch(run: Runs[number]): void {
-    let sum = 0;
-    for (let i = 0; i < run.length; i++) sum += this.#slots.slab(run.at(i));
-    for (let i = 0; i < run.length; i++) sum += this.#slabs.fetch(run.at(i));
-    this.fetched = sum;
+    this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
   /** The item that is in `slot` now. Later changes of the slot do not affect the result. */

@@ -16,7 +16,7 @@
  *   another slab.
  */
 
-import { limits, setU32At, u32At, withoutRest } from "../base/mod.ts";
+import { EMPTY, limits, setU32At, u32At, withoutRest } from "../base/mod.ts";
 import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
 
 const SLAB_BYTES = 64 * 1024;
@@ -30,12 +30,15 @@ const FETCHED_BYTES_MAX = 1024;
 
 export class Slab {
   readonly bytes: Uint8Array;
+  /** Views are made faster from it than by `subarray`. */
+  readonly #memory: ArrayBuffer;
   readonly #longValue: Uint8Array | undefined;
   used = 0;
   liveBytes = 0;
 
   constructor(sizeBytes: number, longValue?: Uint8Array) {
-    this.bytes = new Uint8Array(sizeBytes);
+    this.#memory = new ArrayBuffer(sizeBytes);
+    this.bytes = new Uint8Array(this.#memory);
     this.#longValue = longValue;
   }
 
@@ -46,7 +49,7 @@ export class Slab {
 
   /** The value of an item, which is at `start` unless it is long. */
   value(start: number, lengthBytes: number): Uint8Array {
-    return this.#longValue ?? this.bytes.subarray(start, start + lengthBytes);
+    return this.#longValue ?? new Uint8Array(this.#memory, start, lengthBytes);
   }
 
   hasRoomFor(lengthBytes: number): boolean {
@@ -82,16 +85,30 @@ export class Slabs {
   }
 
   /**
-   * Reads a byte of each cache line of an item, so that the processor's cache has it, and returns their
-   * sum. Of long items, the processor fetches the rest by itself. An item that was deleted has none.
+   * Reads a byte of each cache line of the items, so that the processor's cache has them, and returns
+   * their sum. The loops are short and go across the items, because then the processor waits for many
+   * reads at once. Of long items, it fetches the rest by itself. An item that was deleted has no bytes.
    */
-  fetch(slot: Slot): number {
-    const bytes = this.#slabs[this.#slots.slab(slot)]?.bytes;
-    if (bytes === undefined) return 0;
-    const start = this.#slots.offset(slot);
-    const end = start + Math.min(FETCHED_BYTES_MAX, this.#slots.bytes(slot));
+  fetch(slots: Uint32Array): number {
+    const { length } = slots;
+    const [starts, ends] = [new Array<number>(length), new Array<number>(length)];
+    const slabs = new Array<Uint8Array>(length);
+    for (let i = 0; i < length; i++) starts[i] = this.#slots.offset(slots[i] as Slot);
+    let longest = 0;
+    for (let i = 0; i < length; i++) {
+      const slot = slots[i] as Slot;
+      const bytes = slabs[i] = this.#slabs[this.#slots.slab(slot)]?.bytes ?? EMPTY;
+      const size = Math.min(FETCHED_BYTES_MAX, this.#slots.bytes(slot));
+      ends[i] = Math.min(bytes.length, (starts[i] as number) + size);
+      longest = Math.max(longest, size);
+    }
     let sum = 0;
-    for (let at = start; at < end; at += CACHE_LINE_BYTES) sum += bytes[at] ?? 0;
+    for (let line = 0; line < longest; line += CACHE_LINE_BYTES) {
+      for (let i = 0; i < length; i++) {
+        const at = (starts[i] as number) + line;
+        if (at < (ends[i] as number)) sum += (slabs[i] as Uint8Array)[at] as number;
+      }
+    }
     return sum;
   }
 

@@ -83,7 +83,8 @@ export class View {
   }
 
   #at(slot: Slot): StoredItem {
-    const at = this.#open.indexOf(this);
+    const last = this.#open.length - 1;
+    const at = this.#open[last] === this ? last : this.#open.indexOf(this);
     assert(at >= 0, "a view is read before it is closed");
     for (let newer = at; newer < this.#open.length; newer++) {
       const kept = this.#open[newer]?.kept.get(slot);

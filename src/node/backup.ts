@@ -7,6 +7,8 @@ export type Backup = {
   readonly revision: number;
   /** The bytes of the file, in order. They are made as they are read, and valid until the next. */
   readonly frames: Iterator<Uint8Array, void>;
+  /** Wait for this before each frame, so that the clients of the node are not delayed. */
+  pause(): Promise<void>;
   /** Must be called, because old versions of changed items stay in memory until then. */
   close(): void;
 };

@@ -16,6 +16,7 @@ import {
 import type { Applier } from "./applier.ts";
 import type { Backup } from "./backup.ts";
 import type { NodeOptions } from "./options.ts";
+import { pauseWhenBusy } from "./pace.ts";
 import { SnapshotIntake } from "./snapshot_intake.ts";
 import { SnapshotSender } from "./snapshot_sender.ts";
 import { Snapshotter, type SnapshotterMetrics } from "./snapshotter.ts";
@@ -150,6 +151,7 @@ export class Snapshots {
       clusterId: hex(head.cluster),
       revision: image.applied,
       frames: snapshotFrames(node.ports.hash, head, image),
+      pause: pauseWhenBusy(node.ports.clock, () => applier.applied),
       close: () => image.close(),
     };
   }

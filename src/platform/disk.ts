@@ -109,6 +109,18 @@ class NativeFile implements DiskFile {
     });
   }
 
+  async writeInBackground(offset: number, bytes: Uint8Array): Promise<void> {
+    guard(this.path, "write", () => this.#moveTo(offset));
+    for (let written = 0; written < bytes.length;) {
+      const count = await this.#file.write(bytes.subarray(written)).catch((error) => {
+        throw new DiskError(codeOf(error), this.path, "write", reasonOf(error));
+      });
+      if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
+      written += count;
+    }
+    this.#position = offset + bytes.length;
+  }
+
   size(): number {
     return guard(this.path, "stat", () => this.#file.statSync().size);
   }

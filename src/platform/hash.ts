@@ -7,11 +7,28 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { halfSipHash, type Hash } from "../base/mod.ts";
 
+/** For keys and headers, the call into the runtime takes longer than the computation. */
+const SHORT_BYTES = 32;
+const POLYNOMIAL = 0xedb88320;
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, rest) => {
+  for (let bit = 0; bit < 8; bit++) rest = (rest >>> 1) ^ (rest & 1 ? POLYNOMIAL : 0);
+  return rest;
+});
+
+function shortCrc32(bytes: Uint8Array, seed: number): number {
+  let crc = ~seed;
+  for (let at = 0; at < bytes.length; at++) {
+    crc = (crc >>> 8) ^ (CRC_TABLE[(crc ^ (bytes[at] as number)) & 0xff] as number);
+  }
+  return ~crc >>> 0;
+}
+
 export function nativeHash(): Hash {
   const [low, high] = crypto.getRandomValues(new Uint32Array(2)) as unknown as [number, number];
   const key = { low, high };
   return {
-    crc32: (bytes, seed = 0) => crc32(bytes, seed),
+    crc32: (bytes, seed = 0) =>
+      bytes.length <= SHORT_BYTES ? shortCrc32(bytes, seed) : crc32(bytes, seed),
     sha256: (bytes) => new Uint8Array(createHash("sha256").update(bytes).digest()),
     keyed: (bytes) => halfSipHash(key, bytes),
     equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),

@@ -5,6 +5,7 @@
 
 import { assert, concat, type DiskFile, inTurns, lengthOf, ok, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
+import { BulkWriter } from "./bulk_writer.ts";
 import { attempt, attemptAsync, type StorageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { TEMPORARY } from "./segment.ts";
@@ -15,8 +16,6 @@ import type { SnapshotWriter } from "./types.ts";
 const MIB = 1024 * 1024;
 /** Bytes from one sync to the next. */
 const SYNC_BYTES = 1 * MIB;
-/** The same without a node. The next bytes are written during the sync. */
-const LONG_SYNC_BYTES = 16 * MIB;
 const DIGEST_BYTES_MAX = 255;
 
 export class SnapshotFileWriter implements SnapshotWriter {
@@ -26,8 +25,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
   #dirtyBytes = 0;
-  /** The result of the last sync that was not waited for. */
-  #syncing: Promise<Result<void, StorageError>> | undefined;
+  /** Only without a node. */
+  readonly #bulk: BulkWriter | undefined;
   #blocks = 0;
   #bytes = 0;
 
@@ -42,6 +41,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     const head = { cluster: context.cluster, ref, level };
     const { offset, pieces } = this.#encoder.encode({ kind: "head", head });
     this.#file.writeAt(offset, concat(pieces));
+    this.#bulk = context.isOffline && new BulkWriter(context.disk, this.#file);
   }
 
   async append(...block: Uint8Array[]): Promise<Result<void, StorageError>> {
@@ -51,24 +51,17 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (!written.ok) return written;
     this.#blocks++;
     this.#bytes += lengthBytes;
-    const { isOffline } = this.#context;
-    if (this.#dirtyBytes < (isOffline ? LONG_SYNC_BYTES : SYNC_BYTES)) return ok();
-    const last = await this.#syncing;
-    if (last?.ok === false) return last;
-    const syncing = attemptAsync(() => this.#sync());
-    if (!isOffline) return await syncing;
-    this.#syncing = syncing;
-    return ok();
+    return this.#dirtyBytes < SYNC_BYTES ? ok() : await attemptAsync(() => this.#sync());
   }
 
   async finish(digest: string): Promise<Result<void, StorageError>> {
     assert(digest.length <= DIGEST_BYTES_MAX, "a digest of reasonable length");
     const { disk, path } = this.#context;
-    const last = await this.#syncing;
-    const finished = last?.ok === false ? last : await attemptAsync(async () => {
+    const finished = await attemptAsync(async () => {
       const trailer = { blocks: this.#blocks, bytes: this.#bytes, digest };
       await this.#write({ kind: "trailer", trailer });
-      await this.#sync();
+      await (this.#bulk?.finish() ?? this.#sync());
+      this.#bulk?.close();
       this.#open().close();
       this.#file = undefined;
       disk.rename(this.#path + TEMPORARY, this.#path);
@@ -84,12 +77,17 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (file === undefined) return;
     this.#file = undefined;
     // If this fails, the next snapshot at this position or the next start removes the file.
+    attempt(() => this.#bulk?.close());
     attempt(() => file.close());
     attempt(() => this.#context.disk.remove(this.#path + TEMPORARY));
   }
 
   async #write(part: SnapshotPart<readonly Uint8Array[]>): Promise<void> {
     const { offset, pieces, lengthBytes } = this.#encoder.encode(part);
+    if (this.#bulk !== undefined) {
+      for (const piece of pieces) await this.#bulk.append(piece);
+      return;
+    }
     const write = (bytes: Uint8Array, at: number) => this.#open().writeAt(offset + at, bytes);
     await inTurns(this.#context.clock, pieces, write);
     this.#dirtyBytes += lengthBytes;

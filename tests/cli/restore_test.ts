@@ -129,8 +129,8 @@ Deno.test("restore on a full disk leaves nothing, wherever the space ends, and w
       assert.deepEqual(filesIn(disk), [], `after ${writes} writes`);
       failed++;
     }
-    // Head, blocks and trailer of the snapshot, the first segment, and the identity.
-    assert.ok(failed >= 6, `${failed} attempts failed`);
+    // The head and the rest of the snapshot, the first segment, and the identity.
+    assert.ok(failed >= 4, `${failed} attempts failed`);
   }));
 
 /** There is space for so many writes. */

@@ -1,7 +1,8 @@
 /** The contract of the Disk port. */
 
 import assert from "node:assert/strict";
-import { type Disk, DiskError, type DiskErrorCode } from "../../src/base/mod.ts";
+import { bytesEqual, type Disk, DiskError, type DiskErrorCode } from "../../src/base/mod.ts";
+import { BulkWriter } from "../../src/storage/mod.ts";
 
 /** A disk and an empty folder on it. */
 export type DiskUnderTest = { disk: Disk; root: string; dispose: () => void };
@@ -55,6 +56,18 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     file.writeAt(0, large);
     file.close();
     assert.deepEqual(disk.read(`${root}/a`, large.length), large);
+  });
+
+  test("BulkWriter stores chunks of any size through two handles", async (disk, root) => {
+    const large = new Uint8Array(3_500_001).map((_, at) => at % 251);
+    const file = disk.open(`${root}/a`, "create");
+    file.writeAt(0, large.subarray(0, 5));
+    const writer = new BulkWriter(disk, file);
+    for (let at = 5; at < large.length; at *= 7) await writer.append(large.subarray(at, 7 * at));
+    await writer.finish();
+    writer.close();
+    file.close();
+    assert.ok(bytesEqual(disk.read(`${root}/a`, large.length), large));
   });
 
   test("truncate() cuts, and zeros what is written beyond again", (disk, root) => {

@@ -14,7 +14,8 @@ export function hashSuite(name: string, make: () => Hash): void {
 
   Deno.test(`${name} crc32() continues from a seed`, () => {
     const hash = make();
-    fc.assert(fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
+    const bytes = fc.uint8Array({ maxLength: 64, size: "max" }); // short ones take another path
+    fc.assert(fc.property(bytes, bytes, (a, b) => {
       return hash.crc32(b, hash.crc32(a)) === hash.crc32(concat([a, b]));
     }));
   });

@@ -119,6 +119,7 @@ export class FakeReplica implements Replica {
       clusterId: "00".repeat(16),
       revision: image.applied,
       frames: snapshotFrames(nativeHash(), head, image),
+      pause: () => Promise.resolve(),
       close: () => {
         this.openBackups--;
         image.close();

@@ -31,7 +31,7 @@ async function backUp(request: Request, service: Service, caller: Caller): Promi
     "Keva-Revision": String(revision),
     ...UNBUFFERED,
   };
-  const stream = new BackupStream(backup.value, service.pause);
+  const stream = new BackupStream(backup.value);
   if (method === "HEAD") stream.end();
   return { status: 200, headers, body: null, ...method !== "HEAD" && { stream } };
 }
@@ -39,16 +39,14 @@ async function backUp(request: Request, service: Service, caller: Caller): Promi
 /** The state as of the request stays in memory until the client has read it or is gone. */
 class BackupStream implements ResponseStream {
   readonly #backup: Backup;
-  readonly #pause: () => Promise<void>;
   #state: "open" | "complete" | "ended" = "open";
 
-  constructor(backup: Backup, pause: () => Promise<void>) {
+  constructor(backup: Backup) {
     this.#backup = backup;
-    this.#pause = pause;
   }
 
   async next(): Promise<Uint8Array | null> {
-    await this.#pause();
+    await this.#backup.pause();
     // An incomplete file must not end like a complete one, so the connection breaks.
     if (this.#state === "ended") throw new NetworkError("reset", "the backup was given up");
     const frame = this.#backup.frames.next();
