@@ -10,7 +10,7 @@ import { type Experiment, msOf, onEach, pacedWrites, pause, seriesOf } from "./e
 const FILL_CLIENTS = 512;
 const PER_SECOND = 1_000;
 const CLIENTS = 128;
-const ROUNDS = 3;
+const ROUNDS = 5;
 /** Time for snapshots and garbage collection after the keys were written. */
 const REST_MS = 3_000;
 const SAMPLE_MS = 50;
@@ -28,7 +28,7 @@ type Round = {
   readonly before: Writes;
   readonly during: Writes;
 };
-type Writes = { readonly p99Ms: number; readonly addedBytes: number };
+type Writes = { readonly p99Ms: number; readonly addedBytes: number; readonly commandMs: number };
 
 /** Each cluster has one node, which serves all writes and sends the backup. */
 function backupsOf(what: string, keys: number): Experiment {
@@ -71,9 +71,10 @@ async function measureRounds(target: Target, data: Data): Promise<Round[]> {
     const file = `${directory}/quiet.snap`;
     const saveMs = await msOf(save(file));
     const restoreMs = await msOf(restore(file, `${directory}/restored`));
-    const before = await write(target, data, saveMs);
-    // With writes, a backup takes longer than without, so it lasts for the whole measurement.
-    const during = await write(target, data, saveMs, save(`${directory}/busy.snap`));
+    // The load generator needs the duration in advance. With writes, a backup takes longer.
+    const busyMs = rounds.at(-1)?.during.commandMs ?? saveMs;
+    const before = await write(target, data, busyMs);
+    const during = await write(target, data, busyMs, save(`${directory}/busy.snap`));
     await Deno.remove(directory, { recursive: true });
     rounds.push({ saveMs, restoreMs, before, during });
   }
@@ -90,7 +91,7 @@ async function write(
   const memory = () => usageOf(target.nodes[0]!.pid).rssBytes;
   const workload = { ...pacedWrites(PER_SECOND, CLIENTS), data };
   let [startBytes, peakBytes] = [0, 0];
-  let ended: Promise<unknown> | undefined;
+  let ended: Promise<number> | undefined;
   const timer = setInterval(() => peakBytes = Math.max(peakBytes, memory()), SAMPLE_MS);
   try {
     const job = { kind: "round", workload, warmupMs: 1_000, measureMs } as const;
@@ -99,8 +100,8 @@ async function write(
       startBytes = peakBytes = memory();
       if (command !== undefined) ended = msOf(command);
     });
-    await ended;
-    return { p99Ms, addedBytes: peakBytes - startBytes };
+    const commandMs = await ended ?? 0;
+    return { p99Ms, commandMs, addedBytes: peakBytes - startBytes };
   } finally {
     clearInterval(timer);
   }

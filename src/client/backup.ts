@@ -46,10 +46,11 @@ async function* chunksOf(
   const reader = body.getReader();
   // One timer for all chunks, because there are thousands per second.
   let waitingSince = Infinity;
-  const watch = setInterval(
-    () => performance.now() - waitingSince > SILENCE_MS_MAX && end(),
-    1_000,
-  );
+  const look = (): void => {
+    if (performance.now() - waitingSince > SILENCE_MS_MAX) end();
+    else timer = setTimeout(look, 1_000);
+  };
+  let timer = setTimeout(look, SILENCE_MS_MAX);
   try {
     while (true) {
       waitingSince = performance.now();
@@ -61,7 +62,7 @@ async function* chunksOf(
   } catch (cause) {
     throw signal?.aborted ? givenUp(cause) : brokenOff(url, cause);
   } finally {
-    clearInterval(watch);
+    clearTimeout(timer);
     signal?.removeEventListener("abort", end);
     end();
   }
