@@ -1,8 +1,10 @@
 /** If a node cannot start, it prints one sentence, exits with code 1, and changes no file. */
 
 import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest, freePorts, type Node } from "./support/cluster.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
+import { member } from "./support/members.ts";
 import { output } from "./support/process.ts";
 import { isRoot, withTmpfs } from "./support/tmpfs.ts";
 
@@ -67,18 +69,32 @@ clusterTest(
   },
 );
 
-clusterTest("serve: refuses a configuration of other nodes", {}, async ({ cluster }) => {
-  const [node] = await runOnce(cluster);
-  const smaller = await reconfigured(cluster, (text) => {
-    const tables = text.split("[[node]]");
-    return tables.slice(0, -1).join("[[node]]");
-  });
+clusterTest("serve: warns of a configuration with fewer nodes", {}, async ({ cluster }) => {
+  await cluster.start();
+  const [node] = cluster.nodes as [Node];
+  await member(cluster, node, "invite", "n4"); // it is answered when the address book exists
+  await node.stop();
+  const smaller = await reconfigured(cluster, withoutLastNode);
+  node.run(["serve", "-c", smaller, "-i", node.name, "-w", node.data]);
+  await node.running.line(/outdated.*n3 is a member too/);
+  await node.ready();
+});
+
+clusterTest("serve: refuses fewer nodes before the cluster is founded", {}, async ({ cluster }) => {
+  const [node] = cluster.nodes as [Node];
+  node.start();
+  await until("n1 answers", () => node.status());
+  await node.stop();
   await assertCommandRefused(
-    serve(cluster, node.name, node.data, smaller),
+    serve(cluster, node.name, node.data, await reconfigured(cluster, withoutLastNode)),
     /lists the nodes n1, n2, but .* n1, n2, n3/,
   );
-  await assertStillGood(cluster);
+  await cluster.start();
 });
+
+function withoutLastNode(text: string): string {
+  return text.split("[[node]]").slice(0, -1).join("[[node]]");
+}
 
 clusterTest("keva: says that no node answers", {}, async ({ cluster }) => {
   for (const args of [["get", "k"], ["put", "k", "v"], ["delete", "k"], ["status"]]) {

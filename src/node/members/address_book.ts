@@ -180,15 +180,21 @@ export class AddressBook {
       `its data" in docs/runbooks.md`;
   }
 
-  /** What the configuration says about other nodes, but the book does not. */
+  /** Where the book differs from what the configuration says about other nodes. */
   get contradictions(): string[] {
-    return this.#node.members.flatMap(({ id, location }) => {
+    const { members } = this.#node;
+    const wrong = members.flatMap(({ id, location }) => {
       if (id === this.self.id || this.#newest === null) return [];
       const entry = entryOf(this.#newest, id);
       if (entry === undefined) return [`${id} is no member`];
       if (isSameLocation(entry.location, location)) return [];
       return [`${id} is at ${locationText(entry.location)}`];
     });
+    if (this.hasJoined) return wrong; // its file lists no founders
+    const missing = this.entries.filter(({ id, isFounder }) =>
+      isFounder && !members.some((member) => member.id === id)
+    );
+    return [...wrong, ...missing.map(({ id }) => `${id} is a member too`)];
   }
 
   /** Writes the newest book to the disk, unless it is there. Call it regularly, as it may fail. */

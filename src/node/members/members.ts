@@ -224,12 +224,15 @@ export class Members {
       (memberOf(membership, id)?.directory ?? directory) !== directory
     );
     this.#namesakes = new Set(namesakes.map(({ id }) => id));
+    const wasJoining = this.#isJoining;
     this.#isJoining = book.hasJoined && (book.applied === null || !lists(book.applied, book.self));
     this.#isLeaving = book.removal !== null ||
       (entryOf(book.newest, node.self)?.goal === "leaving" && !isVoter(membership, node.self));
     const before = this.#listed;
     this.#listed = book.entries.map((entry) => listed(entry, membership));
-    for (const { kind, id } of memberEvents(before, this.#listed)) {
+    // A new node applies changes that happened before it was invited.
+    const events = wasJoining && this.#isJoining ? [] : memberEvents(before, this.#listed);
+    for (const { kind, id } of events) {
       this.eventCounts.set(kind, (this.eventCounts.get(kind) ?? 0) + 1);
       node.ports.log.info(`member ${kind}`, { member: id });
     }
