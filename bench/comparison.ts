@@ -31,7 +31,7 @@ export function compare(series: Series): Comparison {
   const figures = Object.fromEntries(
     Object.entries(values).map(([target, rounds]) => [target, figureOf(rounds)]),
   );
-  const ratio = keva === undefined || other === undefined
+  const ratio = keva === undefined || other === undefined || other.every((value) => value === 0)
     ? null
     : figureOf(keva.map((value, round) => value / (other[round] as number)));
   // Goals for ratios apply to etcd, not to another binary of Keva.

@@ -83,7 +83,7 @@ export type MemberCommands = {
    */
   replace(name: string, at: string): Promise<{ commands: number; start(): Promise<void> }>;
   /** Resolves when a new node votes. For Keva only. */
-  add?(name: string): Promise<void>;
+  add?(name: string, priority: "normal" | "idle"): Promise<void>;
 };
 
 export interface Target {

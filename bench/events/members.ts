@@ -1,9 +1,17 @@
 /** Measures the replacement of a lost node, and what new nodes cost the clients. */
 
-import type { Goal } from "../comparison.ts";
+import type { Goal, Series } from "../comparison.ts";
 import { fill } from "../measure.ts";
 import type { MemberCommands, Target } from "../target.ts";
-import { type Experiment, onEach, pacedWrites, pause, seriesOf, USUAL } from "./experiment.ts";
+import {
+  type Experiment,
+  onEach,
+  pacedWrites,
+  pause,
+  seriesOf,
+  type Stage,
+  USUAL,
+} from "./experiment.ts";
 
 const ROUNDS = 3;
 /** etcd refuses changes until its members have been connected for five seconds. */
@@ -65,39 +73,55 @@ async function replaceOne(target: Target): Promise<Replacement> {
 
 const WRITES = pacedWrites(500, 128);
 const BEFORE_MS = 5_000;
+const FIRST_JOIN_MS = 2_500;
 
+/**
+ * A new node normally starts on a machine of its own. Here it takes CPU time from the cluster, unless
+ * it has idle priority. Only root can give it the normal priority afterwards.
+ */
 export const joins: Experiment = {
   name: "nodes join",
-  run: (stage) =>
-    stage.with("keva", async (target) => {
-      await fill(target, USUAL);
-      const rounds: { before: number; during: number; ms: number }[] = [];
-      let lastMs = BEFORE_MS;
-      for (const name of ["n2", "n3", "n4", "n5"]) {
-        await pause(REST_MS);
-        const before = await p99Ms(target, BEFORE_MS);
-        // The load generator needs the duration in advance, so it gets that of the last join.
-        const during = await p99Ms(target, lastMs, async () => {
-          const startedAt = performance.now();
-          await target.members?.add?.(name);
-          lastMs = performance.now() - startedAt;
-        });
-        stage.say(`${name}: p99 ${before.toFixed(1)} ms before, ${during.toFixed(1)} ms during`);
-        rounds.push({ before, during, ms: lastMs });
-      }
-      const row = (name: string, goal: Goal | null, figure: (one: typeof rounds[0]) => number) =>
-        seriesOf(name, goal, { keva: rounds }, (all) => all.map(figure));
-      return [
-        row("a node joins, 100,000 keys: ms", null, ({ ms }) => ms),
-        row("writes at 500/s before the join: p99 ms", null, ({ before }) => before),
-        row(
-          "writes at 500/s: p99 during to before",
-          TWICE,
-          ({ before, during }) => during / before,
-        ),
-      ];
-    }, { alone: true }),
+  run: async (stage) => [
+    ...await growToFive(stage, "normal"),
+    ...(Deno.uid() === 0 ? await growToFive(stage, "idle") : []),
+  ],
 };
+
+function growToFive(stage: Stage, priority: "normal" | "idle"): Promise<Series[]> {
+  return stage.with("keva", async (target) => {
+    await fill(target, USUAL);
+    const rounds: { before: number; during: number; ms: number }[] = [];
+    let lastMs = FIRST_JOIN_MS;
+    for (const name of ["n2", "n3", "n4", "n5"]) {
+      await pause(REST_MS);
+      const before = await p99Ms(target, BEFORE_MS);
+      // The load generator needs the duration in advance, so it gets that of the last join.
+      const during = await p99Ms(target, lastMs, async () => {
+        const startedAt = performance.now();
+        await target.members?.add?.(name, priority);
+        lastMs = performance.now() - startedAt;
+      });
+      stage.say(`${name}: p99 ${before.toFixed(1)} ms before, ${during.toFixed(1)} ms during`);
+      rounds.push({ before, during, ms: lastMs });
+    }
+    const row = (name: string, goal: Goal | null, figure: (one: typeof rounds[0]) => number) =>
+      seriesOf(
+        `join at ${priority} priority, ${name}`,
+        goal,
+        { keva: rounds },
+        (all) => all.map(figure),
+      );
+    return [
+      row("100,000 keys: ms", null, ({ ms }) => ms),
+      row("500 writes/s: p99 ms before", null, ({ before }) => before),
+      row(
+        "500 writes/s: p99 during to before",
+        TWICE,
+        ({ before, during }) => during / before,
+      ),
+    ];
+  }, { alone: true });
+}
 
 async function p99Ms(
   target: Target,

@@ -114,8 +114,34 @@ class KevaTarget implements Target {
       const start = () => node.join(invitation).line(/is a voter/).then(() => node.ready());
       return { commands: 1, start };
     },
-    add: async (name) => void await addNode(this.#cluster, name),
+    add: async (name, priority) => {
+      await (priority === "idle" ? this.#addIdle(name) : addNode(this.#cluster, name));
+    },
   };
+
+  /** Until they are done, both commands get only the CPU time that the cluster does not need. */
+  async #addIdle(name: string): Promise<void> {
+    const chrt = async (...args: string[]) => {
+      const { code, stdout, stderr } = await output("chrt", { args });
+      if (code !== 0) throw new Error(stderr);
+      return new TextDecoder().decode(stdout);
+    };
+    const { binary, nodes: [first] } = this.#cluster;
+    const invitation = await chrt(
+      "--idle",
+      "0",
+      binary,
+      "member",
+      "invite",
+      name,
+      "-e",
+      first!.endpoint,
+    );
+    const node = this.#cluster.newcomer(name);
+    node.launcher = ["chrt", "--idle", "0"];
+    await node.join(invitation).line(/has all data/);
+    await chrt("--all-tasks", "--other", "--pid", "0", String(node.running.pid));
+  }
 
   backupCommands(): Promise<BackupCommands> {
     const { binary, configFile, nodes: [first] } = this.#cluster;

@@ -3,7 +3,7 @@
  * the follower acknowledges. It also says where to continue.
  */
 
-import { type Clock, limits, type Log } from "../base/mod.ts";
+import { type Clock, limits, type Log, type Timer } from "../base/mod.ts";
 import type { Install, NodeId } from "../raft/mod.ts";
 import type { SnapshotAck, SnapshotChunk } from "../peers/mod.ts";
 import { describeStorageError, type SnapshotReader, type SnapshotStore } from "../storage/mod.ts";
@@ -17,6 +17,9 @@ type Transfer = {
   /** Bytes that were sent. */
   sent: number;
   heardAt: number;
+  readonly isPaced: boolean;
+  /** Runs between two chunks of a paced transfer. */
+  pause: Timer | null;
 };
 
 export type SnapshotSenderOptions = {
@@ -26,6 +29,7 @@ export type SnapshotSenderOptions = {
   readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
   /** The follower did not get the snapshot. Raft must find out again what it needs. */
   readonly onFailure: (to: NodeId) => void;
+  readonly isVoter: (id: NodeId) => boolean;
   /** A transfer fails if nothing is acknowledged for this long. */
   readonly patienceMs: number;
 };
@@ -33,9 +37,17 @@ export type SnapshotSenderOptions = {
 /** Bytes that may be sent before the first of them is acknowledged. */
 const WINDOW_BYTES = 4 * limits.snapshotChunkBytes;
 
+/**
+ * No write waits for a learner, so it gets at most 32 MiB/s, and clients are hardly delayed. If it
+ * needs another snapshot soon afterwards, the log grows too fast for that, and the limit is lifted.
+ */
+const LEARNER_PAUSE_MS = 8;
+const SOON_MS = 60_000;
+
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #transfers = new Map<NodeId, Transfer>();
+  readonly #deliveredAt = new Map<NodeId, number>();
   #attempt = 0;
 
   constructor(options: SnapshotSenderOptions) {
@@ -61,13 +73,17 @@ export class SnapshotSender {
       index: snapshot.position.index,
       bytes: reader.value.sizeBytes,
     });
+    const now = this.#options.clock.now();
+    const isRepeated = now < (this.#deliveredAt.get(to) ?? -Infinity) + SOON_MS;
     const transfer: Transfer = {
       attempt: ++this.#attempt,
       install,
       reader: reader.value,
       acknowledged: 0,
       sent: 0,
-      heardAt: this.#options.clock.now(),
+      heardAt: now,
+      isPaced: !this.#options.isVoter(to) && !isRepeated,
+      pause: null,
     };
     this.#transfers.set(to, transfer);
     this.#pump(to, transfer);
@@ -86,6 +102,7 @@ export class SnapshotSender {
         to: from,
         index: transfer.install.snapshot.position.index,
       });
+      this.#deliveredAt.set(from, transfer.heardAt);
       return this.cancel(from);
     }
     // The follower decides where to continue, even if that is before or after the expected offset.
@@ -97,7 +114,9 @@ export class SnapshotSender {
   }
 
   cancel(to: NodeId): void {
-    this.#transfers.get(to)?.reader.close();
+    const transfer = this.#transfers.get(to);
+    transfer?.pause?.cancel();
+    transfer?.reader.close();
     this.#transfers.delete(to);
   }
 
@@ -120,7 +139,8 @@ export class SnapshotSender {
   #pump(to: NodeId, transfer: Transfer): void {
     const { reader, install, attempt } = transfer;
     while (
-      transfer.sent < reader.sizeBytes && transfer.sent - transfer.acknowledged < WINDOW_BYTES
+      transfer.pause === null && transfer.sent < reader.sizeBytes &&
+      transfer.sent - transfer.acknowledged < WINDOW_BYTES
     ) {
       const bytes = reader.readRaw(transfer.sent, limits.snapshotChunkBytes);
       if (!bytes.ok || bytes.value.length === 0) return this.#fail(to);
@@ -135,6 +155,11 @@ export class SnapshotSender {
       });
       if (!left) return; // the link is full or down; the next acknowledgement or timeout continues
       transfer.sent += bytes.value.length;
+      if (!transfer.isPaced) continue;
+      transfer.pause = this.#options.clock.after(LEARNER_PAUSE_MS, () => {
+        transfer.pause = null;
+        this.#pump(to, transfer);
+      });
     }
   }
 }

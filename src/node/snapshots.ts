@@ -5,7 +5,7 @@
 
 import { assert, err, hex, type Result, sleep } from "../base/mod.ts";
 import type { Links, SnapshotAck, SnapshotChunk } from "../peers/mod.ts";
-import type { Index, Install, NodeId, Raft } from "../raft/mod.ts";
+import { type Index, type Install, isVoter, type NodeId, type Raft } from "../raft/mod.ts";
 import {
   type DataDirectory,
   describeStorageError,
@@ -84,6 +84,7 @@ export class Snapshots {
       store,
       send: (to, chunk) => links.send(to, chunk),
       onFailure: (to) => input(() => raft.lost(to)),
+      isVoter: (id) => isVoter(raft.membership, id),
       patienceMs: 5 * node.timing.electionTimeoutMs,
     });
     this.#intake = new SnapshotIntake({

@@ -13,7 +13,7 @@ import { SnapshotFileReader, verifyInTurns } from "./snapshot_reader.ts";
 import type { SnapshotReceiver } from "./types.ts";
 
 /** Bytes written since the last sync, at most. */
-const DIRTY_BYTES_MAX = 4 * 1024 * 1024;
+const DIRTY_BYTES_MAX = 1024 * 1024;
 
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly #context: SnapshotContext;

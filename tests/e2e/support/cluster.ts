@@ -59,6 +59,8 @@ type NodePlace = {
 
 /** A node with its files, ports and process. */
 export class Node {
+  /** A command that executes the binary, such as `nice`. */
+  launcher: readonly string[] = [];
   readonly name: string;
   readonly address: string;
   readonly userPort: number;
@@ -127,7 +129,10 @@ export class Node {
     if (this.isRunning) throw new Error(`${this.name} runs already`);
     if (this.process !== null) this.former.push(this.process);
     this.client.close();
-    const [command, ...rest] = this.#limited([this.binary, ...args]) as [string, ...string[]];
+    const [command, ...rest] = this.#limited([...this.launcher, this.binary, ...args]) as [
+      string,
+      ...string[],
+    ];
     return this.process = new RunningProcess(command, {
       args: rest,
       cwd: this.#cwd,
