@@ -60,8 +60,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "snapshot-content-not-synced",
     story: "The log starts at a snapshot whose bytes are not durable.",
     ...of("snapshot_writer.ts", "crash"),
-    find: "      await this.#sync();\n      this.#open().close();",
-    replace: "      this.#open().close();",
+    find: "await (this.#bulk?.finish() ?? this.#sync());",
+    replace: "await this.#bulk?.finish();",
   },
   {
     name: "received-name-not-synced",
