@@ -103,7 +103,7 @@ export class ClusterTime {
     const isLeader = member === leader();
     if (isLeader) this.#askAt = clock.now() + ASK_INTERVAL_MS;
     if (status.clusterTimeMs === undefined || leader() === self) return;
-    // The answer took some time. So an item may expire slightly late, but never early.
+    // The answer took some time. So this node is slightly behind the other one, but never ahead.
     if (isLeader || this.#aheadMs === null) this.#aheadMs = status.clusterTimeMs - this.#steadyMs();
   }
 

@@ -5,7 +5,8 @@
  * - An item expires in cluster time when its lifetime is over.
  * - It is removed only then, and never if it has no lifetime.
  * - It also exists that long in real time, whatever happens to the clocks of machines, unless all
- *   nodes that knew the cluster time were down meanwhile.
+ *   nodes that knew the cluster time were down meanwhile. Each new leader is behind the one before by
+ *   the delay of a message. One that has missed some leaders may regain that time, but no more.
  * - After all faults have ended, expired items are removed.
  *
  * Digests show that an item is removed at the same revision on all nodes. The watchers check that
@@ -55,6 +56,10 @@ export class Expiries {
   /** When each value was written, noted before it was sent. */
   readonly #writtenAt = new Map<number, number>();
   #timeLostAt = 0;
+  /** The newest leader, and by how much its cluster time is ahead of real time. */
+  #leader = { term: 0, aheadMs: Infinity };
+  #aheadMsMax = -Infinity;
+  readonly #regained: { readonly at: number; readonly ms: number }[] = [];
   #active = true;
   /** Expired items, counted on each node. */
   expired = 0;
@@ -88,8 +93,22 @@ export class Expiries {
   check(): void {
     if (this.#options.swarm.expiring === 0) return;
     for (const id of this.#options.cluster.running) {
+      this.#followLeader(this.#options.cluster.node(id));
       this.#look(id, this.#options.cluster.node(id));
     }
+  }
+
+  #followLeader(node: Node): void {
+    const { role, term } = node.consensus;
+    if (role !== "leader" || term <= this.#leader.term) return;
+    const { clusterTimeMs } = node.status();
+    if (clusterTimeMs === undefined) return;
+    const at = this.#options.cluster.clock.now();
+    const aheadMs = clusterTimeMs - at;
+    const ms = Math.min(aheadMs, this.#aheadMsMax) - this.#leader.aheadMs;
+    if (ms > 0) this.#regained.push({ at, ms });
+    this.#leader = { term, aheadMs };
+    this.#aheadMsMax = Math.max(this.#aheadMsMax, aheadMs);
   }
 
   async #write(): Promise<void> {
@@ -179,8 +198,12 @@ export class Expiries {
     const [count, afterMs] = writtenIn(value);
     const writtenAt = this.#writtenAt.get(count) as number;
     const ageMs = this.#options.cluster.clock.now() - writtenAt;
+    const regainedMs = this.#regained.reduce(
+      (sum, { at, ms }) => at >= writtenAt ? sum + ms : sum,
+      0,
+    );
     assert.ok(
-      ageMs + ROUNDING_MS >= afterMs || writtenAt <= this.#timeLostAt,
+      ageMs + regainedMs + ROUNDING_MS >= afterMs || writtenAt <= this.#timeLostAt,
       `${key} expired at ${revision} after ${ageMs} ms, but its lifetime is ${afterMs} ms`,
     );
     items.delete(key);
