@@ -15,8 +15,10 @@ export const limits = {
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
-  /** Checks plus mutations in one command. */
+  /** Checks plus mutations in one command at level 1, and in the HTTP API. More: 400, effect none. */
   operationsPerCommandMax: 128,
+  /** The same from level 2 on, for Deno KV. */
+  operationsPerLargeCommandMax: 1_100,
   /**
    * Values in the JSON body of a request. Valid requests stay far below. More: 400, effect none.
    */
@@ -128,6 +130,8 @@ export const limits = {
   watchesWokenPerTurnMax: 32,
   /** A watch without changes gets its current position this often. */
   watchProgressIntervalMs: 10_000,
+  /** A watch of single keys without changes gets a sign of life this often. */
+  keyWatchQuietMs: 5_000,
 
   /**
    * One page of a list, in items and in bytes of keys and values. A single larger item still fits.
@@ -230,7 +234,7 @@ export const limits = {
   /** Header fields of one request. More: 431. */
   headerFieldsMax: 100,
   /**
-   * Pipelined requests of one connection that are served at once. Further ones are not read yet.
+   * Requests of one connection that are handled at once, pipelined or as streams. Further ones wait.
    */
   pipelinedRequestsMax: 64,
   /** Responses combined into one write. A larger body is written separately, without a copy. */
@@ -245,6 +249,26 @@ export const limits = {
    * response.
    */
   refusedConnectionsMax: 64,
+
+  /**
+   * HTTP/2 streams of one connection and of all. More: REFUSED_STREAM, effect none. Each connection
+   * may always have a few, so that some clients cannot lock out the others.
+   */
+  streamsPerConnectionMax: 512,
+  streamsPerConnectionMin: 16,
+  streamsMax: 8_192,
+  /** Streams of a connection whose windows allow more than 64 KiB. Further long bodies wait. */
+  longBodiesPerConnectionMax: 8,
+  /** Responses over HTTP/2 that wait for their clients. More: the connection with most is closed. */
+  unsentBytesMax: 128 * MIB,
+  /** An encoded header block with its continuations. More: GOAWAY. */
+  headerBlockBytesMax: 64 * KIB,
+  headerBlockFramesMax: 32,
+  /**
+   * Resets, pings, settings, window updates, empty frames and refused streams of one connection,
+   * besides those that its responses explain. More: GOAWAY.
+   */
+  controlFramesPerSecondMax: 2_000,
 
   /** Characters of log lines that wait while the output is blocked. More: dropped and counted. */
   logLengthMax: 256 * KIB,

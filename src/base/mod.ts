@@ -30,3 +30,4 @@ export * from "./text.ts";
 export * from "./text_file.ts";
 export * from "./turns.ts";
 export * from "./variables.ts";
+export * from "./deno_values.ts";

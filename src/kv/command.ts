@@ -27,6 +27,8 @@
  *             6 min            key, operand i64
  *             7 max            key, operand i64
  *             8 append         key, most bytes u32, value
+ *             9 combine        key, u8 (0 sum, 1 min, 2 max), content type, value (level 2)
+ *             10 put stamped   a step of kind 1, 16 or 17 (level 2)
  * outcome   kind u8 (1 applied), revision u64, existed: count u16, u8 each
  *           kind u8 (2 check failed), check u16, revision u64
  *           kind u8 (3 transacted), revision u64, failed check u16 (ffff: none),
@@ -60,6 +62,7 @@ import {
   limits,
   type Result,
   setU32At,
+  STAMP_BYTES,
 } from "../base/mod.ts";
 import { readRecordBody, readRecordName, writeRecordName } from "./records.ts";
 import { readRequestName, writeRequestName } from "./requests.ts";
@@ -100,6 +103,7 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "tooManyItems",
   "tooManyBytes",
   "resultsTooLong",
+  "otherType",
 ];
 const STEP_FAILURE_TAGS = STEP_FAILURES.map((_, at) => at + 1);
 /** Kinds of outcomes that are not about a repeated request. */
@@ -108,7 +112,9 @@ const FIRST_OUTCOMES = [1, 2, 3, 4, 32];
 /** In the order of their kinds, from 5. */
 const NUMBERS = ["sum", "min", "max"] as const;
 const FIRST_NUMBER = 5;
-const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8];
+const COMBINE = 9;
+const PUT_STAMPED = 10;
+const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8, COMBINE, PUT_STAMPED];
 /** Of the result of a get. */
 const ABSENT = 0;
 const PRESENT = 1;
@@ -185,7 +191,7 @@ function writeCommand(writer: ByteWriter, command: Command): void {
   const { checks, request } = command;
   const operations = partsOfCommand(command).reduce((sum, { length }) => sum + length, 0);
   assert(
-    operations <= limits.operationsPerCommandMax,
+    operations <= limits.operationsPerLargeCommandMax,
     "a command has a bounded number of operations",
   );
   if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
@@ -368,7 +374,7 @@ function readBoolean(reader: ByteReader): boolean {
 /** `already` is the number of earlier operations of the command, which count towards the limit. */
 function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T, already = 0): T[] {
   const count = reader.u16();
-  if (already + count > limits.operationsPerCommandMax) {
+  if (already + count > limits.operationsPerLargeCommandMax) {
     throw new DecodeError("too many operations");
   }
   const many = new Array<T>(count); // a growing array would start with space for 17
@@ -411,6 +417,11 @@ function writeStep(writer: ByteWriter, step: Step): void {
       writer.u8(4).bytes(start).u8(end === null ? 0 : 1);
       return void (end === null || writer.bytes(end));
     }
+    case "combine":
+      writer.u8(COMBINE).bytes(step.key).u8(NUMBERS.indexOf(step.how));
+      return void writer.text(step.contentType).bytes(step.value);
+    case "putStamped":
+      return writeKeyMutation(writer.u8(PUT_STAMPED), { ...step, kind: "put" });
     case "append":
       return void writer.u8(8).bytes(step.key).u32(step.bytesMax).bytes(step.value);
     default:
@@ -422,14 +433,27 @@ function readStep(reader: ByteReader): Step {
   const kind = reader.tag(STEPS, "step kind");
   if (KEY_MUTATIONS.includes(kind)) return readKeyMutation(reader, kind);
   if (kind === 4) return { kind: "deleteRange", range: readRange(reader) };
+  if (kind === PUT_STAMPED) return readStamped(reader);
   const key = readKey(reader);
   if (kind === 3) return { kind: "get", key };
+  if (kind === COMBINE) {
+    const how = NUMBERS[reader.tag([0, 1, 2], "combination")];
+    const contentType = readContentType(reader);
+    return { kind: "combine", how, key, contentType, value: readValue(reader) };
+  }
   if (kind === 8) {
     const bytesMax = reader.u32();
     if (bytesMax > limits.valueBytesCeiling) throw new DecodeError("limit of an append too high");
     return { kind: "append", key, value: readValue(reader), bytesMax };
   }
   return { kind: NUMBERS[kind - FIRST_NUMBER] as "sum", key, operand: reader.i64() };
+}
+
+function readStamped(reader: ByteReader): Step {
+  const put = readKeyMutation(reader, reader.tag(KEY_MUTATIONS, "mutation kind"));
+  if (put.kind !== "put") throw new DecodeError("a versionstamp for a delete");
+  if (put.key.length + STAMP_BYTES > limits.keyBytesMax) throw new DecodeError("key too long");
+  return { ...put, kind: "putStamped" };
 }
 
 function readRange(reader: ByteReader): KeyRange {

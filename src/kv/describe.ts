@@ -65,6 +65,10 @@ function describeStep(step: Step): string {
       const { start, end } = step.range;
       return `delete from ${printedKey(start)} ${end === null ? "on" : `to ${printedKey(end)}`}`;
     }
+    case "combine":
+      return `binary ${step.how} ${printedKey(step.key)}`;
+    case "putStamped":
+      return `${describeMutation({ ...step, kind: "put" })} with a versionstamp in its key`;
     case "append":
       return `append to ${printedKey(step.key)} (${step.value.length} bytes)`;
     default:

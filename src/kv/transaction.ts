@@ -13,7 +13,9 @@ import {
   ok,
   type Result,
   utf8,
+  versionstampOf,
 } from "../base/mod.ts";
+import { combine, combined } from "./binary_numbers.ts";
 import { expiryOf } from "./expiries.ts";
 import type {
   Item,
@@ -105,6 +107,14 @@ class Draft {
         return ok({ kind: "deleted", count: this.#deleteRange(step.range) });
       case "append":
         return this.#append(step);
+      case "combine": {
+        const result = combine(this.#get(step.key), step);
+        return result.ok ? this.take({ kind: "put", key: step.key, ...result.value }) : result;
+      }
+      case "putStamped": {
+        const stamp = latin1Bytes(`\x02${versionstampOf(this.#revision).toHex()}\x00`);
+        return this.take({ ...step, kind: "put", key: concat([step.key, stamp]) });
+      }
       default:
         return this.#calculate(step);
     }
@@ -185,12 +195,6 @@ class Draft {
     this.#change(key, item, utf8(String(value)), NUMBER_TYPE);
     return ok({ kind: "number", value });
   }
-}
-
-function combined(kind: NumberStep["kind"], present: bigint, operand: bigint): bigint {
-  if (kind === "sum") return present + operand;
-  const isLess = operand < present;
-  return isLess === (kind === "min") ? operand : present;
 }
 
 function numberOf(value: Uint8Array): bigint | null {

@@ -102,7 +102,20 @@ export type Step =
     readonly key: Uint8Array;
     readonly value: Uint8Array;
     readonly bytesMax: number;
-  };
+  }
+  /**
+   * From level 2 on. Like sum, min and max, but for the numbers of `binary_numbers.ts`, with `value` as
+   * the operand. The item no longer expires.
+   */
+  | {
+    readonly kind: "combine";
+    readonly how: "sum" | "min" | "max";
+    readonly key: Uint8Array;
+    readonly value: Uint8Array;
+    readonly contentType: string;
+  }
+  /** From level 2 on. A put whose key gets the versionstamp of the transaction at its end. */
+  | { readonly kind: "putStamped" } & Omit<Extract<Mutation, { kind: "put" }>, "kind">;
 
 /**
  * If all checks hold, `steps` are done, otherwise `elseSteps`. If one of these steps is not
@@ -123,7 +136,7 @@ export type Command = (Write | Transaction) & {
 export type StepResult =
   /** For get. */
   | { readonly kind: "got"; readonly item: Item | null }
-  /** For put and delete: whether there was an item before. */
+  /** For puts, delete and combine: whether there was an item before. */
   | { readonly kind: "changed"; readonly existed: boolean }
   /** For deleteRange: the number of deleted items. */
   | { readonly kind: "deleted"; readonly count: number }
@@ -137,6 +150,8 @@ export type StepFailure =
   /** The sum does not fit into a signed 64-bit integer. */
   | "overflow"
   | "valueTooLong"
+  /** The stored value and the operand cannot be combined. */
+  | "otherType"
   /** More than `limits.transactionItemsMax` items were read or changed. */
   | "tooManyItems"
   /** More than `limits.transactionBytesMax` bytes were written. */

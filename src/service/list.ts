@@ -54,7 +54,7 @@ export function pageOf(
  * Looks up the next item before its range, because a policy may divide the keys into thousands of
  * ranges, most of them without items.
  */
-function* itemsIn(
+export function* itemsIn(
   state: Pick<KvState, "items">,
   request: ListRequest,
   ranges: readonly KeyRange[],
@@ -103,11 +103,17 @@ export function rangeUnder(
   };
 }
 
-function rangeOf({ prefix, start, end, after, reverse }: ListRequest): KeyRange {
+export function rangeOf({ prefix, start, end, after, reverse }: ListRequest): KeyRange {
   const range = rangeUnder(prefix, start, end);
   if (after === undefined) return range;
   if (reverse) return { start: range.start, end: earlier(range.end, after) };
   return { start: later(range.start, successor(after)), end: range.end };
+}
+
+/** Whether `range` has a key that is in one of the sorted `ranges`. */
+export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]): boolean {
+  const next = rangeFor(start, ranges, false);
+  return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
 }
 
 function later(a: Uint8Array, b: Uint8Array): Uint8Array {

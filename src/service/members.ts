@@ -28,6 +28,8 @@ export type MemberRequest = RequestOptions & { readonly name: string };
 /** The list, and what has happened since the one before. */
 export type MemberUpdate = MemberList & { readonly events: readonly MemberEvent[] };
 
+type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
+
 export class MemberService {
   readonly #options: MemberServiceOptions;
 
@@ -41,6 +43,23 @@ export class MemberService {
     const refused = access.refuse(caller, "inspect");
     if (refused !== null) return err(refused);
     return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
+  }
+
+  get self(): string {
+    return this.#options.replica.id;
+  }
+
+  /** The members that serve clients. Every known caller may ask, because it needs them to connect. */
+  servers(caller: Caller): Result<Server[], ServiceError> {
+    const { access, replica } = this.#options;
+    const known = access.readable(caller, "read");
+    if (!known.ok) return known;
+    if (replica.outage !== null) return err(readFailure(replica.outage));
+    const { members, leader } = replica.memberList();
+    return ok(
+      members.filter(({ role }) => role === "voter" || role === "spare")
+        .map(({ id, clientAddress }) => ({ id, clientAddress, isLeader: id === leader })),
+    );
   }
 
   watch(caller: Caller): Result<MemberWatch, ServiceError> {

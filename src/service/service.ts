@@ -18,10 +18,21 @@ import { type Access, type Caller, type Credentials, openAccess } from "./access
 import { Administration, type AdministrationOptions } from "./administration.ts";
 import { checksOf, conditionFailed } from "./conditions.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
+import { KeyWatch } from "./key_watch.ts";
 import { linearize } from "./linearize.ts";
-import { type ListAnswer, type ListRequest, pageOf } from "./list.ts";
-import { MemberService } from "./members.ts";
 import {
+  itemsIn,
+  type ListAnswer,
+  type Listed,
+  type ListRequest,
+  overlaps,
+  pageOf,
+  rangeOf,
+} from "./list.ts";
+import { MemberService } from "./members.ts";
+import { ReadinessWatch } from "./readiness_watch.ts";
+import {
+  levelFor,
   refuseTransaction,
   stepFailed,
   tellsValues,
@@ -147,6 +158,27 @@ export class Service {
     return ok({ ...page, revision: state.applied, consistency });
   }
 
+  /**
+   * The items of several ranges at one revision, however long they are. Those that the caller may not
+   * read are left out, and a range in which it may read no key is refused.
+   */
+  async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<Listed[][]> {
+    const failed = await linearize(this.#replica, this.#deadline({}));
+    if (failed !== null) return err(failed);
+    const readable = this.#access.readable(caller, "read");
+    if (!readable.ok) return readable;
+    const visible = readable.value.ranges();
+    const hidden = requests.map(rangeOf).find((range) => !overlaps(range, visible));
+    const refused = hidden && this.#access.refuseRange(caller, "read", hidden);
+    if (refused) return err(refused);
+    return ok(
+      requests.map((request) =>
+        itemsIn(this.#replica.state, request, visible).take(request.limit)
+          .map(([key, item]) => ({ key, item })).toArray()
+      ),
+    );
+  }
+
   async put(
     caller: Caller,
     request: PutRequest,
@@ -207,7 +239,9 @@ export class Service {
     // Rules name callers, so no rule applies to a caller without a name.
     const isGuarded = caller.name !== null && tellsValues(request);
     const { version } = this.#access;
+    const level = levelFor(request);
     const refused = refuse() ??
+      (level > this.level ? await this.#refuseLevel(level, deadlineMs) : null) ??
       (isGuarded
         ? await linearize(this.#replica, deadlineMs) ?? this.#refuseAfter(version, refuse)
         : null);
@@ -249,6 +283,31 @@ export class Service {
     });
   }
 
+  /** Begins with the items as of all writes acknowledged before the call. */
+  async watchKeys(caller: Caller, keys: readonly Uint8Array[]): Answer<KeyWatch> {
+    const [replica, access] = [this.#replica, this.#access];
+    const confirm = () => linearize(replica, this.#deadline({}));
+    const refuse = () =>
+      keys.map((key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key))
+        .find((refused) => refused !== null);
+    const refused = await confirm() ?? refuse();
+    if (refused !== undefined) return err(refused);
+    return ok(
+      new KeyWatch({
+        replica,
+        clock: this.#clock,
+        waker: this.#waker,
+        keys,
+        isAllowed: () => refuse() === undefined,
+        isCurrent: async () => await confirm() === null,
+      }),
+    );
+  }
+
+  watchReadiness(): ReadinessWatch {
+    return new ReadinessWatch(this.#clock, async () => (await this.ready()).ok);
+  }
+
   /**
    * Whether this node can serve linearizable reads. Probes that arrive meanwhile get the same
    * answer, so that frequent probes cause no load.
@@ -264,6 +323,14 @@ export class Service {
   #outage(): ServiceError | null {
     const { outage } = this.#replica;
     return outage && readFailure(outage);
+  }
+
+  /** This node may only be behind, so it catches up before it refuses. */
+  async #refuseLevel(level: number, deadlineMs: number): Promise<ServiceError | null> {
+    const failed = await linearize(this.#replica, deadlineMs);
+    if (failed !== null || this.level >= level) return failed;
+    const detail = 'Nodes of the older version cannot apply this write; run "keva upgrade finish".';
+    return refusal("upgradeIncomplete", detail);
   }
 
   async #probe(): Answer<void> {

@@ -5,7 +5,7 @@
  * would reveal which branch was taken, and so what is stored.
  */
 
-import { limits } from "../base/mod.ts";
+import { limits, STAMP_BYTES } from "../base/mod.ts";
 import type {
   Check,
   KeyMutation,
@@ -34,6 +34,7 @@ export type KeyCheck = Extract<Check, { readonly key: Uint8Array }>;
 export type WantedStep =
   | KeyMutation
   | NumberStep
+  | Extract<Step, { readonly kind: "combine" | "putStamped" }>
   | { readonly kind: "get"; readonly key: Uint8Array }
   | { readonly kind: "append"; readonly key: Uint8Array; readonly value: Uint8Array }
   | {
@@ -49,6 +50,8 @@ export type TransactRequest = {
   readonly steps: readonly WantedStep[];
   /** Done otherwise. */
   readonly elseSteps: readonly WantedStep[];
+  /** It may have up to `limits.operationsPerLargeCommandMax` checks and steps. */
+  readonly mayBeLarge?: boolean;
 };
 
 export type TransactAnswer = Written & {
@@ -77,11 +80,19 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
 /** The reason why `request` is not valid or not allowed, or null. */
 export function refuseTransaction(request: TransactRequest, judge: Judge): ServiceError | null {
   const { checks, steps, elseSteps } = request;
-  return checkOperationCount(checks.length + steps.length + elseSteps.length) ??
+  const countMax = request.mayBeLarge ? limits.operationsPerLargeCommandMax : undefined;
+  return checkOperationCount(checks.length + steps.length + elseSteps.length, countMax) ??
     firstRefused("checks", checks, (check) => refuseCheck(check, judge)) ??
     firstRefused("then", steps, (step) => refuseStep(step, judge)) ??
     firstRefused("else", elseSteps, (step) => refuseStep(step, judge)) ??
     refuseSize([...checks, ...steps, ...elseSteps]);
+}
+
+/** The lowest level whose nodes can apply it. */
+export function levelFor({ checks, steps, elseSteps }: TransactRequest): number {
+  const isNew = ({ kind }: WantedStep) => kind === "combine" || kind === "putStamped";
+  const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
+  return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
 }
 
 /** Whether the answer can reveal stored values. */
@@ -102,6 +113,7 @@ export function stepFailed(
 
 const REASONS: Readonly<Record<StepFailure, (valueBytesMax: number) => string>> = {
   notANumber: () => "The value that is there is no signed 64-bit number in decimal.",
+  otherType: () => "The stored value and the operand are not numbers of the same type.",
   overflow: () => "The sum is no signed 64-bit number.",
   valueTooLong: (max) => `The value would have more than ${max} bytes.`,
   tooManyItems: () => `Up to here it is about more than ${limits.transactionItemsMax} items.`,
@@ -141,9 +153,17 @@ function refuseStep(step: WantedStep, judge: Judge): ServiceError | null {
   const { kind, key } = step;
   return checkKey(key) ??
     (reads(step) ? access.refuse(caller, "read", key) : null) ??
+    (kind === "putStamped" ? refuseStamped(key, judge) : null) ??
     (kind === "get" ? null : access.refuse(caller, "write", key)) ??
     ("value" in step ? checkValue(step.value, valueBytesMax) : null) ??
-    (kind === "put" ? checkContentType(step.contentType) ?? checkLifetime(step.lifetime) : null);
+    ("contentType" in step ? checkContentType(step.contentType) : null) ??
+    ("lifetime" in step ? checkLifetime(step.lifetime) : null);
+}
+
+/** The end of the key is not known yet. */
+function refuseStamped(key: Uint8Array, { caller, access }: Judge): ServiceError | null {
+  return checkKey(new Uint8Array(key.length + STAMP_BYTES)) ??
+    access.refuseRange(caller, "write", rangeUnder(key, undefined, undefined));
 }
 
 function reads(step: WantedStep): boolean {

@@ -42,11 +42,14 @@ export function checkContentType(contentType: string): ServiceError | null {
 }
 
 /** `count` has the checks and the steps of both branches. */
-export function checkOperationCount(count: number): ServiceError | null {
-  if (count <= limits.operationsPerCommandMax) return null;
+export function checkOperationCount(
+  count: number,
+  countMax: number = limits.operationsPerCommandMax,
+): ServiceError | null {
+  if (count <= countMax) return null;
   return refusal(
     "bodyInvalid",
-    `A transaction has at most ${limits.operationsPerCommandMax} checks and steps; ` +
+    `A transaction has at most ${countMax} checks and steps; ` +
       `this one has ${count}.`,
   );
 }

@@ -192,7 +192,8 @@ Deno.test("decodeCommand() refuses each extreme of each length without allocatin
 });
 
 Deno.test("decodeCommand() holds every bound at its limit, and refuses one more", () => {
-  const { keyBytesMax, valueBytesCeiling, contentTypeBytesMax, operationsPerCommandMax } = limits;
+  const { keyBytesMax, valueBytesCeiling, contentTypeBytesMax, operationsPerLargeCommandMax } =
+    limits;
   const sized = (size: number) => new Uint8Array(size).fill(97);
   const typed = (size: number) => encodePut({ contentType: "t".repeat(size) });
   assert.ok(decodeCommand(encodePut({ key: sized(keyBytesMax) })).ok);
@@ -206,7 +207,7 @@ Deno.test("decodeCommand() holds every bound at its limit, and refuses one more"
 
   const check = { kind: "exists", key: utf8("k") } as const;
   const remove = { kind: "delete", key: utf8("k") } as const;
-  const checks = new Array(operationsPerCommandMax - 1).fill(check);
+  const checks = new Array(operationsPerLargeCommandMax - 1).fill(check);
   const full = encodeCommand({ checks, mutations: [remove] });
   assert.ok(decodeCommand(full).ok);
   assert.throws(() => encodeCommand({ checks, mutations: [remove, remove] }));
@@ -328,7 +329,7 @@ Deno.test("describeCommand() shows keys escaped, sizes, and no value", () => {
 Deno.test("decodeCommand() counts both branches of a transaction, and bounds what may be appended to", () => {
   const get = { kind: "get", key: utf8("k") } as const;
   const many = (count: number) => new Array(count).fill(get);
-  const half = limits.operationsPerCommandMax / 2;
+  const half = limits.operationsPerLargeCommandMax / 2;
   const full = { checks: [], steps: many(half), elseSteps: many(half) };
   assert.ok(decodeCommand(encodeCommand(full)).ok);
   assert.throws(() => encodeCommand({ ...full, elseSteps: many(half + 1) }));

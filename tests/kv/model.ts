@@ -90,6 +90,7 @@ export class Model {
       put(value, item?.contentType ?? "");
       return { kind: "appended", bytes: value.length };
     }
+    if (!("operand" in step)) throw new Error("the model of this step is Deno's local database");
     const text = item === null ? "" : fromUtf8(item.value);
     if (typeof text !== "string" && !(text.ok && /^-?\d+$/.test(text.value))) return "notANumber";
     const present = typeof text === "string" || !text.ok ? null : BigInt(text.value);

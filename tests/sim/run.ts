@@ -12,6 +12,7 @@ import { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
+import { DenoKvClient } from "./deno_kv.ts";
 import { Drains } from "./drains.ts";
 import { Expiries } from "./expiries.ts";
 import { bearFullDisks } from "./full_disks.ts";
@@ -95,6 +96,7 @@ class Run {
   readonly #clients: Clients;
   readonly #watchers: Watchers;
   readonly #counters: Counters;
+  readonly #denoKv: DenoKvClient;
   readonly #expiries: Expiries;
   readonly #tellers: Tellers;
   readonly #drains: Drains;
@@ -150,6 +152,7 @@ class Run {
         this.#backups.nodeEnded(id);
         this.#upgrades.nodeEnded(id);
         this.#members.nodeEnded(id);
+        this.#denoKv.nodeEnded(id);
       },
       onRemoved: (id) => this.#guard(() => this.#members.removed(id)),
       lastDurable: (id) => this.#audit.lastDurable(id),
@@ -206,6 +209,11 @@ class Run {
       },
       onWrong: (error) => this.wrong(error),
     });
+    this.#denoKv = new DenoKvClient({
+      ...parts,
+      random: random.fork(),
+      onWrong: (error) => this.wrong(error),
+    });
     this.#cluster.clock.onSettled = () =>
       this.#guard(() => {
         this.#invariants.check();
@@ -226,6 +234,7 @@ class Run {
     this.#nemesis.start();
     this.#upgrades.start();
     this.#members.start();
+    this.#denoKv.start();
     await this.#advance(this.#swarm.safetyMs);
   }
 
@@ -241,6 +250,7 @@ class Run {
     this.#watchers.hurry();
     this.#counters.finish();
     this.#members.finish();
+    this.#denoKv.finish();
     const cluster = this.#cluster;
     let endMs = cluster.clock.now() + LIVENESS_MS;
     while (this.#members.doing !== null) {

@@ -1,6 +1,7 @@
 /** Every mutant, by the part of the product that has the mistake. */
 
 import { CORE_MUTANTS } from "./core.ts";
+import { DENO_KV_MUTANTS } from "./deno_kv.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
@@ -13,4 +14,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...REPLICA_MUTANTS,
   ...MEMBER_MUTANTS,
+  ...DENO_KV_MUTANTS,
 ];

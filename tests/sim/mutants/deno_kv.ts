@@ -1,0 +1,45 @@
+/** Mistakes in what Deno KV needs of state machine and service. */
+
+import type { Mutant } from "./mutant.ts";
+
+function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
+  return { file: `src/${file}`, net: "sim", suits: ({ counters }) => counters > 0 };
+}
+
+export const DENO_KV_MUTANTS: readonly Mutant[] = [
+  {
+    name: "deno-sum-forgets-value",
+    story: "A sum stores its operand.",
+    ...of("kv/transaction.ts"),
+    find: "combine(this.#get(step.key), step)",
+    replace: "combine(null, step)",
+  },
+  {
+    name: "deno-stamp-of-earlier-entry",
+    story: "A key gets the versionstamp of the write before.",
+    ...of("kv/transaction.ts"),
+    find: "versionstampOf(this.#revision)",
+    replace: "versionstampOf(this.#revision - 1)",
+  },
+  {
+    name: "deno-step-at-level-1",
+    story: "A new step is written while nodes of the older version take part.",
+    ...of("service/service.ts"),
+    find: "const level = levelFor(request);",
+    replace: "const level = 1;",
+  },
+  {
+    name: "deno-stale-ranges",
+    story: "Ranges are read without asking the leader.",
+    ...of("service/service.ts"),
+    find: "const failed = await linearize(this.#replica, this.#deadline({}));",
+    replace: "const failed = null;",
+  },
+  {
+    name: "deno-watch-misses-change",
+    story: "A watch of keys reports only their first values.",
+    ...of("service/key_watch.ts"),
+    find: "(item?.revision ?? 0) !== this.#revisions[at]",
+    replace: "this.#revisions[at] === undefined",
+  },
+];
