@@ -27,7 +27,7 @@ export type DenoKvClientOptions = {
 const [COUNTER, BIGINT, STAMPED] = [utf8("deno/u"), utf8("deno/b"), utf8("deno/s")];
 const RANGES = [COUNTER, BIGINT, STAMPED].map((prefix) => ({
   prefix,
-  limit: 1_000,
+  limit: Infinity,
   reverse: false,
   values: true,
 }));
@@ -119,7 +119,8 @@ export class DenoKvClient {
 }
 
 /** Returns the revision of the counter. */
-function checkedRevision([[counter] = [], [bigint] = [], stamped = []]: Listed[][]): number {
+function checkedRevision([counters, bigints, stamped = []]: Listed[][]): number {
+  const [counter, bigint] = [counters?.[0], bigints?.[0]];
   const counts = [
     counter ? new BigUint64Array(counter.item.value.slice().buffer)[0] : 0n,
     bigint ? deserialize(bigint.item.value.slice()) : 0n,
