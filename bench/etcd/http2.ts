@@ -3,21 +3,19 @@
  * frames, all calls of a turn are sent in one write, and answers are checked in the receive buffer.
  */
 
-import { concat } from "../../src/base/mod.ts";
+import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/method.ts";
 import {
-  type CallFrames,
   Flag,
-  frame,
   FRAME_HEAD_BYTES,
   FRAME_PAYLOAD_BYTES_MAX,
   FrameType,
-  MESSAGE_HEAD_BYTES,
-  opening,
+  FrameWriter,
   WINDOW_DEFAULT,
   WINDOW_MAX,
-  windowUpdate,
-} from "./frames.ts";
-import { grpcStatusOf } from "./hpack.ts";
+} from "../../src/api/http2/frames.ts";
+import { HpackDecoder } from "../../src/api/http2/hpack.ts";
+import { concat } from "../../src/base/mod.ts";
+import { type CallFrames, frame, opening } from "./frames.ts";
 import { OutputBuffer } from "./output_buffer.ts";
 
 /** Large enough to receive many answers in one read. */
@@ -42,6 +40,7 @@ export class Http2Connection {
   readonly #output: OutputBuffer;
   readonly #input = new Uint8Array(INPUT_BYTES);
   readonly #view = new DataView(this.#input.buffer);
+  readonly #hpack = new HpackDecoder();
   readonly #calls = new Map<number, Call>();
   /** Calls that wait for room in the peer's window. */
   readonly #waiting: Call[] = [];
@@ -179,7 +178,7 @@ export class Http2Connection {
   #takeData(stream: number, start: number, end: number): void {
     this.#receivedBytes += end - start;
     if (this.#receivedBytes > WINDOW_MAX / 2) {
-      this.#output.append(windowUpdate(this.#receivedBytes));
+      this.#output.append(new FrameWriter().windowUpdate(0, this.#receivedBytes).take());
       this.#receivedBytes = 0;
     }
     const call = this.#calls.get(stream);
@@ -193,8 +192,10 @@ export class Http2Connection {
   #takeTrailers(stream: number, start: number, end: number): void {
     const call = this.#calls.get(stream);
     if (call === undefined) return;
-    const status = grpcStatusOf(this.#input.subarray(start, end));
-    if (status !== 0) return this.#finish(stream, `grpc-status ${status}`);
+    const fields = this.#hpack.decode(this.#input.subarray(start, end));
+    if (!fields.ok) throw new Error(fields.error);
+    const status = fields.value.find(([name]) => name === "grpc-status")?.[1];
+    if (status !== "0") return this.#finish(stream, `grpc-status ${status}`);
     if (call.parts.length > 0) {
       const message = concat(call.parts);
       call.fault = call.check(message, MESSAGE_HEAD_BYTES, message.length);

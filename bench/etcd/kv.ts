@@ -3,9 +3,8 @@
 import { randomValue, valueFault } from "../load/session.ts";
 import { KEY_BYTES, type Operation } from "../workload.ts";
 import { concat } from "../../src/base/mod.ts";
-import { CallFrames } from "./frames.ts";
-import { encodeRequestHeaders } from "./hpack.ts";
-import { bytesField, type MessageReader } from "./protobuf.ts";
+import { encodeMessage, type MessageReader } from "../../src/api/protobuf.ts";
+import { CallFrames, encodeRequestHeaders } from "./frames.ts";
 
 const PATH: Readonly<Record<Operation, string>> = {
   write: "/etcdserverpb.KV/Put",
@@ -63,4 +62,8 @@ export function itemFault(
   if (!item.find(ITEM.revision) || item.value === 0) return "wrong: no revision";
   if (!item.find(ITEM.value)) return "wrong: no value";
   return valueFault(item, key, valueBytes);
+}
+
+export function bytesField(number: number, content: Uint8Array): Uint8Array {
+  return concat(encodeMessage({ content: [number, "bytes"] } as const, { content }));
 }

@@ -10,7 +10,7 @@ import type { Protocol, Session } from "../load/session.ts";
 import type { Operation } from "../workload.ts";
 import { Http2Connection } from "./http2.ts";
 import { itemFault, KvCall, revisionOf } from "./kv.ts";
-import { MessageReader } from "./protobuf.ts";
+import { MessageReader } from "../../src/api/protobuf.ts";
 
 type Connect = () => Promise<Http2Connection>;
 

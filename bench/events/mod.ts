@@ -15,6 +15,7 @@ import { long } from "./long.ts";
 import { many } from "./many.ts";
 import { joins, replacement } from "./members.ts";
 import { once } from "./once.ts";
+import { denoKv, http2 } from "./protocols.ts";
 import { restart } from "./restart.ts";
 import { snapshots } from "./snapshots.ts";
 import { watching } from "./watching.ts";
@@ -29,6 +30,8 @@ export const EXPERIMENTS: readonly Experiment[] = [
   largeBackups,
   replacement,
   joins,
+  http2,
+  denoKv,
   diskBytes,
   durability,
   idle,

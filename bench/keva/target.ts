@@ -3,7 +3,7 @@
 import { BINARY, Cluster } from "../../tests/e2e/support/cluster.ts";
 import { KEYED, keysFor } from "../../tests/e2e/support/keys.ts";
 import { addNode, member } from "../../tests/e2e/support/members.ts";
-import { output } from "../../tests/e2e/support/process.ts";
+import { output, printed } from "../../tests/e2e/support/process.ts";
 import { GUARDED, tokenFor, writePolicy } from "./guarded.ts";
 import { LoadProcess } from "../load/process.ts";
 import { metricsOf } from "../metrics.ts";
@@ -121,11 +121,7 @@ class KevaTarget implements Target {
 
   /** Until they are done, both commands get only the CPU time that the cluster does not need. */
   async #addIdle(name: string): Promise<void> {
-    const chrt = async (...args: string[]) => {
-      const { code, stdout, stderr } = await output("chrt", { args });
-      if (code !== 0) throw new Error(stderr);
-      return new TextDecoder().decode(stdout);
-    };
+    const chrt = (...args: string[]) => printed("chrt", { args });
     const { binary, nodes: [first] } = this.#cluster;
     const invitation = await chrt(
       "--idle",

@@ -2,8 +2,11 @@
  * Layer 4: the protocols for clients.
  *
  * Duty: each protocol decodes requests, calls the service, and encodes its answers.
- * Invariants: protocols do not depend on each other, and have no replicated state.
+ * Invariants: protocols have no replicated state.
  * May import: base, service.
+ *
+ * `http/` has the server, HTTP/1.1, the router and Keva's own routes. `http2/` brings requests to the
+ * same router. `grpc/` and `deno_kv/` are further routes, whose bodies are in `protobuf.ts`.
  */
 
 export * from "./http/mod.ts";

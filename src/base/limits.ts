@@ -132,6 +132,8 @@ export const limits = {
   watchProgressIntervalMs: 10_000,
   /** A watch of single keys without changes gets a sign of life this often. */
   keyWatchQuietMs: 5_000,
+  /** Watches of readiness, which need no credentials. More: 503. */
+  readinessWatchesMax: 1_024,
 
   /**
    * One page of a list, in items and in bytes of keys and values. A single larger item still fits.
@@ -259,7 +261,7 @@ export const limits = {
   streamsMax: 8_192,
   /** Streams of a connection whose windows allow more than 64 KiB. Further long bodies wait. */
   longBodiesPerConnectionMax: 8,
-  /** Responses over HTTP/2 that wait for their clients. More: the connection with most is closed. */
+  /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
   unsentBytesMax: 128 * MIB,
   /** An encoded header block with its continuations. More: GOAWAY. */
   headerBlockBytesMax: 64 * KIB,

@@ -193,6 +193,8 @@ export interface Connection {
    * several. Absent when the client sent no certificate.
    */
   readonly certified?: string | undefined;
+  /** For a client with TLS: the protocol that the handshake has chosen, or empty. */
+  readonly alpn?: string | undefined;
   /** Reads into `buffer`: the number of bytes, or null at the end of the stream. */
   read(buffer: Uint8Array): Promise<number | null>;
   /** Resolves when the operating system has taken all bytes. Only one write at a time. */

@@ -26,8 +26,8 @@ type Typed = Pick<Item, "value" | "contentType">;
 const VERSION_TAG = 0xff;
 const VERSION = 15;
 const [INT32, UINT32, DOUBLE, BIGINT] = [0x49, 0x55, 0x4e, 0x5a];
-/** The longest value of Deno KV. */
-const NUMBER_BYTES_MAX = 65_536;
+/** With longer bigints, a thousand sums would block the node. */
+const NUMBER_BYTES_MAX = 1_024;
 /** Processors differ in the bits of the NaN that they compute. */
 const NAN_BITS = 0x7ff8n << 48n;
 
@@ -51,7 +51,9 @@ export function combine(
   }
   if (contentType === U64_TYPE) return err("otherType");
   const sum = bigintValue(present + operand);
-  return sum.length > NUMBER_BYTES_MAX ? err("overflow") : ok({ value: sum, contentType: V8_TYPE });
+  return sum.length > NUMBER_BYTES_MAX
+    ? err("otherType")
+    : ok({ value: sum, contentType: V8_TYPE });
 }
 
 export function combined(how: "sum" | "min" | "max", present: bigint, operand: bigint): bigint {

@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../base/mod.ts";
 import { socketClosed } from "./closed_sockets.ts";
 import { connectionOpened, depart } from "./departures.ts";
@@ -24,6 +25,7 @@ type Reader = {
 export class SocketConnection implements Connection {
   readonly remote: Address;
   readonly certified: string | undefined;
+  readonly alpn: string | undefined;
   readonly #socket: Socket;
   #unread: Uint8Array[] = [];
   #unreadBytes = 0;
@@ -40,6 +42,8 @@ export class SocketConnection implements Connection {
     this.#socket = socket;
     this.remote = remote;
     this.certified = certified;
+    const { encrypted, alpnProtocol } = socket as Partial<TLSSocket>;
+    this.alpn = encrypted && (alpnProtocol || "");
     letGoWhenDestroyed(socket);
     socket.setNoDelay(true);
     socket.on("data", (bytes: Uint8Array) => this.#arrived(bytes));
@@ -102,7 +106,7 @@ export class SocketConnection implements Connection {
     this.#fail("closed on this side");
     const socket = this.#socket;
     if (socket.destroyed) return;
-    // Who does not read what is still leaving could keep the socket for ever.
+    // A peer that stops reading would block a graceful close.
     if (this.#leaving.size > 0) return void socket.destroy();
     socket.destroySoon();
     const deadline = setTimeout(() => socket.destroy(), limits.lingerTimeoutMs);

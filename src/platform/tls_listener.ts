@@ -55,7 +55,9 @@ export async function listenForClients(
     settings: {
       requestCert: isAsked,
       rejectUnauthorized: isAsked && clientsCertified,
-      ALPNProtocols: ["http/1.1"],
+      // Clients that speak both get HTTP/1.1. With HTTP/2 they keep a connection after a timeout, even
+      // if it is dead, and their retries would fail too.
+      ALPNProtocols: ["http/1.1", "h2"],
     },
     handshakes,
     encrypted,

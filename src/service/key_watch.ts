@@ -75,7 +75,7 @@ export class KeyWatch {
     const prefixes = keys.length > 0 ? keys : [Uint8Array.of(0)];
     const sleeps = prefixes.map((key) => waker.sleep(key, Math.ceil(ms)));
     this.#wake = () => sleeps.forEach((sleep) => sleep.wake());
-    await Promise.race(sleeps.map(({ over }) => over));
+    await new Promise((resolve) => sleeps.forEach(({ over }) => over.then(resolve)));
     this.#wake();
   }
 }

@@ -4,14 +4,22 @@ import type { Clock } from "../base/mod.ts";
 
 const PROBE_INTERVAL_MS = 1_000;
 
+export type ReadinessWatchOptions = {
+  readonly clock: Clock;
+  readonly probe: () => Promise<boolean>;
+  readonly onEnd: () => void;
+};
+
 export class ReadinessWatch {
   readonly #clock: Clock;
   readonly #probe: () => Promise<boolean>;
+  readonly #onEnd: () => void;
   #last: boolean | null = null;
   #isEnded = false;
   #wake = (): void => {};
 
-  constructor(clock: Clock, probe: () => Promise<boolean>) {
+  constructor({ clock, probe, onEnd }: ReadinessWatchOptions) {
+    this.#onEnd = onEnd;
     this.#clock = clock;
     this.#probe = probe;
   }
@@ -31,6 +39,7 @@ export class ReadinessWatch {
   }
 
   end(): void {
+    if (!this.#isEnded) this.#onEnd();
     this.#isEnded = true;
     this.#wake();
   }

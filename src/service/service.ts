@@ -85,6 +85,7 @@ export class Service {
   readonly #access: Access;
   readonly #waker: Waker;
   #readiness: Answer<void> | null = null;
+  #readinessWatches = 0;
 
   constructor(options: ServiceOptions) {
     this.#replica = options.replica;
@@ -304,8 +305,15 @@ export class Service {
     );
   }
 
-  watchReadiness(): ReadinessWatch {
-    return new ReadinessWatch(this.#clock, async () => (await this.ready()).ok);
+  watchReadiness(): Result<ReadinessWatch, ServiceError> {
+    if (this.#readinessWatches >= limits.readinessWatchesMax) {
+      return err(refusal("overloaded", "Too many clients watch the health of this node."));
+    }
+    this.#readinessWatches++;
+    const probe = async () => (await this.ready()).ok;
+    return ok(
+      new ReadinessWatch({ clock: this.#clock, probe, onEnd: () => this.#readinessWatches-- }),
+    );
   }
 
   /**

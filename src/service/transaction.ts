@@ -113,7 +113,8 @@ export function stepFailed(
 
 const REASONS: Readonly<Record<StepFailure, (valueBytesMax: number) => string>> = {
   notANumber: () => "The value that is there is no signed 64-bit number in decimal.",
-  otherType: () => "The stored value and the operand are not numbers of the same type.",
+  otherType: () =>
+    "The stored value and the operand are not numbers of the same type and of at most 1 KiB.",
   overflow: () => "The sum is no signed 64-bit number.",
   valueTooLong: (max) => `The value would have more than ${max} bytes.`,
   tooManyItems: () => `Up to here it is about more than ${limits.transactionItemsMax} items.`,
@@ -167,7 +168,7 @@ function refuseStamped(key: Uint8Array, { caller, access }: Judge): ServiceError
 }
 
 function reads(step: WantedStep): boolean {
-  return step.kind === "get" || "operand" in step;
+  return step.kind === "get" || step.kind === "combine" || "operand" in step;
 }
 
 /** A transaction is one command in the log, whose size is limited. */

@@ -1,65 +1,14 @@
-/** Compares the encoding of HTTP/2, HPACK and Protocol Buffers with examples of the standards. */
+/** The prepared frames and messages of the calls to etcd. */
 
 import assert from "node:assert/strict";
 import { CallFrames, frame, opening } from "../../bench/etcd/frames.ts";
-import { encodeInteger, encodeRequestHeaders, grpcStatusOf } from "../../bench/etcd/hpack.ts";
-import { itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
-import { bytesField, MessageReader } from "../../bench/etcd/protobuf.ts";
+import { bytesField, itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
+import { MessageReader } from "../../src/api/protobuf.ts";
 import { concat, hex, utf8 } from "../../src/base/mod.ts";
 
 function unhex(text: string): Uint8Array {
   return Uint8Array.from(text.match(/[0-9a-f]{2}/g) ?? [], (byte) => parseInt(byte, 16));
 }
-
-Deno.test("encodeInteger() encodes the examples of RFC 7541, C.1", () => {
-  const cases: [value: number, prefixBits: number, bytes: number[]][] = [
-    [10, 5, [10]],
-    [1337, 5, [31, 154, 10]],
-    [42, 8, [42]],
-    [15, 4, [15, 0]],
-    [31, 4, [15, 16]],
-  ];
-  for (const [value, prefixBits, bytes] of cases) {
-    assert.deepEqual(encodeInteger(value, prefixBits), bytes, `${value} in ${prefixBits} bits`);
-  }
-});
-
-Deno.test("encodeRequestHeaders() uses the static table, and does not change the dynamic one", () => {
-  const block = hex(encodeRequestHeaders("/a", "b:1"));
-  assert.equal(
-    block,
-    "8386" + // :method POST, :scheme http
-      "04022f61" + "0103623a31" + // :path, :authority
-      "0f1010" + hex(utf8("application/grpc")) + // content-type
-      "00027465" + "08" + hex(utf8("trailers")),
-  );
-});
-
-const NAME = "0b" + hex(utf8("grpc-status"));
-const HUFFMAN_NAME = "889acac8b21234da8f";
-const BLOCKS: [what: string, block: string, status: number | null][] = [
-  ["plain", `00${NAME}0130`, 0],
-  ["in Huffman code", `00${HUFFMAN_NAME}0130`, 0],
-  ["of two digits", `00${HUFFMAN_NAME}023134`, 14],
-  ["with indexing", `40${HUFFMAN_NAME}0135`, 5],
-  ["never indexed", `10${HUFFMAN_NAME}0135`, 5],
-  ["behind a new table size", "20" + `00${HUFFMAN_NAME}0130`, 0],
-  ["behind an indexed field", "88" + `00${HUFFMAN_NAME}0130`, 0],
-  ["behind a field with a name of the table", "0f1001" + "78" + `00${HUFFMAN_NAME}0130`, 0],
-  ["behind another name", "0001610162" + `00${HUFFMAN_NAME}0130`, 0],
-  ["missing", "88", null],
-];
-
-for (const [what, block, status] of BLOCKS) {
-  Deno.test(`grpcStatusOf() finds the status ${what}`, () => {
-    assert.equal(grpcStatusOf(unhex(block)), status);
-  });
-}
-
-Deno.test("incomplete header blocks and messages are refused", () => {
-  assert.throws(() => grpcStatusOf(unhex("00ff")), /incomplete/);
-  assert.throws(() => new MessageReader(unhex("0880"), 0, 2).find(1), /incomplete/);
-});
 
 Deno.test("frame() writes length, type, flags and stream", () => {
   const bytes = frame({ type: 1, flags: 5, stream: 0x01020304 }, Uint8Array.of(7, 8));

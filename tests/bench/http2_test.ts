@@ -1,8 +1,9 @@
 /** Parallel gRPC calls on a connection to a server whose bytes the test decides. */
 
 import assert from "node:assert/strict";
-import { CallFrames, frame, FrameType } from "../../bench/etcd/frames.ts";
+import { CallFrames, frame } from "../../bench/etcd/frames.ts";
 import { type Check, Http2Connection } from "../../bench/etcd/http2.ts";
+import { FrameType } from "../../src/api/http2/frames.ts";
 import { concat, hex } from "../../src/base/mod.ts";
 
 const STATUS_0 = Uint8Array.of(0, 0x88, 0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f, 1, 0x30);

@@ -8,6 +8,7 @@ import { addressesOf, Attack, type AttackKind } from "./support/attack.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { RegularClients } from "./support/regular_clients.ts";
 import { HttpClient } from "./support/http.ts";
+import { flood, FLOODS } from "./support/http2_floods.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { knock, NOISE, SMUGGLING, talk } from "./support/noise.ts";
@@ -101,6 +102,32 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   show("afterwards");
   assert.equal(target.running.pid, pid);
   assert.ok(target.isRunning);
+});
+
+clusterTest("abuse: floods and unread responses over HTTP/2 do not disturb other clients", {
+  nodes: 1,
+  ignore: !IS_LINUX,
+}, async ({ cluster }) => {
+  await cluster.start();
+  const target = cluster.node("n1");
+  await put(target.client, bytesOf("long"), new Uint8Array(1_000_000).fill(1));
+  const regularClients = new RegularClients([target], 3);
+  const usual = rssBytes(target.running.pid);
+  for (const [what, frames] of Object.entries(FLOODS)) {
+    const connections = await Promise.all([1, 2, 3, 4].map(() => flood(target.userPort, frames)));
+    let grown = 0;
+    for (let look = 0; look < 50; look++) {
+      await assertServes(target);
+      grown = Math.max(grown, rssBytes(target.running.pid) - usual);
+    }
+    const { p99Ms } = regularClients.latencies();
+    console.log(`${what}: p99 ${p99Ms.toFixed(1)} ms, RSS +${(grown / 2 ** 20).toFixed(0)} MiB`);
+    // Without limits, the unread responses would take 2 GB.
+    assert.ok(grown < 2 * GROWTH_BYTES_MAX, what);
+    for (const connection of connections) connection.close();
+  }
+  await regularClients.stop();
+  assert.deepEqual(regularClients.failures, []);
 });
 
 for (const keyed of [true, false]) {

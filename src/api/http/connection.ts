@@ -1,6 +1,6 @@
 /**
  * One client connection: reads requests, calls the router, and writes the responses in the order of
- * the requests.
+ * the requests. If it begins with the preface of HTTP/2, `Http2Connection` takes over.
  *
  * Pipelined requests with safe methods, such as GET, are handled concurrently, and their responses
  * are sent in one write. Other requests are handled one at a time (RFC 9112, section 9.3.2).
@@ -12,37 +12,15 @@
  * - after a response that closes the connection, no further bytes are parsed as requests.
  */
 
-import {
-  AssertionError,
-  type Clock,
-  type Connection,
-  EMPTY,
-  limits,
-  type Log,
-  NetworkError,
-} from "../../base/mod.ts";
+import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
+import { Http2Connection, type Http2Start } from "../http2/connection.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import type { BodyMemory } from "./body_memory.ts";
-import type { HttpCounters, RouteCounter } from "./counters.ts";
+import type { ServerContext } from "./context.ts";
+import type { RouteCounter } from "./counters.ts";
 import type { HttpLimits } from "./limits.ts";
-import { type RequestLimits, RequestReader } from "./request_reader.ts";
+import { RequestReader } from "./request_reader.ts";
 import { closing, problemResponse, type Response, type ResponseStream } from "./response.ts";
-import { type DateHeader, type Framing, ResponseWriter } from "./response_writer.ts";
-import type { Router } from "./router.ts";
-
-/** Shared by all connections of a server. */
-export type ServerContext = {
-  readonly clock: Clock;
-  readonly date: DateHeader | undefined;
-  readonly log: Log;
-  readonly limits: HttpLimits;
-  readonly requests: RequestLimits;
-  readonly memory: BodyMemory;
-  readonly router: Router;
-  readonly counters: HttpCounters;
-  /** True: every response closes its connection. */
-  draining: boolean;
-};
+import { type Framing, ResponseWriter } from "./response_writer.ts";
 
 type Phase = "idle" | "head" | "body" | "serving" | "writing" | "lingering" | "closed";
 
@@ -75,17 +53,19 @@ export class ServerConnection {
   #ending = false;
   /** The stream that is being sent. */
   #stream: ResponseStream | null = null;
+  #http2: Http2Connection | null = null;
 
   constructor(connection: Connection, context: ServerContext) {
     this.#connection = connection;
     this.#context = context;
     this.#writer = new ResponseWriter(context.date);
-    this.#reader = new RequestReader(context.requests, context.memory, connection.certified);
+    this.#reader = new RequestReader(context.requests, context.memory, connection);
     this.#phaseStartMs = context.clock.now();
   }
 
   /** No request is in progress, and no byte of the next one has arrived. */
   get idle(): boolean {
+    if (this.#http2 !== null) return this.#http2.idle;
     return (this.#phase === "idle" || this.#phase === "head") && !this.#reader.midRequest;
   }
 
@@ -96,17 +76,23 @@ export class ServerConnection {
 
   /** Sends `response` without waiting for a request, and ends the connection. */
   dismiss(response: Response): Promise<void> {
-    return this.#guard(() => this.#sendLast(response));
+    return this.#guard(() =>
+      this.#connection.alpn === "h2"
+        ? this.#serveHttp2({ first: EMPTY, refused: response })
+        : this.#sendLast(response)
+    );
   }
 
-  /** Ends the stream that is being sent, if there is one. */
+  /** Ends the streams that are being sent, because the node stops serving. */
   endStream(): void {
     this.#stream?.end();
+    this.#http2?.drain();
   }
 
   close(): void {
     if (this.#phase === "closed") return;
     this.#phase = "closed";
+    this.#http2?.close();
     this.endStream();
     this.#reader.close();
     this.#writer.close();
@@ -115,6 +101,7 @@ export class ServerConnection {
 
   /** Ends the connection if the current phase has taken too long. */
   expire(nowMs: number): void {
+    if (this.#http2 !== null) return this.#http2.expire(nowMs);
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
     if (nowMs - this.#phaseStartMs < timeoutMs) return;
@@ -157,14 +144,22 @@ export class ServerConnection {
           if (flushed !== null) await flushed;
           break;
         }
-        case "error":
+        case "error": {
+          const first = this.#reader.http2Bytes;
+          if (first !== null) return await this.#serveHttp2({ first, refused: null });
           this.#context.counters.malformed++;
           await this.#flush();
           if (this.#over) break;
           await this.#sendLast(problemResponse(this.#reader.error as HttpError));
           break;
+        }
       }
     }
+  }
+
+  #serveHttp2(start: Http2Start): Promise<void> {
+    this.#http2 = new Http2Connection(this.#connection, this.#context, start);
+    return this.#http2.run();
   }
 
   get #over(): boolean {
@@ -246,7 +241,10 @@ export class ServerConnection {
       this.#enter("serving");
       const { answer, counter, headOnly, keepAlive, minorVersion } = pending[i] as Pending;
       const response = answer instanceof Promise ? await answer : answer;
-      counter.answered(response.status, this.#context.clock.now() - startMs);
+      counter.answered(
+        response.countedStatus ?? response.status,
+        this.#context.clock.now() - startMs,
+      );
       if (response.stream !== undefined) {
         return await this.#sendStream(response, response.stream, { headOnly, minorVersion });
       }

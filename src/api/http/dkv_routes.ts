@@ -6,6 +6,7 @@
 import * as z from "zod";
 import { err, latin1Text, ok, type Result } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
+import { grpcStatus } from "../grpc/status.ts";
 import { explain, type HttpError, refusal } from "./errors.ts";
 import { jsonBody } from "./json_body.ts";
 import { JsonWriter } from "./json_bytes.ts";
@@ -90,22 +91,6 @@ export const dkvRoutes: readonly Route[] = [
   },
 ];
 
-/** The status codes of gRPC that correspond to HTTP statuses. */
-const GRPC_CODES: Readonly<Record<number, number>> = {
-  400: 3, // INVALID_ARGUMENT
-  401: 16, // UNAUTHENTICATED
-  403: 7, // PERMISSION_DENIED
-  404: 5, // NOT_FOUND
-  409: 10, // ABORTED
-  412: 9, // FAILED_PRECONDITION
-  413: 11, // OUT_OF_RANGE
-  429: 8, // RESOURCE_EXHAUSTED
-  500: 13, // INTERNAL
-  501: 12, // UNIMPLEMENTED
-  503: 14, // UNAVAILABLE
-  504: 4, // DEADLINE_EXCEEDED
-};
-const UNKNOWN = 2;
 const FORM = 'It must be JSON as {"key": "aGVsbG8=", "value": "d29ybGQ="}.';
 const JSON_HEADERS = { "Content-Type": "application/json" };
 
@@ -158,10 +143,8 @@ async function nodesStatus(
 
 /** An error in the form of dkv's gRPC gateway. */
 function dkvProblem(error: HttpError): Response {
-  const { status, title } = explain(error);
-  const doubt = error.effect === "unknown" ? " The write may have happened." : "";
-  const message = `${title}: ${error.detail}${doubt}`;
-  const body = jsonText({ code: GRPC_CODES[status] ?? UNKNOWN, message, details: [] });
+  const { status } = explain(error);
+  const body = jsonText({ ...grpcStatus(error), details: [] });
   return { status, headers: JSON_HEADERS, body: `${body}\n` };
 }
 

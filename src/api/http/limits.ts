@@ -16,6 +16,9 @@ const DEFAULTS = {
   bodyBytesInFlightMax: limits.bodyBytesInFlightMax,
   pipelinedRequestsMax: limits.pipelinedRequestsMax,
   responseBatchBytes: limits.responseBatchBytes,
+  streamsPerConnectionMax: limits.streamsPerConnectionMax,
+  streamsMax: limits.streamsMax,
+  unsentBytesMax: limits.unsentBytesMax,
 };
 
 export type HttpLimits =

@@ -14,6 +14,9 @@ export interface Request {
   readonly bodyRoomBytes?: number | undefined;
   /** The common name of the verified client certificate, if there is one. */
   readonly certified?: string | undefined;
+  /** Whether it came over TLS. */
+  readonly isSecure?: boolean;
+  readonly isHttp2?: boolean;
   /** `name` is in lower case. */
   header(name: string): string | null;
 }

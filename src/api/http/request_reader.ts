@@ -14,7 +14,8 @@
  *   until the next `space()`, which comes after the answer.
  */
 
-import { assert, EMPTY } from "../../base/mod.ts";
+import { assert, type Connection, EMPTY } from "../../base/mod.ts";
+import { startsWith } from "./ascii.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { BodyBuffer } from "./body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
@@ -31,6 +32,7 @@ const SPACE_BYTES_MIN = 1024;
 
 export class RequestReader implements Request {
   readonly certified: string | undefined;
+  readonly isSecure: boolean;
   body: Uint8Array = EMPTY;
   error: HttpError | null = null;
 
@@ -48,9 +50,15 @@ export class RequestReader implements Request {
   #direct = false;
   /** The whole body came along with its head, and stays in the buffer too. */
   #inPlace = false;
+  #isFirst = true;
 
-  constructor(limits: RequestLimits, memory: BodyMemory, certified?: string) {
+  constructor(
+    limits: RequestLimits,
+    memory: BodyMemory,
+    { certified, alpn }: Pick<Connection, "certified" | "alpn"> = {},
+  ) {
     this.certified = certified;
+    this.isSecure = alpn !== undefined;
     this.#limits = limits;
     this.#head = new HeadParser(limits);
     this.#decoder = new BodyDecoder(limits.headerBytesMax);
@@ -86,6 +94,12 @@ export class RequestReader implements Request {
   /** Bytes of a request have arrived, but not all of them. */
   get midRequest(): boolean {
     return this.#state === "body" || (this.#state === "head" && this.#end > this.#start);
+  }
+
+  /** After an error: all bytes so far if they begin like HTTP/2, otherwise null. */
+  get http2Bytes(): Uint8Array | null {
+    const isHttp2 = this.#isFirst && startsWith(this.#buffer, 0, this.#end, "PRI * HTTP/2.0\r\n");
+    return isHttp2 ? this.#buffer.subarray(0, this.#end) : null;
   }
 
   get inBody(): boolean {
@@ -150,6 +164,7 @@ export class RequestReader implements Request {
   finish(): void {
     assert(this.#state === "request", "a complete request");
     this.#start = this.#at;
+    this.#isFirst = false;
     this.#head.reset();
     this.body = EMPTY;
     this.#state = "head";

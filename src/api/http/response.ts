@@ -6,11 +6,15 @@ import { explain, type HttpError } from "./errors.ts";
 /** The response writer adds the framing and the headers that every response has. */
 export type Response = {
   readonly status: number;
+  /** For metrics, if a protocol reports an error with another status than the HTTP API. */
+  readonly countedStatus?: number;
   readonly headers: Readonly<Record<string, string>>;
   /** Text must be ASCII. Null for the statuses that have no body: 204 and 304. */
   readonly body: Uint8Array | string | null;
-  /** Sent instead of a body. The connection is closed after it. */
+  /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
   readonly stream?: ResponseStream;
+  /** Called after the body or stream. Only HTTP/2 sends them. */
+  readonly trailers?: () => Readonly<Record<string, string>>;
   /**
    * Close the connection after this response, because a body was not read or the bytes that follow
    * cannot be trusted.

@@ -67,6 +67,7 @@ const BUFFER_BYTES_KEPT = 64 * 1024;
 export class DateHeader {
   readonly #clock: Pick<Clock, "wallTime">;
   #second = NaN;
+  #text = "";
   #line: Uint8Array = EMPTY;
 
   constructor(clock: Pick<Clock, "wallTime">) {
@@ -75,12 +76,18 @@ export class DateHeader {
 
   /** Includes the line end. */
   line(): Uint8Array {
+    this.text();
+    return this.#line;
+  }
+
+  text(): string {
     const second = Math.floor(this.#clock.wallTime() / 1000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#line = asciiBytes(`Date: ${httpDate(second)}\r\n`);
+      this.#text = httpDate(second);
+      this.#line = asciiBytes(`Date: ${this.#text}\r\n`);
     }
-    return this.#line;
+    return this.#text;
   }
 }
 

@@ -30,8 +30,8 @@ export type Route = {
   readonly description: string;
   /**
    * What the caller must be allowed to do. The service checks it. `public`: nothing, and the caller
-   * need not be known; the route reveals nothing about keys, values or members. `own`: the route is
-   * only about earlier requests of the same caller.
+   * need not be known; the route reveals nothing about keys, values or members. `own`: every known
+   * caller, as for the results of its own requests.
    */
   readonly permission: Action | "public" | "own";
   readonly handle: Handler;
@@ -53,6 +53,14 @@ export type Route = {
   /** How it reports an error. Absent: as a problem document (RFC 9457). */
   readonly problem?: (error: HttpError) => Response;
 };
+
+/** What the router needs of a route. Protocols with a description of their own have only this. */
+export type Endpoint =
+  & Pick<Route, "method" | "path" | "permission" | "handle" | "query" | "problem">
+  & {
+    /** A value of the header `Authorization` that counts as its absence. */
+    readonly anonymousAuthorization?: string;
+  };
 
 /** A JSON Schema 2020-12, which OpenAPI 3.1 uses unchanged. */
 export type JsonSchema = Readonly<Record<string, unknown>>;

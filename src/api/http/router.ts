@@ -12,7 +12,7 @@ import type { HttpCounters, RouteCounter } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { Request } from "./request.ts";
 import { closing, problemResponse, type Response } from "./response.ts";
-import type { Route } from "./route.ts";
+import type { Endpoint } from "./route.ts";
 import { isKeyTarget, KEY_PATH, quote, REST, splitTarget, targetParser } from "./target.ts";
 
 /** A connection cannot go on after these: CONNECT wants a tunnel, TRACE an echo of credentials. */
@@ -21,14 +21,14 @@ const NOBODY = ok(nobody);
 const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
 
 export type RouterOptions = {
-  readonly routes: readonly Route[];
+  readonly routes: readonly Endpoint[];
   readonly service: Service;
   readonly log: Log;
   readonly counters: HttpCounters;
 };
 
 type Entry = {
-  readonly route: Route;
+  readonly route: Endpoint;
   readonly counter: RouteCounter;
   readonly parseTarget: ReturnType<typeof targetParser>;
   /** The result of `parseTarget`, if it has been called. */
@@ -82,6 +82,12 @@ export class Router {
     return caller.ok ? null : problemOf(route, caller.error);
   }
 
+  /** An error in the form of the request's route. */
+  problem(request: Request, error: HttpError): Response {
+    const found = this.#match(request);
+    return "status" in found ? problemResponse(error) : problemOf(found.route, error);
+  }
+
   handle(request: Request): Response | Promise<Response> {
     const found = this.#find(request);
     if ("status" in found) return found;
@@ -102,11 +108,18 @@ export class Router {
   }
 
   /** Does not look at credentials if the result would not matter. */
-  #callerOf(request: Request, { permission }: Route): Result<Caller, HttpError> {
+  #callerOf(
+    request: Request,
+    { permission, anonymousAuthorization }: Endpoint,
+  ): Result<Caller, HttpError> {
     const { service } = this.#options;
     if (!service.guarded || permission === "public") return NOBODY;
     const { certified } = request;
-    return service.identify({ certified, authorization: request.header("authorization") });
+    const given = request.header("authorization");
+    return service.identify({
+      certified,
+      authorization: given === anonymousAuthorization ? null : given,
+    });
   }
 
   #find(request: Request): Entry | Response {
@@ -131,7 +144,7 @@ export class Router {
     return target.ok ? { ...entry, target } : problemOf(entry.route, target.error);
   }
 
-  #mistake(route: Route, error: unknown): Response {
+  #mistake(route: Endpoint, error: unknown): Response {
     const reason = error instanceof Error ? error.message : String(error);
     this.#options.log.error("request failed", { method: route.method, path: route.path, reason });
     if (error instanceof AssertionError) throw error;
@@ -144,7 +157,7 @@ export class Router {
   }
 }
 
-function problemOf(route: Route, error: HttpError): Response {
+function problemOf(route: Endpoint, error: HttpError): Response {
   return route.problem?.(error) ?? problemResponse(error);
 }
 

@@ -70,5 +70,9 @@ function describe(): Response {
   const lines = routes.map(({ method, path, summary }) =>
     `  ${method.padEnd(6)} ${path.padEnd(24)}  ${summary}`
   );
-  return textResponse(200, ["Keva, a distributed key-value store.", "", ...lines].join("\n"));
+  const others = "This port also serves gRPC, and databases for Deno.openKv at /deno/NAME.";
+  return textResponse(
+    200,
+    ["Keva, a distributed key-value store.", "", ...lines, "", others].join("\n"),
+  );
 }

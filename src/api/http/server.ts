@@ -9,17 +9,19 @@ import {
   sleep,
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
+import { endpoints } from "../endpoints.ts";
+import { Http2Budget } from "../http2/budget.ts";
 import { refusal } from "./errors.ts";
 import { Admission } from "./admission.ts";
 import { BodyMemory } from "./body_memory.ts";
-import { ServerConnection, type ServerContext } from "./connection.ts";
+import { ServerConnection } from "./connection.ts";
+import type { ServerContext } from "./context.ts";
 import { HttpCounters, type TlsCounters } from "./counters.ts";
 import { Hosts } from "./hosts.ts";
 import { type HttpLimits, httpLimits } from "./limits.ts";
 import { closing, problemResponse, type Response } from "./response.ts";
 import { DateHeader } from "./response_writer.ts";
 import { Router } from "./router.ts";
-import { routes } from "./routes.ts";
 
 /** A `Network`, or one that also counts the TLS connections that it refuses. */
 export type ClientNetwork = {
@@ -83,7 +85,8 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
     limits,
     requests: { ...limits, hosts: new Hosts(options.hosts) },
     memory: new BodyMemory(limits.bodyBytesInFlightMax),
-    router: new Router({ routes, service, log, counters }),
+    http2: new Http2Budget(limits.unsentBytesMax),
+    router: new Router({ routes: endpoints, service, log, counters }),
     counters,
     draining: false,
   };

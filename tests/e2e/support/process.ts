@@ -155,3 +155,20 @@ function inheritedEnvironment(): Record<string, string> {
   const all = Object.entries(Deno.env.toObject());
   return Object.fromEntries(all.filter(([name]) => !name.startsWith("KEVA_")));
 }
+
+/** The standard output of a command that must succeed. */
+export async function printed(command: string, options: ProcessOptions): Promise<string> {
+  const { code, stdout, stderr } = await output(command, options);
+  if (code !== 0) throw new Error(`${command} ended with ${code}: ${stderr}`);
+  return new TextDecoder().decode(stdout);
+}
+
+/** Whether a command succeeds. If not, it says that the tests which need `what` are left out. */
+export async function isInstalled(
+  what: string,
+  [command = "", ...args]: string[],
+): Promise<boolean> {
+  const works = await printed(command, { args }).then(() => true, () => false);
+  if (!works) console.log(`left out: tests that need ${what}`);
+  return works;
+}

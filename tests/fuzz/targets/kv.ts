@@ -1,6 +1,6 @@
 /** Commands, outcomes, images, and replies of the leader. */
 
-import { ByteWriter, concat, hex, type Result, utf8 } from "../../../src/base/mod.ts";
+import { ByteWriter, concat, hex, type Result, utf8, V8_TYPE } from "../../../src/base/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -68,6 +68,22 @@ const COMMANDS: readonly Command[] = [
       { kind: "max", key: utf8("n"), operand: 2n ** 63n - 1n },
       { kind: "append", key: utf8("n"), value: utf8("0"), bytesMax: 1024 },
     ],
+  },
+  {
+    checks: [],
+    steps: [
+      ...["ff0f5a110500000000000000", "ff0f5a00"].map((hex) => (
+        {
+          kind: "combine",
+          how: "sum",
+          key: utf8("v"),
+          value: Uint8Array.fromHex(hex),
+          contentType: V8_TYPE,
+        } as const
+      )),
+      { kind: "putStamped", key: utf8("s"), value: utf8("1"), contentType: "" },
+    ],
+    elseSteps: [],
   },
 ];
 

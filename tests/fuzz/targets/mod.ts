@@ -3,6 +3,7 @@
 import type { Target } from "../target.ts";
 import { config } from "./config.ts";
 import { requests, targets } from "./http.ts";
+import { headerBlocks, http2Frames, protobuf } from "./http2.ts";
 import { authorisedKeys, privateKeys } from "./keys.ts";
 import { commands, images, memberships, outcomes, replies } from "./kv.ts";
 import { calls, invitations } from "./members.ts";
@@ -27,6 +28,9 @@ export const TARGETS: readonly Target[] = [
   replies,
   requests,
   targets,
+  http2Frames,
+  headerBlocks,
+  protobuf,
   config,
   authorisedKeys,
   privateKeys,

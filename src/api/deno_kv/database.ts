@@ -1,0 +1,180 @@
+/**
+ * How a database of Deno KV is stored. Its entries are the items under `deno/NAME/`, the encoding of a
+ * value is the content type, and the versionstamp is the revision.
+ */
+
+import {
+  bytesEqual,
+  concat,
+  err,
+  ok,
+  type Result,
+  STAMP_BYTES,
+  U64_TYPE,
+  utf8,
+  V8_TYPE,
+  versionstampOf,
+} from "../../base/mod.ts";
+import type { Item, ListRequest, TransactRequest, WantedStep } from "../../service/mod.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import type { Decoded } from "../protobuf.ts";
+import {
+  Encoding,
+  type ENTRY,
+  LIMITS,
+  type MUTATION,
+  MutationType,
+  type READ,
+  type WATCH,
+  type WRITE,
+} from "./messages.ts";
+
+type Mutation = Decoded<typeof MUTATION>;
+
+const CONTENT_TYPES: Readonly<Record<number, string>> = {
+  [Encoding.v8]: V8_TYPE,
+  [Encoding.u64]: U64_TYPE,
+  [Encoding.bytes]: "application/octet-stream",
+};
+const COMBINATIONS: Readonly<Record<number, "sum" | "min" | "max">> = {
+  [MutationType.sum]: "sum",
+  [MutationType.min]: "min",
+  [MutationType.max]: "max",
+};
+const MUTATION_TYPES: readonly number[] = Object.values(MutationType);
+const VERSIONSTAMP_BYTES = 10;
+const NO_ITEM_HAS_IT = Number.MAX_SAFE_INTEGER;
+
+export class Database {
+  readonly #prefix: Uint8Array;
+
+  constructor(name: string) {
+    this.#prefix = utf8(`deno/${name}/`);
+  }
+
+  entryOf(key: Uint8Array, item: Item): Decoded<typeof ENTRY> {
+    return {
+      key: key.subarray(this.#prefix.length),
+      value: item.value,
+      encoding: encodingOf(item),
+      versionstamp: versionstampOf(item.revision),
+    };
+  }
+
+  rangesOf({ ranges }: Decoded<typeof READ>): Result<ListRequest[], HttpError> {
+    const entries = ranges.reduce((sum, { limit }) => sum + limit, 0);
+    if (entries > LIMITS.entries || ranges.some(({ limit }) => limit < 1)) {
+      return err(invalid(`A read asks for 1 to ${LIMITS.entries} entries.`));
+    }
+    // A read of one key ends after it, and may itself ask for a key that is one byte too long.
+    const refused = refuseKeys(ranges.map(({ start }) => ({ key: start })), LIMITS.keyBytes + 1) ??
+      refuseKeys(ranges.map(({ end }) => ({ key: end })), LIMITS.keyBytes + 2);
+    if (refused !== null) return err(refused);
+    return ok(ranges.map(({ start, end, limit, reverse }) => (
+      {
+        prefix: this.#prefix,
+        start: this.#key(start),
+        end: this.#key(end),
+        limit,
+        reverse,
+        values: true,
+      }
+    )));
+  }
+
+  keysOf({ keys }: Decoded<typeof WATCH>): Result<Uint8Array[], HttpError> {
+    const refused = refuseKeys(keys, LIMITS.keyBytes + 1);
+    return refused === null ? ok(keys.map(({ key }) => this.#key(key))) : err(refused);
+  }
+
+  transactionOf(write: Decoded<typeof WRITE>): Result<TransactRequest, HttpError> {
+    const refused = refuseWrite(write);
+    if (refused !== null) return err(refused);
+    return ok({
+      checks: write.checks.map(({ key, versionstamp }) => (
+        { kind: "revision", key: this.#key(key), revision: revisionOf(versionstamp) }
+      )),
+      steps: write.mutations.map((mutation) => this.#stepOf(mutation)),
+      elseSteps: [],
+      mayBeLarge: true,
+    });
+  }
+
+  #stepOf({ type, expireAtMs, value: { data, encoding }, ...mutation }: Mutation): WantedStep {
+    const key = this.#key(mutation.key);
+    if (type === MutationType.delete) return { kind: "delete", key };
+    const item = { key, value: data, contentType: CONTENT_TYPES[encoding] as string };
+    const how = COMBINATIONS[type];
+    if (how !== undefined) return { kind: "combine", how, ...item };
+    const kind = type === MutationType.set ? "put" : "putStamped";
+    const atMs = Math.min(expireAtMs, Number.MAX_SAFE_INTEGER);
+    return { kind, ...item, ...atMs > 0 && { lifetime: { atMs } } };
+  }
+
+  #key(key: Uint8Array): Uint8Array {
+    return concat([this.#prefix, key]);
+  }
+}
+
+/** What another protocol has stored is a `Uint8Array`. */
+function encodingOf({ contentType, value }: Item): number {
+  if (contentType === V8_TYPE) return Encoding.v8;
+  return contentType === U64_TYPE && value.length === 8 ? Encoding.u64 : Encoding.bytes;
+}
+
+/** A versionstamp that is no revision, as from another database, makes its check fail. */
+function revisionOf(versionstamp: Uint8Array): number {
+  if (versionstamp.length === 0) return 0;
+  const revision = versionstamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
+  const isOurs = revision > 0 && Number.isSafeInteger(revision) &&
+    bytesEqual(versionstampOf(revision), versionstamp);
+  return isOurs ? revision : NO_ITEM_HAS_IT;
+}
+
+function refuseWrite({ checks, mutations, enqueues }: Decoded<typeof WRITE>): HttpError | null {
+  if (enqueues.length > 0) {
+    return invalid("Queues are not available, because KV Connect cannot deliver their messages.");
+  }
+  if (checks.some(({ versionstamp: { length } }) => length > 0 && length !== VERSIONSTAMP_BYTES)) {
+    return invalid(`A versionstamp has ${VERSIONSTAMP_BYTES} bytes.`);
+  }
+  let bytes = checks.reduce((sum, { key }) => sum + key.length, 0);
+  for (const mutation of mutations) {
+    const refused = refuseMutation(mutation);
+    if (refused !== null) return refused;
+    bytes += mutation.key.length + mutation.value.data.length;
+  }
+  if (bytes > LIMITS.writeBytes) {
+    return invalid(`The write has ${bytes} bytes; ${LIMITS.writeBytes} are allowed.`);
+  }
+  return refuseKeys(checks, LIMITS.keyBytes + 1) ?? refuseKeys(mutations, LIMITS.keyBytes);
+}
+
+function refuseMutation(mutation: Mutation): HttpError | null {
+  const { key, type, value: { data, encoding }, sumMin, sumMax, sumClamp } = mutation;
+  if (!MUTATION_TYPES.includes(type)) return invalid(`There is no mutation of type ${type}.`);
+  if (key.length === 0) return invalid("A key has at least one part.");
+  if (type === MutationType.delete) return null;
+  if (type === MutationType.setStamped && key.length + STAMP_BYTES > LIMITS.keyBytes) {
+    return invalid(`With its versionstamp, a key has more than ${LIMITS.keyBytes} bytes.`);
+  }
+  if (sumClamp || sumMin.length + sumMax.length > 0) return invalid("A sum cannot have bounds.");
+  if (!(encoding in CONTENT_TYPES) || (encoding === Encoding.u64 && data.length !== 8)) {
+    return invalid("The encoding of a value is not valid.");
+  }
+  if (data.length <= LIMITS.valueBytes) return null;
+  return invalid(`A value has ${data.length} bytes; ${LIMITS.valueBytes} are allowed.`);
+}
+
+function refuseKeys(all: readonly { key: Uint8Array }[], bytesMax: number): HttpError | null {
+  const long = all.find(({ key }) => key.length > bytesMax);
+  if (long === undefined) return null;
+  return refusal(
+    "keyTooLong",
+    `A key has ${long.key.length} bytes; ${LIMITS.keyBytes} are allowed.`,
+  );
+}
+
+function invalid(detail: string): HttpError {
+  return refusal("bodyInvalid", detail);
+}

@@ -1,0 +1,125 @@
+/** The three operations of KV Connect. Each takes a request body and returns the response. */
+
+import {
+  concat,
+  EMPTY,
+  err,
+  lengthOf,
+  limits,
+  NetworkError,
+  ok,
+  type Result,
+  setU32At,
+  versionstampOf,
+} from "../../base/mod.ts";
+import type { Caller, Service } from "../../service/mod.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import { type Response, type ResponseStream, UNBUFFERED } from "../http/response.ts";
+import { type Decoded, decodeMessage, encodeMessage, type Schema } from "../protobuf.ts";
+import type { Database } from "./database.ts";
+import { READ, READ_OUTPUT, Status, WATCH, WATCH_OUTPUT, WRITE, WRITE_OUTPUT } from "./messages.ts";
+
+type Call = { readonly service: Service; readonly caller: Caller; readonly database: Database };
+type Answer = Promise<Result<Response, HttpError>>;
+
+const HEADERS = { "Content-Type": "application/x-protobuf" };
+const WATCH_HEADERS = { "Content-Type": "application/octet-stream", ...UNBUFFERED };
+const KEEPALIVE = new Uint8Array(4);
+
+/** Clients repeat a write after every 5xx. An answer without a status makes them throw instead. */
+export const UNKNOWN_OUTCOME: Response = {
+  status: 200,
+  countedStatus: 504,
+  headers: HEADERS,
+  body: EMPTY,
+};
+
+export const OPERATIONS: ReadonlyMap<string, (body: Uint8Array, call: Call) => Answer> = new Map([
+  ["snapshot_read", read],
+  ["atomic_write", write],
+  ["watch", watch],
+]);
+
+async function read(body: Uint8Array, { service, caller, database }: Call): Answer {
+  const wanted = parse(READ, body, (read) => database.rangesOf(read));
+  const found = wanted.ok ? await service.readRanges(caller, wanted.value) : wanted;
+  if (!found.ok) return found;
+  const ranges = found.value.map((items) => ({
+    entries: items.map(({ key, item }) => database.entryOf(key, item)),
+  }));
+  const output = { ranges, isStronglyConsistent: true, status: Status.success };
+  return ok(responseOf(encodeMessage(READ_OUTPUT, output)));
+}
+
+async function write(body: Uint8Array, { service, caller, database }: Call): Answer {
+  const wanted = parse(WRITE, body, (write) => database.transactionOf(write));
+  const done = wanted.ok ? await service.transact(caller, wanted.value) : wanted;
+  if (!done.ok) return done;
+  const { failedCheck, revision } = done.value;
+  const output = failedCheck === null
+    ? { status: Status.success, versionstamp: versionstampOf(revision) }
+    : { status: Status.checkFailed, failedChecks: [failedCheck] };
+  return ok(responseOf(encodeMessage(WRITE_OUTPUT, output)));
+}
+
+/** When the stream ends, clients ask again, and then get the reason if there is one. */
+async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
+  const wanted = parse(WATCH, body, (watch) => database.keysOf(watch));
+  const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
+  if (!begun.ok) return begun;
+  const next = async (): Promise<Uint8Array | null> => {
+    const states = await begun.value.next();
+    if (states === null) return null;
+    if (!states.some(({ changed }) => changed)) return KEEPALIVE;
+    // Deno shows null for a key that is sent as unchanged. Clients compare versionstamps anyway.
+    const keys = states.map(({ key, item }) => ({
+      changed: true,
+      entry: item && database.entryOf(key, item),
+    }));
+    const message = concat([
+      KEEPALIVE,
+      ...encodeMessage(WATCH_OUTPUT, { status: Status.success, keys }),
+    ]);
+    setU32At(message, 0, message.length - KEEPALIVE.length);
+    return message;
+  };
+  const stream = { next, end: () => begun.value.end() };
+  return ok({ status: 200, headers: WATCH_HEADERS, body: null, stream });
+}
+
+function parse<S extends Schema, T>(
+  schema: S,
+  body: Uint8Array,
+  convert: (message: Decoded<S>) => Result<T, HttpError>,
+): Result<T, HttpError> {
+  const message = decodeMessage(schema, body);
+  if (message.ok) return convert(message.value);
+  return err(refusal("bodyInvalid", `The message is not valid: ${message.error}.`));
+}
+
+function responseOf(pieces: Uint8Array[]): Response {
+  const isLong = lengthOf(pieces) > limits.turnBytesMax;
+  const content = isLong ? { body: null, stream: streamOf(pieces) } : { body: concat(pieces) };
+  return { status: 200, headers: HEADERS, ...content };
+}
+
+/**
+ * A read may return 64 MiB, and clients would take a shorter page for the last one. So the values
+ * stay in the memory of the store until they are sent.
+ */
+function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
+  let at = 0;
+  let isEnded = false;
+  return {
+    next() {
+      if (at === pieces.length) return Promise.resolve(null);
+      if (isEnded) return Promise.reject(new NetworkError("reset", "the read was given up"));
+      const from = at;
+      for (let bytes = 0; at < pieces.length && bytes < limits.turnBytesMax; at++) {
+        bytes += (pieces[at] as Uint8Array).length;
+      }
+      return Promise.resolve(concat(pieces.slice(from, at)));
+    },
+    end: () => void (isEnded = true),
+  };
+}

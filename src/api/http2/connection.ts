@@ -1,0 +1,348 @@
+/**
+ * One HTTP/2 connection (RFC 9113): reads frames, opens streams, and ends with GOAWAY.
+ *
+ * Invariants:
+ * - a stream above the number in the last GOAWAY is never handled, so its client may repeat it;
+ * - every header block is decoded, also that of a refused stream, because later ones refer to it;
+ * - while a client does not read, no more frames are read from it.
+ */
+
+import { type Connection, limits } from "../../base/mod.ts";
+import type { ServerContext } from "../http/context.ts";
+import type { Response } from "../http/response.ts";
+import { type Frame, FrameReader } from "./frame_reader.ts";
+import {
+  bigU32At,
+  Code,
+  ConnectionError,
+  Flag,
+  FRAME_PAYLOAD_BYTES_MAX,
+  FrameType,
+  Setting,
+  STREAM_ID_MAX,
+  WINDOW_DEFAULT,
+  WINDOW_MAX,
+} from "./frames.ts";
+import { HpackDecoder } from "./hpack.ts";
+import { Http2Request } from "./request.ts";
+import { Sender } from "./sender.ts";
+import { Stream, type StreamOwner } from "./stream.ts";
+import { Turns } from "./turns.ts";
+
+/** The windows of the streams limit the memory, so this one only has to be large enough. */
+const RECEIVE_WINDOW = 16 * 1024 * 1024;
+/** A client may answer each frame of a response with a ping and two window updates. */
+const CONTROL_FRAMES_PER_ANSWER = 3;
+/** In the work of a turn, each frame counts as so many bytes more. */
+const FRAME_WORK_BYTES = 256;
+
+export type Http2Start = {
+  /** The bytes that have been read already. */
+  readonly first: Uint8Array;
+  /** The response to all requests, if the connection is refused. */
+  readonly refused: Response | null;
+};
+
+export class Http2Connection implements StreamOwner {
+  readonly context: ServerContext;
+  readonly sender: Sender;
+  readonly handlers: Turns<Stream>;
+  readonly uploads = new Turns<Stream>(
+    limits.longBodiesPerConnectionMax,
+    (one) => one.allowLongBody(),
+  );
+  initialWindow = WINDOW_DEFAULT;
+  readonly #connection: Connection;
+  readonly #refused: Response | null;
+  readonly #reader: FrameReader;
+  readonly #hpack = new HpackDecoder();
+  readonly #streams = new Map<number, Stream>();
+  /** `announced`: the client is told to open no more streams. `finishing`: they are ignored. */
+  #phase: "open" | "announced" | "finishing" | "lingering" | "closed" = "open";
+  #highestStream = 0;
+  #lastAccepted = 0;
+  /** DATA since the window of the connection was last extended. */
+  #receivedBytes = 0;
+  #workBytes = 0;
+  #controlFrames = 0;
+  #countedSince: number;
+  #incompleteSince: number;
+  #idleSince: number;
+  #closeAt: number;
+
+  constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Start) {
+    const { clock, limits } = context;
+    this.#connection = connection;
+    this.context = context;
+    this.#refused = refused;
+    this.#reader = new FrameReader(first);
+    this.sender = new Sender(connection, context, () => this.close());
+    // A rejection is a failed assertion. It is not handled, so that it ends the process.
+    this.handlers = new Turns(limits.pipelinedRequestsMax, (stream) => void stream.handle());
+    this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
+    this.#closeAt = refused === null ? Infinity : clock.now() + limits.lingerTimeoutMs;
+  }
+
+  get idle(): boolean {
+    return this.#streams.size === 0 && this.sender.flushing === null;
+  }
+
+  /** Serves until the connection ends. The caller closes it. */
+  async run(): Promise<void> {
+    this.sender.frames
+      .settings([[Setting.maxConcurrentStreams, this.context.limits.streamsPerConnectionMax]])
+      .windowUpdate(0, RECEIVE_WINDOW - WINDOW_DEFAULT);
+    while (this.#phase !== "closed") {
+      const isBusy = this.#takeFrames();
+      const room = this.sender.room();
+      if (room !== null) await room;
+      if (isBusy) await this.context.clock.yield();
+      else if (!await this.#fill()) return;
+    }
+  }
+
+  /** Ends watches, and tells the client to use another connection for further requests. */
+  drain(): void {
+    for (const stream of this.#streams.values()) stream.endResponse();
+    if (this.#phase !== "open") return;
+    this.#phase = "announced";
+    // Requests that are on their way arrive before the answer to the ping, and are still served.
+    this.sender.frames.begin({ type: FrameType.goAway }).u32(STREAM_ID_MAX).u32(Code.none).end()
+      .frame({ type: FrameType.ping }, new Uint8Array(8));
+  }
+
+  expire(nowMs: number): void {
+    const { limits, counters } = this.context;
+    if (nowMs >= this.#closeAt) return this.close();
+    if (this.#isOver) return;
+    if (nowMs - this.sender.writingSince >= limits.bodyTimeoutMs) {
+      counters.timeouts++;
+      return this.close();
+    }
+    if (nowMs - this.#incompleteSince >= limits.headerTimeoutMs) {
+      counters.timeouts++;
+      const reason = `a frame or header block took more than ${limits.headerTimeoutMs} ms`;
+      return this.#abort(Code.enhanceYourCalm, reason);
+    }
+    if (nowMs - this.#idleSince >= limits.idleTimeoutMs) return this.#finish();
+    for (const stream of this.#streams.values()) stream.expire(nowMs);
+    if (nowMs - this.#countedSince < 1_000) return;
+    this.#countedSince = nowMs;
+    this.#controlFrames = 0;
+    this.sender.responseFrames >>= 1; // the answers to some are still on their way
+  }
+
+  closed({ id }: Stream): void {
+    this.#streams.delete(id);
+    this.context.http2.streams--;
+    if (this.#streams.size > 0) return;
+    this.#idleSince = this.context.clock.now();
+    if (this.#phase === "finishing") this.#hangUp();
+  }
+
+  /**
+   * Also refuses waiting requests, which would only add more. The connection stays, because its client
+   * would not know the outcome of its open writes.
+   */
+  resetLargestResponse(): void {
+    for (const stream of this.#streams.values()) {
+      if (this.handlers.isWaiting(stream)) stream.reset(Code.refusedStream);
+    }
+    this.#streams.values().reduce((a, b) => a.countedBytes >= b.countedBytes ? a : b).reset(
+      Code.enhanceYourCalm,
+    );
+  }
+
+  close(): void {
+    this.#phase = "closed";
+    this.#closeStreams();
+    this.#connection.close();
+  }
+
+  get #isOver(): boolean {
+    return this.#phase === "lingering" || this.#phase === "closed";
+  }
+
+  /** False if the client has closed its side. */
+  async #fill(): Promise<boolean> {
+    if (this.#isOver) this.#reader.discard();
+    else if (this.#reader.isIncomplete) {
+      this.#incompleteSince = Math.min(this.#incompleteSince, this.context.clock.now());
+    }
+    const count = await this.#connection.read(this.#reader.space());
+    if (count !== null) this.#reader.received(count);
+    return count !== null;
+  }
+
+  /** True if it stops early, so that other connections are served. */
+  #takeFrames(): boolean {
+    try {
+      while (!this.#isOver) {
+        const frame = this.#reader.next();
+        if (frame === null) break;
+        this.#incompleteSince = Infinity;
+        this.#take(frame);
+        this.#workBytes += FRAME_WORK_BYTES + frame.payload.length;
+        if (this.#workBytes < limits.turnBytesMax) continue;
+        this.#workBytes = 0;
+        return true;
+      }
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) throw error;
+      this.context.counters.malformed++;
+      this.#abort(error.code, error.message);
+    }
+    return false;
+  }
+
+  #take(frame: Frame): void {
+    const { type, flags, payload } = frame;
+    if (type === FrameType.headers) return this.#takeHeaders(frame);
+    if (type === FrameType.data) return this.#takeData(frame);
+    this.#countControlFrame();
+    switch (type) {
+      case FrameType.resetStream:
+        return this.#streamOf(frame)?.close();
+      case FrameType.settings:
+        if (!(flags & Flag.ack)) this.#takeSettings(payload);
+        return;
+      case FrameType.ping:
+        if (!(flags & Flag.ack)) this.sender.frames.frame({ type, flags: Flag.ack }, payload);
+        else if (this.#phase === "announced") this.#finish();
+        return;
+      case FrameType.windowUpdate:
+        return this.#takeWindowUpdate(frame);
+    }
+  }
+
+  #takeHeaders(frame: Frame): void {
+    const { stream: id, flags, payload } = frame;
+    const fields = this.#hpack.decode(payload);
+    if (!fields.ok) throw new ConnectionError(Code.compression, fields.error);
+    if (id <= this.#highestStream) {
+      this.#countControlFrame();
+      return this.#streams.get(id)?.receive(frame);
+    }
+    this.#highestStream = id;
+    if (this.#phase === "finishing" || !this.#hasPlace()) {
+      this.#countControlFrame();
+      return void this.sender.frames.reset(id, Code.refusedStream);
+    }
+    const { requests, http2, draining } = this.context;
+    const stream = new Stream(id, new Http2Request(fields.value, requests, this.#connection), this);
+    this.#streams.set(id, stream);
+    http2.streams++;
+    this.#lastAccepted = id;
+    this.#idleSince = Infinity;
+    stream.begin((flags & Flag.endStream) !== 0, this.#refused);
+    if (this.#phase === "open" && (draining || this.#refused !== null)) this.drain();
+  }
+
+  #hasPlace(): boolean {
+    const { limits: { streamsPerConnectionMax, streamsMax }, http2 } = this.context;
+    const { size } = this.#streams;
+    return size < streamsPerConnectionMax &&
+      (size < limits.streamsPerConnectionMin || http2.streams < streamsMax);
+  }
+
+  #takeData(frame: Frame): void {
+    const stream = this.#streamOf(frame);
+    const endsRequest = stream !== undefined && frame.flags & Flag.endStream;
+    if (frame.payload.length === 0 && !endsRequest) this.#countControlFrame();
+    this.#receivedBytes += frame.length;
+    if (this.#receivedBytes >= RECEIVE_WINDOW / 4) {
+      this.sender.frames.windowUpdate(0, this.#receivedBytes);
+      this.#receivedBytes = 0;
+    }
+    stream?.receive(frame);
+  }
+
+  #takeSettings(payload: Uint8Array): void {
+    const before = this.initialWindow;
+    for (let at = 0; at < payload.length; at += 6) {
+      const [setting, value] = [bigU32At(payload, at) >>> 16, bigU32At(payload, at + 2)];
+      if (!isValidSetting(setting, value)) {
+        throw new ConnectionError(Code.protocol, `setting ${setting} cannot be ${value}`);
+      }
+      if (setting === Setting.headerTableSize) this.sender.owesTableSize = true;
+      if (setting === Setting.initialWindowSize) this.initialWindow = checkedWindow(value);
+    }
+    this.sender.frames.frame({ type: FrameType.settings, flags: Flag.ack });
+    const more = this.initialWindow - before;
+    if (more === 0) return;
+    for (const one of this.#streams.values()) one.sendWindow = checkedWindow(one.sendWindow + more);
+    for (const one of this.#streams.values()) this.sender.data(one);
+  }
+
+  #takeWindowUpdate(frame: Frame): void {
+    const more = bigU32At(frame.payload, 0) & WINDOW_MAX;
+    if (more === 0) throw new ConnectionError(Code.protocol, "a window grows by 0");
+    if (frame.stream === 0) {
+      this.sender.window = checkedWindow(this.sender.window + more);
+      return this.sender.resume();
+    }
+    const stream = this.#streamOf(frame);
+    if (stream === undefined) return;
+    stream.sendWindow += more;
+    if (stream.sendWindow > WINDOW_MAX) stream.reset(Code.flowControl);
+    else this.sender.data(stream);
+  }
+
+  /** Undefined if it is closed, which the client may not have known yet. */
+  #streamOf({ stream }: Frame): Stream | undefined {
+    if (stream <= this.#highestStream) return this.#streams.get(stream);
+    throw new ConnectionError(Code.protocol, `stream ${stream} was never opened`);
+  }
+
+  #countControlFrame(): void {
+    const earned = CONTROL_FRAMES_PER_ANSWER * this.sender.responseFrames;
+    if (++this.#controlFrames <= limits.controlFramesPerSecondMax + earned) return;
+    throw new ConnectionError(
+      Code.enhanceYourCalm,
+      "too many resets, pings, settings or empty frames",
+    );
+  }
+
+  /** Ends the connection after its open streams. */
+  #finish(): void {
+    this.#phase = "finishing";
+    this.#goAway(Code.none, "");
+    if (this.#streams.size === 0) this.#hangUp();
+  }
+
+  #abort(code: number, reason: string): void {
+    this.#goAway(code, reason);
+    this.#hangUp();
+  }
+
+  #goAway(code: number, reason: string): void {
+    this.sender.frames.begin({ type: FrameType.goAway }).u32(this.#lastAccepted).u32(code)
+      .text(reason).end();
+  }
+
+  /** Closes only the sending side, because a reset could make the client lose the last frames. */
+  #hangUp(): void {
+    const { clock, limits } = this.context;
+    this.#phase = "lingering";
+    this.#closeAt = clock.now() + limits.lingerTimeoutMs;
+    this.#closeStreams();
+    Promise.resolve(this.sender.flushing).then(() => this.#connection.closeWrite())
+      .catch(() => this.close());
+  }
+
+  #closeStreams(): void {
+    this.handlers.close();
+    this.uploads.close();
+    for (const stream of this.#streams.values()) stream.close();
+  }
+}
+
+function isValidSetting(setting: number, value: number): boolean {
+  if (setting === Setting.enablePush) return value <= 1;
+  return setting !== Setting.maxFrameSize || (value >= FRAME_PAYLOAD_BYTES_MAX && value < 2 ** 24);
+}
+
+function checkedWindow(window: number): number {
+  if (window <= WINDOW_MAX) return window;
+  throw new ConnectionError(Code.flowControl, "a window is too large");
+}

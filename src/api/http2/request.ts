@@ -1,0 +1,141 @@
+/**
+ * A request from its header fields (RFC 9113, section 8). What the parser of HTTP/1.1 refuses is
+ * refused here too, with the same error.
+ */
+
+import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
+import { isHost, isTarget } from "../http/ascii.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import type { Request } from "../http/request.ts";
+import type { RequestLimits } from "../http/request_reader.ts";
+import { quote } from "../http/target.ts";
+import type { Field } from "./hpack_tables.ts";
+
+const PSEUDO_HEADERS = [":method", ":scheme", ":path", ":authority"];
+const HTTP1_ONLY = new Set([
+  "connection",
+  "keep-alive",
+  "proxy-connection",
+  "transfer-encoding",
+  "upgrade",
+]);
+const NAME = /^[-a-z0-9!#$%&'*+.^_`|~]+$/;
+const METHOD = /^[-\w!#$%&'*+.^`|~]{1,16}$/;
+const WRONG_IN_VALUE = /[^\t -~\x80-\xff]|^[\t ]|[\t ]$/;
+/** What HTTP/1.1 needs for colon, space and line end. */
+const LINE_EXTRA_BYTES = 4;
+
+export class Http2Request implements Request {
+  readonly isHttp2 = true;
+  readonly isSecure: boolean;
+  readonly certified: string | undefined;
+  /** Why it is refused. Method and target may then be empty. */
+  readonly error: HttpError | null;
+  method = "";
+  target: Uint8Array = EMPTY;
+  body: Uint8Array = EMPTY;
+  /** From Content-Length. */
+  bodyLength: number | null = null;
+  #fields: readonly Field[] = [];
+
+  constructor(
+    fields: readonly Field[],
+    limits: RequestLimits,
+    connection: Pick<Connection, "certified" | "alpn">,
+  ) {
+    this.certified = connection.certified;
+    this.isSecure = connection.alpn !== undefined;
+    this.error = refuseFields(fields, limits);
+    if (this.error !== null) return;
+    this.#fields = fields;
+    this.error = this.#readTarget() ?? this.#refuseHost(limits) ?? this.#readLength(limits);
+  }
+
+  get bodyRoomBytes(): number {
+    return this.body.byteOffset;
+  }
+
+  header(name: string): string | null {
+    let found: string | null = null;
+    for (const field of this.#fields) {
+      if (field[0] === name) found = found === null ? field[1] : `${found}, ${field[1]}`;
+    }
+    return name === "host" ? this.header(":authority") ?? found : found;
+  }
+
+  #readTarget(): HttpError | null {
+    const [method, path] = [this.header(":method") ?? "", this.header(":path")];
+    if (!METHOD.test(method) || path === null || this.header(":scheme") === null) {
+      return malformed("A request needs :method, :scheme and :path.");
+    }
+    this.method = method;
+    const target = latin1Bytes(path);
+    const isPath = path.startsWith("/") || (path === "*" && method === "OPTIONS");
+    if (!isPath || !isTarget(target, 0, target.length)) {
+      return refusal(
+        "badTarget",
+        "A target is a path in visible ASCII without #; encode other bytes as %XX.",
+      );
+    }
+    this.target = target;
+    return null;
+  }
+
+  #refuseHost({ hosts }: RequestLimits): HttpError | null {
+    const name = this.header("host");
+    const host = latin1Bytes(name ?? "");
+    if (name === null || !isHost(host, 0, host.length)) {
+      return malformed(":authority is not a host and a port.");
+    }
+    if (hosts?.accepts(host, 0, host.length) !== false) return null;
+    return refusal("hostUnknown", `The request asks for ${quote(name)}.`);
+  }
+
+  #readLength({ bodyBytesMax }: RequestLimits): HttpError | null {
+    const expected = this.header("expect");
+    if (expected !== null && expected.toLowerCase() !== "100-continue") {
+      return refusal("expectationFailed", "Only 100-continue can be expected.");
+    }
+    const length = this.header("content-length");
+    if (length === null) return null;
+    if (!/^\d{1,15}$/.test(length)) return malformed("Content-Length is not a number.");
+    this.bodyLength = Number(length);
+    if (this.bodyLength <= bodyBytesMax) return null;
+    return refusal("valueTooLarge", `The body has ${length} bytes; ${bodyBytesMax} are allowed.`);
+  }
+}
+
+/** Checks lengths before contents, because a short block can repeat a long field many times. */
+function refuseFields(fields: readonly Field[], limits: RequestLimits): HttpError | null {
+  const { targetBytesMax, headerBytesMax, headerFieldsMax } = limits;
+  let pseudoSeen = 0, count = 0, bytes = 0;
+  for (const { 0: name, 1: value } of fields) {
+    if (name !== ":path") bytes += name.length + value.length + LINE_EXTRA_BYTES;
+    else if (value.length > targetBytesMax) {
+      return refusal("targetTooLong", `A target has at most ${targetBytesMax} bytes.`);
+    }
+    const pseudo = count === 0 ? PSEUDO_HEADERS.indexOf(name) : -1;
+    if (pseudo < 0) count++;
+    if (bytes > headerBytesMax || count > headerFieldsMax) {
+      const detail =
+        `A request has at most ${headerFieldsMax} header fields with ${headerBytesMax} bytes.`;
+      return refusal("headersTooLarge", detail);
+    }
+    if (pseudo >= 0) {
+      if (pseudoSeen & 1 << pseudo) return malformed(`There is more than one ${name}.`);
+      pseudoSeen |= 1 << pseudo;
+    } else if (!isAllowed(name, value)) {
+      return malformed(`The header ${quote(name)} is not valid in HTTP/2.`);
+    }
+  }
+  return null;
+}
+
+function isAllowed(name: string, value: string): boolean {
+  if (name === "te") return value === "trailers";
+  return NAME.test(name) && !HTTP1_ONLY.has(name) && !WRONG_IN_VALUE.test(value);
+}
+
+function malformed(detail: string): HttpError {
+  return refusal("malformedRequest", detail);
+}

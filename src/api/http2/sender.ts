@@ -1,0 +1,157 @@
+/**
+ * The sending side of a connection. All frames of a turn leave in one write.
+ *
+ * Invariants: DATA stays within the client's windows, and is only copied while the batch is small.
+ * Streams that wait take turns, so that a long response does not delay the others.
+ */
+
+import { type Connection, EMPTY, NetworkError } from "../../base/mod.ts";
+import type { ServerContext } from "../http/context.ts";
+import type { Response } from "../http/response.ts";
+import { Flag, FRAME_PAYLOAD_BYTES_MAX, FrameType, FrameWriter, WINDOW_DEFAULT } from "./frames.ts";
+import { SIZE_UPDATE, writeField } from "./hpack.ts";
+
+/** A stream with bytes to send. */
+export interface Source {
+  readonly id: number;
+  /** Negative if the client has reduced the initial window. */
+  sendWindow: number;
+  unsent: Uint8Array;
+  /** The stream ends with the last of these bytes. */
+  readonly endsWithData: boolean;
+  /** Called when `unsent` has become empty. */
+  sent(): void;
+}
+
+const COMMON = new FrameWriter();
+writeField(COMMON, "x-content-type-options", "nosniff");
+writeField(COMMON, "cache-control", "no-store");
+const COMMON_FIELDS = COMMON.take();
+
+export class Sender {
+  window = WINDOW_DEFAULT;
+  /** The client has set the size of its HPACK table, which the next header block must confirm. */
+  owesTableSize = false;
+  /** HEADERS and DATA so far. */
+  responseFrames = 0;
+  /** When the write in progress began, or Infinity. */
+  writingSince = Infinity;
+  readonly #connection: Connection;
+  readonly #context: ServerContext;
+  readonly #onBroken: () => void;
+  readonly #waiting = new Set<Source>();
+  #batch = new FrameWriter();
+  #spare = new FrameWriter();
+  #flushing: Promise<void> | null = null;
+  #onRoom: (() => void) | null = null;
+
+  constructor(connection: Connection, context: ServerContext, onBroken: () => void) {
+    this.#connection = connection;
+    this.#context = context;
+    this.#onBroken = onBroken;
+  }
+
+  /** What is written to it is sent at the end of the turn. */
+  get frames(): FrameWriter {
+    this.#flushing ??= this.#flush();
+    return this.#batch;
+  }
+
+  /** Resolves when all frames are sent; null if there are none. */
+  get flushing(): Promise<void> | null {
+    return this.#flushing;
+  }
+
+  /** If the client does not read, its frames must wait, because they cause further answers. */
+  room(): Promise<void> | null {
+    if (this.#batch.length < 2 * this.#context.limits.responseBatchBytes) return null;
+    return new Promise((resolve) => this.#onRoom = resolve);
+  }
+
+  head(stream: number, { status, headers, body, trailers }: Response, isLast: boolean): void {
+    const frames = this.#beginBlock(stream, isLast);
+    const { date } = this.#context;
+    writeField(frames, ":status", String(status));
+    frames.bytes(COMMON_FIELDS);
+    if (date !== undefined) writeField(frames, "date", date.text());
+    if (body !== null && !trailers) writeField(frames, "content-length", String(body.length));
+    endBlock(frames, headers);
+  }
+
+  trailers(stream: number, fields: Response["headers"]): void {
+    endBlock(this.#beginBlock(stream, true), fields);
+  }
+
+  /** Sends `unsent` of the source. Call it again when the window of the source has grown. */
+  data(source: Source): void {
+    if (source.unsent.length > 0) this.#waiting.add(source);
+    this.resume();
+  }
+
+  cancel(source: Source): void {
+    this.#waiting.delete(source);
+  }
+
+  /** Call this when the window of the connection has grown. */
+  resume(): void {
+    for (const source of this.#waiting) {
+      if (this.window === 0 || this.#batch.length >= this.#context.limits.responseBatchBytes) {
+        return;
+      }
+      this.#waiting.delete(source);
+      if (source.sendWindow > 0) this.#sendFrame(source);
+    }
+  }
+
+  #sendFrame(source: Source): void {
+    const { id: stream, unsent, sendWindow } = source;
+    const count = Math.min(unsent.length, sendWindow, this.window, FRAME_PAYLOAD_BYTES_MAX);
+    const isAll = count === unsent.length;
+    const flags = isAll && source.endsWithData ? Flag.endStream : 0;
+    this.frames.frame(
+      { type: FrameType.data, flags, stream },
+      isAll ? unsent : unsent.subarray(0, count),
+    );
+    this.responseFrames++;
+    this.window -= count;
+    source.sendWindow -= count;
+    source.unsent = isAll ? EMPTY : unsent.subarray(count);
+    if (isAll) source.sent();
+    else this.#waiting.add(source);
+  }
+
+  /** The headers of all routes fit into one frame. */
+  #beginBlock(stream: number, isLast: boolean): FrameWriter {
+    const flags = Flag.endHeaders | (isLast ? Flag.endStream : 0);
+    const frames = this.frames.begin({ type: FrameType.headers, flags, stream });
+    if (this.owesTableSize) frames.u8(SIZE_UPDATE);
+    this.owesTableSize = false;
+    this.responseFrames++;
+    return frames;
+  }
+
+  async #flush(): Promise<void> {
+    const { clock } = this.#context;
+    try {
+      do {
+        await new Promise<void>((resolve) => clock.soon(resolve));
+        [this.#batch, this.#spare] = [this.#spare, this.#batch];
+        this.#onRoom?.();
+        this.writingSince = clock.now();
+        await this.#connection.write(this.#spare.take());
+        this.resume();
+      } while (this.#batch.length > 0);
+    } catch (error) {
+      if (!(error instanceof NetworkError)) throw error;
+      this.#onBroken();
+      this.#onRoom?.();
+    }
+    this.writingSince = Infinity;
+    this.#flushing = null;
+  }
+}
+
+function endBlock(frames: FrameWriter, fields: Response["headers"]): void {
+  for (const name in fields) writeField(frames, name.toLowerCase(), fields[name] as string);
+  frames.end();
+}

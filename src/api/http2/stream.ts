@@ -1,0 +1,261 @@
+/**
+ * One request and its response.
+ *
+ * Invariants:
+ * - a handler keeps its turn and the memory of its body until it has answered, even if the stream is
+ *   reset. Otherwise a client could start any amount of work by resetting its streams;
+ * - whenever the stream waits for the client, there is a deadline, which `expire` checks.
+ */
+
+import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
+import { BodyBuffer } from "../http/body_buffer.ts";
+import type { ServerContext } from "../http/context.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import { CHUNKED } from "../http/head_parser.ts";
+import type { Response, ResponseStream } from "../http/response.ts";
+import { isKeyTarget } from "../http/target.ts";
+import type { Frame } from "./frame_reader.ts";
+import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
+import type { Http2Request } from "./request.ts";
+import type { Sender, Source } from "./sender.ts";
+import type { Turns } from "./turns.ts";
+
+/** What the streams of a connection share. */
+export interface StreamOwner {
+  readonly context: ServerContext;
+  readonly sender: Sender;
+  /** For `handle`. */
+  readonly handlers: Turns<Stream>;
+  /** For `allowLongBody`. */
+  readonly uploads: Turns<Stream>;
+  readonly initialWindow: number;
+  closed(stream: Stream): void;
+  resetLargestResponse(): void;
+}
+
+const CONTINUE: Response = { status: 100, headers: {}, body: null };
+const LONG_BYTES = 64 * 1024;
+
+export class Stream implements Source {
+  readonly id: number;
+  sendWindow: number;
+  unsent: Uint8Array = EMPTY;
+  endsWithData = false;
+  /** Its part of the server's unsent bytes. */
+  countedBytes = 0;
+  readonly #owner: StreamOwner;
+  readonly #request: Http2Request;
+  #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
+  #isRequestComplete = false;
+  #isHandling = false;
+  #receiveWindow = WINDOW_DEFAULT;
+  #body: BodyBuffer | null = null;
+  #response: Response | null = null;
+  #waitingSince = Infinity;
+  /** The unsent bytes at that time. */
+  #waitingBytes = 0;
+
+  constructor(id: number, request: Http2Request, owner: StreamOwner) {
+    this.id = id;
+    this.#request = request;
+    this.#owner = owner;
+    this.sendWindow = owner.initialWindow;
+  }
+
+  /** `refused`: the response to every request of this connection. */
+  begin(isComplete: boolean, refused: Response | null): void {
+    const { context: { router, clock }, sender } = this.#owner;
+    const request = this.#request;
+    this.#isRequestComplete = isComplete;
+    if (refused !== null) return this.#respond(refused);
+    if (request.error !== null) return this.#refuse(request.error);
+    if (isComplete) return this.#complete();
+    const early = router.refuse(request);
+    if (early !== null) {
+      router.counter.answered(early.countedStatus ?? early.status, 0);
+      return this.#respond(early);
+    }
+    this.#waitingSince = clock.now();
+    if (request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
+  }
+
+  /** Takes DATA, or the trailers of the request, whose fields are ignored. */
+  receive({ type, flags, payload, length }: Frame): void {
+    if (this.#isRequestComplete) return this.reset(Code.streamClosed);
+    const isLast = this.#isRequestComplete = (flags & Flag.endStream) !== 0;
+    if (this.#phase === "lingering" && isLast) this.close();
+    if (this.#phase !== "body") return;
+    if (type === FrameType.headers) return isLast ? this.#complete() : this.reset(Code.protocol);
+    this.#receiveWindow -= length;
+    if (this.#receiveWindow < 0) return this.reset(Code.flowControl);
+    const { context: { memory, limits }, uploads } = this.#owner;
+    if (this.#body === null) {
+      this.#body = new BodyBuffer(memory, limits.bodyBytesMax);
+      // Content-Length is not used, because many streams could each claim a long body.
+      this.#body.start(isLast ? Math.min(payload.length, limits.bodyBytesMax) : CHUNKED);
+    }
+    const error = this.#body.append(payload, 0, payload.length);
+    if (error !== null) this.#refuse(error);
+    else if (isLast) this.#complete();
+    else if (this.#receiveWindow < WINDOW_DEFAULT / 2) uploads.enter(this);
+  }
+
+  /** The window exceeds the longest body, so that a longer one is refused and does not hang. */
+  allowLongBody(): void {
+    const { context: { limits, clock }, sender } = this.#owner;
+    if (this.#phase !== "body") return;
+    this.#receiveWindow += 2 * limits.bodyBytesMax;
+    this.#waitingSince = clock.now();
+    sender.frames.windowUpdate(this.id, 2 * limits.bodyBytesMax);
+  }
+
+  async handle(): Promise<void> {
+    const { router, clock } = this.#owner.context;
+    const startMs = clock.now();
+    this.#isHandling = true;
+    const answer = router.handle(this.#request);
+    const { counter } = router;
+    const response = await answer;
+    counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
+    this.#respond(response);
+    // Handlers that need not wait would otherwise all run in one turn of the event loop.
+    if ((response.body?.length ?? 0) > LONG_BYTES) await clock.yield();
+    this.#isHandling = false;
+    // A long response keeps the turn until it is sent, so that no more are made than the client reads.
+    if (this.countedBytes <= LONG_BYTES || response.stream !== undefined) this.#release();
+  }
+
+  sent(): void {
+    this.#waitingSince = Infinity;
+    this.#countUnsent(0);
+    const stream = this.#response?.stream;
+    if (stream === undefined) this.#end();
+    else void this.#pull(stream);
+  }
+
+  /** Ends a response that would go on, such as a watch. */
+  endResponse(): void {
+    this.#response?.stream?.end();
+  }
+
+  expire(nowMs: number): void {
+    const { context: { limits, counters, router }, uploads } = this.#owner;
+    if (this.#phase === "lingering") {
+      if (nowMs - this.#waitingSince >= limits.lingerTimeoutMs) this.reset(Code.none);
+      return;
+    }
+    const hasProgress = this.unsent.length > 0 &&
+      this.unsent.length <= this.#waitingBytes - LONG_BYTES;
+    if (hasProgress) [this.#waitingSince, this.#waitingBytes] = [nowMs, this.unsent.length];
+    if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
+    counters.timeouts++;
+    if (this.#phase !== "body") return this.reset(Code.cancel);
+    const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
+    this.#respond(router.problem(this.#request, refusal("requestTimeout", detail)));
+  }
+
+  reset(code: number): void {
+    if (this.#phase !== "closed") this.#owner.sender.frames.reset(this.id, code);
+    this.close();
+  }
+
+  close(): void {
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.unsent = EMPTY;
+    this.#owner.sender.cancel(this);
+    this.#countUnsent(0);
+    this.endResponse();
+    this.#release();
+    this.#owner.closed(this);
+  }
+
+  #complete(): void {
+    const request = this.#request;
+    request.body = this.#body?.take() ?? EMPTY;
+    if ((request.bodyLength ?? request.body.length) !== request.body.length) {
+      return this.#refuse(refusal("malformedRequest", "The body differs from Content-Length."));
+    }
+    this.#phase = "serving";
+    this.#waitingSince = Infinity;
+    this.#owner.handlers.enter(this);
+  }
+
+  #refuse(error: HttpError): void {
+    const { counters, router } = this.#owner.context;
+    counters.malformed++;
+    this.#respond(router.problem(this.#request, error));
+  }
+
+  #respond(response: Response): void {
+    const { body, stream, trailers } = response;
+    if (this.#phase === "closed") return stream?.end();
+    this.#phase = "responding";
+    this.#response = response;
+    this.#release();
+    this.endsWithData = stream === undefined && trailers === undefined;
+    const isLast = this.#request.method === "HEAD" || (this.endsWithData && !body?.length);
+    this.#owner.sender.head(this.id, response, isLast);
+    if (isLast) return this.#finish();
+    if (this.#owner.context.draining) stream?.end();
+    this.#send(typeof body === "string" ? latin1Bytes(body) : body ?? EMPTY);
+  }
+
+  #send(bytes: Uint8Array): void {
+    if (bytes.length === 0) return this.sent();
+    this.unsent = bytes;
+    this.#owner.sender.data(this);
+    if (this.unsent.length === 0) return;
+    this.#waitingSince = this.#owner.context.clock.now();
+    this.#waitingBytes = this.unsent.length;
+    // The value of a key is sent from the memory of the store.
+    if (!isKeyTarget(this.#request.target)) this.#countUnsent(bytes.length);
+  }
+
+  async #pull(stream: ResponseStream): Promise<void> {
+    try {
+      const bytes = await stream.next();
+      if (this.#phase === "closed") return;
+      if (bytes === null) this.#end();
+      else this.#send(bytes);
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      if (!(error instanceof NetworkError)) {
+        this.#owner.context.log.error("response failed", { reason: String(error) });
+      }
+      this.reset(Code.internal);
+    }
+  }
+
+  #end(): void {
+    const { sender } = this.#owner;
+    const trailers = this.#response?.trailers?.();
+    if (trailers !== undefined) sender.trailers(this.id, trailers);
+    else if (!this.endsWithData) {
+      sender.frames.frame({ type: FrameType.data, flags: Flag.endStream, stream: this.id });
+    }
+    this.#finish();
+  }
+
+  /** The rest of a refused request is discarded for a while, because curl fails on an early reset. */
+  #finish(): void {
+    if (this.#isRequestComplete) return this.close();
+    this.#phase = "lingering";
+    this.#waitingSince = this.#owner.context.clock.now();
+  }
+
+  #countUnsent(bytes: number): void {
+    const more = bytes - this.countedBytes;
+    this.countedBytes = bytes;
+    if (more !== 0) this.#owner.context.http2.countUnsent(this.#owner, more);
+  }
+
+  #release(): void {
+    if (this.#isHandling) return;
+    this.#body?.release();
+    this.#body = null;
+    this.#request.body = EMPTY;
+    this.#owner.uploads.leave(this);
+    this.#owner.handlers.leave(this);
+  }
+}

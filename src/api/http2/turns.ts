@@ -1,0 +1,39 @@
+/** Lets only some streams of a connection do something at a time. The others wait in order. */
+
+export class Turns<T> {
+  readonly #countMax: number;
+  readonly #start: (one: T) => void;
+  readonly #active = new Set<T>();
+  readonly #waiting = new Set<T>();
+
+  constructor(countMax: number, start: (one: T) => void) {
+    this.#countMax = countMax;
+    this.#start = start;
+  }
+
+  /** May be called repeatedly. */
+  enter(one: T): void {
+    if (this.#active.has(one)) return;
+    if (this.#active.size >= this.#countMax) return void this.#waiting.add(one);
+    this.#active.add(one);
+    this.#start(one);
+  }
+
+  isWaiting(one: T): boolean {
+    return this.#waiting.has(one);
+  }
+
+  /** Ends the turn of `one`, or its wait. */
+  leave(one: T): void {
+    if (!this.#active.delete(one)) return void this.#waiting.delete(one);
+    if (this.#waiting.size === 0) return;
+    const next = this.#waiting.values().next().value as T;
+    this.#waiting.delete(next);
+    this.enter(next);
+  }
+
+  /** Those that wait get no turn. */
+  close(): void {
+    this.#waiting.clear();
+  }
+}
