@@ -10,6 +10,7 @@ import { AssertionError, type Log, ok, type Result } from "../../base/mod.ts";
 import { type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { HttpCounters, RouteCounter } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
+import { refuseForeignPage } from "./foreign_pages.ts";
 import type { Request } from "./request.ts";
 import { closing, problemResponse, type Response } from "./response.ts";
 import type { Endpoint } from "./route.ts";
@@ -95,6 +96,8 @@ export class Router {
     const { service, counters } = this.#options;
     const caller = this.#callerOf(request, route);
     if (!caller.ok) return problemOf(route, caller.error);
+    const foreign = refuseForeignPage(request);
+    if (foreign !== null) return problemOf(route, foreign);
     const target = found.target ?? found.parseTarget(request.target);
     if (!target.ok) return problemOf(route, target.error);
     try {
