@@ -37,6 +37,7 @@ http2Test("KV Connect: the highest common version is chosen", {}, async (client)
     (await client.ask("POST /deno/db", { body: '{"supportedVersions":[4]}' })).body,
     /1, 2 or 3/,
   );
+  assert.match((await client.ask("POST /")).body, /the path is \/deno\/NAME/);
   for (const name of ["", "a/b", "a%2Fb", ".."]) {
     assert.match((await client.ask(`POST /deno/${name}`)).body, /no name of a database/);
   }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
+import { until } from "../support/wait.ts";
 import { clusterTest } from "./support/cluster.ts";
 import { forNode } from "./support/node_program.ts";
 import { isInstalled, printed } from "./support/process.ts";
@@ -111,4 +112,29 @@ clusterTest("HTTP/2: curl and h2load", {
     const report = await printed("h2load", { args: ["-c4", "-m100", `-n${count}`, ...more] });
     assert.match(report, new RegExp(`${count} succeeded, 0 failed`));
   }
+});
+
+clusterTest("HTTP/2: with TLS it is for clients without HTTP/1.1, also when they are refused", {
+  nodes: 1,
+  settings: `${TLS}[limits]\nconnections_per_address_max = 8\n`,
+  tls: clientTls(certificates, [certificates.ca]),
+}, async ({ cluster }) => {
+  writePair(cluster, "server", certificates.server);
+  replaceFile(`${cluster.directory}/ca.pem`, certificates.ca.certificate);
+  await cluster.start();
+  const port = cluster.node("n1").userPort;
+  const caCerts = [certificates.ca.certificate];
+  using both = await Deno.connectTls({
+    hostname: "localhost",
+    port,
+    caCerts,
+    alpnProtocols: ["h2", "http/1.1"],
+  });
+  assert.equal((await both.handshake()).alpnProtocol, "http/1.1");
+  using clients = new DisposableStack();
+  await until("a refused connection", async () => {
+    const client = clients.use(Deno.createHttpClient({ caCerts, http1: false }));
+    const response = await fetch(`https://localhost:${port}/livez`, { client });
+    return (await response.text()).includes("tooManyConnections");
+  });
 });

@@ -167,18 +167,22 @@ function problemOf(route: Endpoint, error: HttpError): Response {
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {
   if (REFUSED_METHODS.includes(method)) return closing(notAllowed(method, ALL_METHODS));
   if (path === "*") return options(ALL_METHODS); // The parser accepts this target for OPTIONS only.
+  // Users of Deno KV easily leave out the name of the database.
+  const hint = method === "POST" && (path === "/" || path === "/deno")
+    ? " For Deno.openKv, the path is /deno/NAME."
+    : "";
   if (methods === undefined) {
-    return problemResponse(refusal("routeUnknown", `Nothing is at ${quote(path)}.`));
+    return problemResponse(refusal("routeUnknown", `Nothing is at ${quote(path)}.${hint}`));
   }
   const allow = [...methods.keys(), "OPTIONS"].join(", ");
-  return method === "OPTIONS" ? options(allow) : notAllowed(method, allow);
+  return method === "OPTIONS" ? options(allow) : notAllowed(method, allow, hint);
 }
 
 function options(allow: string): Response {
   return { status: 204, headers: { "Allow": allow }, body: null };
 }
 
-function notAllowed(method: string, allow: string): Response {
-  const detail = `${method} is not one of ${allow}.`;
+function notAllowed(method: string, allow: string, hint = ""): Response {
+  const detail = `${method} is not one of ${allow}.${hint}`;
   return problemResponse(refusal("methodNotAllowed", detail), { "Allow": allow });
 }
