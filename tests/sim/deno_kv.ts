@@ -48,12 +48,15 @@ const FILLER: readonly WantedStep[] = Array(limits.operationsPerCommandMax).fill
   key: utf8("deno/x"),
 });
 const REST_MS_MAX = 3_000;
+/** Each write makes all later reads and snapshots slower. */
+const WRITES_MAX = 50;
 
 export class DenoKvClient {
   readonly #options: DenoKvClientOptions;
   readonly #asking: Asking;
   /** The counter has at least this revision. */
   #revision = 0;
+  #writes = 0;
   #active = true;
 
   constructor(options: DenoKvClientOptions) {
@@ -75,7 +78,7 @@ export class DenoKvClient {
 
   async #run(): Promise<void> {
     const { cluster, random, onWrong } = this.#options;
-    while (this.#active) {
+    while (this.#active && this.#writes < WRITES_MAX) {
       const id = cluster.ids[random.below(cluster.ids.length)] as string;
       if (cluster.isRunning(id)) {
         await this.#asking.ask(
@@ -106,6 +109,7 @@ export class DenoKvClient {
     if (!done.ok) return assert.notEqual(done.error.code, "stepFailed", done.error.detail);
     assert.ok(service.level >= 2, "a step of level 2 was written at level 1");
     if (done.value.failedCheck !== null) return;
+    this.#writes++;
     this.#revision = Math.max(this.#revision, done.value.revision);
     void this.#awaitChange(watch.value, done.value.revision).catch(this.#options.onWrong);
   }
