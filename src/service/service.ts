@@ -291,7 +291,7 @@ export class Service {
     const refuse = () =>
       keys.map((key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key))
         .find((refused) => refused !== null);
-    const refused = await confirm() ?? refuse();
+    const refused = refuse() ?? await confirm() ?? refuse();
     if (refused !== undefined) return err(refused);
     return ok(
       new KeyWatch({

@@ -12,6 +12,7 @@ import {
   WINDOW_MAX,
 } from "../../src/api/http2/frames.ts";
 import { limits } from "../../src/base/mod.ts";
+import { until } from "../support/wait.ts";
 import { Http2Client, http2Test } from "./http2_client.ts";
 import { gate, Harness, item, request, statuses } from "./support.ts";
 
@@ -29,8 +30,17 @@ http2Test("HTTP/2: every route answers as over HTTP/1.1", { fragment: true }, as
   for (const route of routes) {
     const line = `${route.method} ${route.path.replace("{key}", "aGVsbG8=")}`;
     const body = route.body === undefined ? "" : JSON.stringify(route.body.example);
-    const text = await other.exchange(request(line, [], body));
+    const socket = await other.connect();
+    let text = await socket.exchange(request(line, [], body));
     const answer = await client.ask(line, { body });
+    // Some routes load a library, which takes real time.
+    await until(line, async () => {
+      await client.wait();
+      await other.clock.advance(10);
+      text += socket.take();
+      return text !== "" && ":status" in answer.fields;
+    });
+    await client.wait();
     assert.deepEqual([Number(answer.fields[":status"])], statuses(text), line);
     // These depend on the time, or on the number of connections.
     if (text.includes("chunked\r\n") || /metrics|tokens/.test(line)) continue;

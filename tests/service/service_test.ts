@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { ChangeNotifier, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
+import { ChangeNotifier, latin1Text, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
 import type { Failure, NodeStatus } from "../../src/node/mod.ts";
+import { openAccess } from "../../src/service/access.ts";
 import {
   type Access,
   type Action,
@@ -281,7 +282,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 /** They need no permission, or check each key, which other tests show. */
 const UNCHECKED = [
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
-  ...["isOut", "outages", "level"],
+  ...["isOut", "outages", "level", "readRanges", "watchReadiness"],
 ];
 
 Deno.test("Service and Administration check the permission of every operation", async () => {
@@ -307,6 +308,7 @@ Deno.test("Service and Administration check the permission of every operation", 
     put: ["write", KEY, () => service.put(caller, { key: KEY, value: VALUE, contentType: "" })],
     delete: ["write", KEY, () => service.delete(caller, KEY)],
     transact: ["write", KEY, () => service.transact(caller, { checks: [], steps, elseSteps: [] })],
+    watchKeys: ["watch", KEY, () => service.watchKeys(caller, [KEY])],
     status: ["inspect", undefined, () => admin.status(caller)],
     clusterStatus: ["inspect", undefined, () => admin.clusterStatus(caller)],
     metrics: ["inspect", undefined, () => admin.metrics(caller)],
@@ -338,4 +340,31 @@ Deno.test("Service and Administration check the permission of every operation", 
     assert.deepEqual(asked.splice(0), [["ann", permission, key]], name);
   }
   assert.equal(replica.linearizeCalls + replica.clusterStatusCalls, 0);
+});
+
+Deno.test("readRanges() leaves out what the caller may not read, and refuses a hidden range", async () => {
+  const ranges = () => [{ start: utf8("b"), end: utf8("c") }];
+  const { service, replica } = setUp({
+    access: {
+      ...openAccess,
+      readable: () => ok({ includes: null, bounds: null, ranges }),
+      refuseRange: () => refusal("forbidden", "refused"),
+    },
+  });
+  for (const key of ["a", "b1", "b2", "c"]) replica.store(key, VALUE);
+  const read = async (prefix: string, reverse = false) => {
+    const found = await service.readRanges(nobody, [{
+      prefix: utf8(prefix),
+      reverse,
+      limit: 1,
+      values: true,
+    }]);
+    return found.ok
+      ? found.value.flat().map(({ key }) => latin1Text(key)).join()
+      : found.error.code;
+  };
+  assert.deepEqual(
+    [await read(""), await read("", true), await read("b3"), await read("a"), await read("c")],
+    ["b1", "b2", "", "forbidden", "forbidden"],
+  );
 });
