@@ -65,17 +65,20 @@ export class Drain {
    * Waits until `deadlineAt` for the other nodes. Returns those that have all data, or the reason why
    * this node must not be stopped; then it is as before.
    */
-  begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
+  async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
+    // A drain in progress may not cover the writes up to this call, so its success is checked again.
+    const earlier = this.#running && await this.#running;
+    if (earlier?.ok === false) return earlier;
     this.#running ??= this.#drain(deadlineAt).finally(() => {
       this.#running = null;
       this.#isDeciding = false;
     });
-    return this.#running;
+    return await this.#running;
   }
 
   /** Returns this node to service. */
   async end(): Promise<void> {
-    await this.#running;
+    while (this.#running !== null) await this.#running;
     this.#set(false);
   }
 
