@@ -9,6 +9,7 @@ const USAGE = `deno task sim --seed N                  runs one seed, and prints
 deno task sim [--seeds N] [--minutes M] runs many seeds (default: for 5 minutes)
               [--from SEED]             the first seed (default: the hash of the commit)
               [--members]               only seeds in which the members change
+              [--quick]                 only short seeds without nodes of an older version
               [--jobs N]                how many run in parallel (default: one on each core)`;
 
 const flags = taskFlags(USAGE, {
@@ -18,6 +19,7 @@ const flags = taskFlags(USAGE, {
   from: "seed",
   jobs: "count",
   members: "switch",
+  quick: "switch",
 });
 
 if (flags.seed === undefined) await many();
@@ -36,7 +38,7 @@ async function many(): Promise<void> {
   const minutes = flags.minutes ?? (flags.seeds === undefined ? 5 : 600);
   const count = flags.seeds ?? Infinity;
   const summary = await runBatch({
-    seeds: numbers(from).filter((seed) => !flags.members || drawSwarm(seed).memberChanges).take(
+    seeds: numbers(from).filter(isWanted).take(
       count,
     ),
     jobs: flags.jobs ?? navigator.hardwareConcurrency,
@@ -49,6 +51,12 @@ async function many(): Promise<void> {
   });
   console.log(`seeds from ${from}: ${summaryText(summary)}`);
   Deno.exit(summary.failures === 0 && summary.seeds > 0 ? 0 : 1);
+}
+
+function isWanted(seed: number): boolean {
+  const { memberChanges, oldNodes, safetyMs, thinkMsMax } = drawSwarm(seed);
+  const isQuick = oldNodes === 0 && safetyMs <= 60_000 && thinkMsMax >= 50;
+  return (memberChanges || !flags.members) && (isQuick || !flags.quick);
 }
 
 function* numbers(from: number): Generator<number> {
