@@ -97,10 +97,10 @@ export class Gateway {
       this.cuts++;
       // Sends buffered bytes first, so that the browser receives a part of an event.
       browser.destroySoon();
-      setTimeout(() => browser.destroy(), FLUSH_MS_MAX);
+      timer = setTimeout(() => browser.destroy(), FLUSH_MS_MAX);
       node.destroy();
     };
-    const timer = setTimeout(
+    let timer = setTimeout(
       cut,
       random.below(4) === 0 ? random.below(9_000) : random.below(1_000),
     );
