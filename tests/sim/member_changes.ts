@@ -188,6 +188,10 @@ export class MemberChanges {
       const joined = await Promise.race([joining, ...outage]);
       if (joined === undefined) cluster.crash(name, "random");
       else if (!joined.ok) trace.add(name, `does not join: ${joined.error.reason}`);
+      // A restart of all nodes with wrong clocks can advance the cluster time by hours.
+      if (joined?.ok === false && /expired.*new one$/.test(joined.error.reason)) {
+        invitation = undefined;
+      }
       return joined?.ok === true;
     });
     this.#usedInvitations.set(name, invitation as string);
