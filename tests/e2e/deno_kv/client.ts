@@ -41,10 +41,13 @@ async function count(own: Deno.KvKey): Promise<number> {
   }
 }
 
-/** A watch can end with an error when its connection breaks. */
+/**
+ * A watch can end with an error when its connection breaks. `@deno/kv` passes it on only to raw
+ * watches; otherwise it is an unhandled rejection.
+ */
 async function watch(): Promise<void> {
   for (let last = 0;; await rest()) {
-    const reader = kv.watch<[number]>([COUNTER]).getReader();
+    const reader = kv.watch<[number]>([COUNTER], { raw: !isDeno }).getReader();
     for (let next; (next = await reader.read().catch(rest))?.value;) {
       const value = next.value[0].value ?? 0;
       if (value < last) throw new Error(`the watch has ${value} after ${last}`);
