@@ -1,31 +1,52 @@
-/** The program `keva`: runs the command line with the real ports. */
+/** The program `keva`: runs the command line with the real ports. Client threads start here too. */
 
 import manifest from "./deno.json" with { type: "json" };
 import { type Context, reportCrash, run } from "./src/cli/mod.ts";
-import { giveUpChildren, outside, realPorts, thisProcess, tlsFetch } from "./src/platform/mod.ts";
-
-// Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
-Deno.env.set("DENO_TLS_CA_STORE", "");
-// Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
-const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
-Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
-
-const process = thisProcess();
-// Only `keva dev` has child processes.
-if (process.args[0] !== "dev") await giveUpChildren();
-const ports = realPorts();
-
-const context: Context = {
-  ...process,
-  env: { ...process.env("KEVA_"), ...process.env("DKV_") },
-  version: manifest.version,
-  ports,
-  fetch,
+import {
+  giveUpChildren,
+  isThread,
+  outside,
+  realPorts,
+  thisProcess,
+  threadsRunning,
+  threadStarted,
   tlsFetch,
-  outside: outside(),
-  // Loaded only when it is used, because most commands need no node and start faster without it.
-  startNode: async (options) => (await import("./src/mod.ts")).KevaNode.start(options),
-};
+} from "./src/platform/mod.ts";
+import type { ThreadSetup } from "./src/server/mod.ts";
 
-process.onCrash((error) => reportCrash(context, error));
-await process.end(await run(context));
+/** Loaded only when it is used, because most commands need no node and start faster without it. */
+const server = () => import("./src/server/mod.ts");
+
+if (isThread) {
+  threadStarted(async (channel, setup: ThreadSetup) =>
+    (await server()).runClientThread(channel, setup)
+  );
+} else await runCommand();
+
+async function runCommand(): Promise<void> {
+  // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
+  Deno.env.set("DENO_TLS_CA_STORE", "");
+  // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
+  const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
+  Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
+
+  const process = thisProcess();
+  // Only `keva dev` has child processes.
+  if (process.args[0] !== "dev") await giveUpChildren();
+  const ports = realPorts();
+
+  const context: Context = {
+    ...process,
+    env: { ...process.env("KEVA_"), ...process.env("DKV_") },
+    version: manifest.version,
+    ports,
+    fetch,
+    tlsFetch,
+    outside: outside(),
+    startNode: async (options) =>
+      (await server()).KevaNode.start({ ...options, threads: threadsRunning(import.meta.url) }),
+  };
+
+  process.onCrash((error) => reportCrash(context, error));
+  await process.end(await run(context));
+}

@@ -261,7 +261,7 @@ export const limits = {
   streamsMax: 8_192,
   /** Streams of a connection whose windows allow more than 64 KiB. Further long bodies wait. */
   longBodiesPerConnectionMax: 8,
-  /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
+  /** Responses over HTTP/2 that wait for their clients, in each thread. More: the largest ones are reset. */
   unsentBytesMax: 128 * MIB,
   /** An encoded header block with its continuations. More: GOAWAY. */
   headerBlockBytesMax: 64 * KIB,
@@ -271,6 +271,19 @@ export const limits = {
    * besides those that its responses explain. More: GOAWAY.
    */
   controlFramesPerSecondMax: 2_000,
+
+  /** The highest value for `http.client_threads`. */
+  clientThreadsCeiling: 16,
+  /** File descriptors that the runtime needs for a thread. */
+  openFilesPerThread: 16,
+  /**
+   * A value that is copied to a client thread with its response. Longer: it is fetched in pieces, so
+   * that clients which do not read cannot fill the memory with copies.
+   */
+  threadValueBytesMax: 16 * KIB,
+  threadPieceBytes: 64 * KIB,
+  /** A client thread that does not answer the main thread. Longer: the process ends. */
+  threadSilenceMsMax: 15_000,
 
   /** Characters of log lines that wait while the output is blocked. More: dropped and counted. */
   logLengthMax: 256 * KIB,

@@ -30,4 +30,5 @@ export * from "./text.ts";
 export * from "./text_file.ts";
 export * from "./turns.ts";
 export * from "./variables.ts";
+export * from "./counts.ts";
 export * from "./deno_values.ts";

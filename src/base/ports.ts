@@ -88,6 +88,35 @@ export interface Process {
   spareFiles(enough: number): number;
 }
 
+// --- Threads ----------------------------------------------------------------------------------
+
+/** Messages between two threads. They arrive completely and in order. */
+export interface Channel {
+  /** Sends a copy of the pieces as one message, which must not be empty. */
+  send(pieces: readonly Uint8Array[]): void;
+  /** Must be called once, also by a side that only sends. */
+  receive(onMessage: (message: Uint8Array) => void): void;
+  close(): void;
+}
+
+export interface Threads {
+  /**
+   * Starts a thread with a copy of `setup`, in which shared memory stays shared. Closing the channel
+   * ends the thread. `onFailure` is called if an exception ends it.
+   */
+  start(setup: unknown, onFailure: (reason: string) => void): Channel;
+}
+
+/**
+ * Threads cannot share a Map, so addresses are counted by their hash. Two of them rarely have the same
+ * count, and a client cannot find such a pair without the key.
+ */
+export type SharedAddresses = {
+  readonly total: BigInt64Array;
+  readonly byHash: Int32Array;
+  readonly key: { readonly low: number; readonly high: number };
+};
+
 // --- Disk -------------------------------------------------------------------------------------
 
 export type DiskErrorCode = "missing" | "exists" | "full" | "denied" | "busy" | "io";
@@ -173,6 +202,9 @@ export interface DiskLock {
 
 export type Address = { readonly host: string; readonly port: number };
 
+/** `isShared`: several threads listen on it, and the system gives each connection to one of them. */
+export type ListenAddress = Address & { readonly isShared?: boolean };
+
 /** What Network calls reject with. `inUse` only from `listen`. */
 export class NetworkError extends Error {
   override readonly name = "NetworkError";
@@ -213,7 +245,7 @@ export interface Listener {
 }
 
 export interface Network {
-  listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>;
+  listen(address: ListenAddress, accept: (connection: Connection) => void): Promise<Listener>;
   /** Rejects with {@link NetworkError} after `timeoutMs` at the latest. */
   dial(address: Address, timeoutMs: number): Promise<Connection>;
   /**
@@ -232,7 +264,7 @@ export interface TlsNetwork {
   /** When the certificate expires, or why the credentials cannot be used. */
   check(credentials: TlsCredentials): Result<Expiry, string>;
   /** The credentials must have passed `check`. */
-  listen(address: Address, options: TlsListenOptions): Promise<TlsListener>;
+  listen(address: ListenAddress, options: TlsListenOptions): Promise<TlsListener>;
 }
 
 /** Everything is PEM. */
@@ -263,6 +295,8 @@ export type TlsListenOptions = {
   readonly credentials: TlsCredentials;
   /** Whether clients must have a certificate. Only with `clientAuthorities`. */
   readonly clientsCertified: boolean;
+  /** Where all threads count their unfinished handshakes. */
+  readonly sharedHandshakes?: SharedAddresses;
   readonly accept: (connection: Connection) => void;
   /**
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.

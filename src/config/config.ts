@@ -112,7 +112,8 @@ export function nodeConfig(
 /** The settings that were given, except those that differ from node to node. */
 function sharedSettings({ value, origin }: LoadedConfig): Record<string, string> {
   const shared = settings().filter(({ path }) =>
-    origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys"
+    origin(path).kind !== "default" && path[0] !== "network" && path[0] !== "keys" &&
+    path[1] !== "client_threads"
   );
   return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
 }
@@ -273,7 +274,10 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
     })),
     insecure: raw.insecure,
     ...(raw.network.listen !== undefined && { listen: raw.network.listen }),
-    http: raw.http,
+    http: {
+      hosts: raw.http.hosts,
+      ...raw.http.client_threads > 0 && { clientThreads: raw.http.client_threads },
+    },
     keys: {
       ...(raw.keys.private_key !== undefined && { privateKey: raw.keys.private_key }),
       ...(raw.keys.authorized_keys !== undefined && { authorizedKeys: raw.keys.authorized_keys }),

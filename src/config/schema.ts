@@ -67,7 +67,14 @@ const tables = {
   network: table({
     listen: hostSetting("the address of the node"),
   }),
-  http: table({ hosts: hostNames() }),
+  http: table({
+    hosts: hostNames(),
+    client_threads: wholeSetting("threads", {
+      standard: 0,
+      min: 0,
+      max: limits.clientThreadsCeiling,
+    }),
+  }),
   keys: table({
     private_key: pathSetting("node.key in the working directory"),
     authorized_keys: pathSetting("none"),

@@ -35,6 +35,8 @@ export type ClusterConfig = {
   readonly http: {
     /** Allowed values of the header `Host`, in addition to the addresses of the nodes. */
     readonly hosts: readonly string[];
+    /** Threads for the connections of clients. Absent: the main thread serves them. */
+    readonly clientThreads?: number;
   };
   readonly keys: {
     /** Default: `node.key` in the working directory. */

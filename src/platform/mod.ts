@@ -39,6 +39,7 @@ export * from "./outside.ts";
 export * from "./process.ts";
 export * from "./random.ts";
 export * from "./secure_network.ts";
+export * from "./threads.ts";
 export * from "./tls_fetch.ts";
 export * from "./tls_network.ts";
 export * from "./usage.ts";

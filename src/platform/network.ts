@@ -6,6 +6,7 @@ import type { Server } from "node:net";
 import {
   type Address,
   type Connection,
+  type ListenAddress,
   type Listener,
   type Network,
   NetworkError,
@@ -51,7 +52,7 @@ export const network: Network = {
  * other side does not read.
  */
 async function listen(
-  address: Address,
+  address: ListenAddress,
   accept: (connection: Connection) => void,
 ): Promise<Listener> {
   // Loaded on demand. Otherwise a bundle would load it in every process.
@@ -66,11 +67,12 @@ async function listen(
 }
 
 /** Resolves with the address on which the server listens. */
-export async function listenOn(server: Server, address: Address): Promise<Address> {
+export async function listenOn(server: Server, address: ListenAddress): Promise<Address> {
   await mapErrors(address, () =>
     new Promise<void>((resolve, reject) => {
       server.once("error", reject);
-      server.listen(address.port, address.host, () => resolve());
+      const { host, port, isShared: reusePort = false } = address;
+      server.listen({ host, port, reusePort }, () => resolve());
     }));
   server.on("error", () => {}); // too many open files: a later connection may succeed
   const bound = server.address() as { address: string; port: number };

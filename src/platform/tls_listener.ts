@@ -8,6 +8,7 @@ import type { TLSSocket } from "node:tls";
 import {
   type Address,
   limits,
+  type ListenAddress,
   type TlsCredentials,
   type TlsListener,
   type TlsListenOptions,
@@ -22,13 +23,14 @@ const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificat
 const UNTRUSTED = "it has no certificate of a configured authority";
 
 export async function listenForClients(
-  address: Address,
-  { credentials, clientsCertified, accept, refused }: TlsListenOptions,
+  address: ListenAddress,
+  { credentials, clientsCertified, sharedHandshakes, accept, refused }: TlsListenOptions,
 ): Promise<TlsListener> {
   const isAsked = credentials.clientAuthorities !== undefined;
   const handshakes = new UnfinishedHandshakes({
     max: limits.halfOpenClientsMax,
     perAddressMax: limits.halfOpenClientsPerAddressMax,
+    shared: sharedHandshakes,
     timeoutMs: limits.clientHandshakeTimeoutMs,
     unproven: UNFINISHED,
     refused,

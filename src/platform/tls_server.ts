@@ -4,7 +4,7 @@
  */
 
 import type { TlsOptions, TLSSocket } from "node:tls";
-import type { Address } from "../base/mod.ts";
+import type { Address, ListenAddress } from "../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { listenOn } from "./network.ts";
 import { remoteOf } from "./socket_connection.ts";
@@ -35,7 +35,7 @@ export type TlsServer = {
 const VERSION = { minVersion: "TLSv1.3" } as const;
 
 export async function listenTls(
-  address: Address,
+  address: ListenAddress,
   { context, settings, handshakes, encrypted }: TlsServerOptions,
 ): Promise<TlsServer> {
   // Loaded on demand. Otherwise a bundle would load it in every process.

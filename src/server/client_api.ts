@@ -4,6 +4,7 @@ import { readPolicyFiles } from "../access/mod.ts";
 import { type HttpServer, InProcessHttp, serveHttp } from "../api/mod.ts";
 import { err, NetworkError, ok, type Result } from "../base/mod.ts";
 import { type Config, isAuthenticated, listenHost } from "../config/mod.ts";
+import { type ClientThreads, startClientThreads } from "./client_threads.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
 import { writeOperatorToken } from "./operator_token.ts";
@@ -18,6 +19,7 @@ import {
   Service,
   Tokens,
 } from "../service/mod.ts";
+import { ServerCertificate } from "./server_certificate.ts";
 import { UserPort } from "./user_port.ts";
 
 export type ClientApi = {
@@ -27,36 +29,32 @@ export type ClientApi = {
   readonly policy: PolicyInForce;
   /** Undefined: there is no server. */
   readonly http: HttpServer | undefined;
-  readonly userPort: UserPort;
+  /** Undefined: there is no server with TLS. */
+  readonly certificate: ServerCertificate | undefined;
 };
 
 type Backend = {
   readonly node: Node;
   readonly keyRing: KeyRing | undefined;
   readonly connectionsMax: number;
+  readonly threads: ClientThreads | undefined;
 };
 
 export async function openClientApi(
   options: KevaNodeOptions,
   backend: Backend,
 ): Promise<Result<ClientApi, StartError>> {
-  const { config, ports, log, tls } = options;
+  const { config, ports, log } = options;
   const operator = await operatorToken(config, ports);
   if (!operator.ok) return operator;
   const policy = await policyOf(options, backend.node);
   if (!policy.ok) return policy;
   const service = serviceOf(options, backend, { operator: operator.value, policy: policy.value });
-  const userPort = new UserPort({
-    ports,
-    log,
-    tls,
-    clientsCertified: config.tls?.clientCertificates === "required",
-  });
   const inProcess = new InProcessHttp({ service, log });
-  const api = { inProcess, operator: operator.value, policy: policy.value, userPort };
-  if (options.http === false) return ok({ ...api, http: undefined });
-  const http = await serveClients(options, { ...backend, service, userPort });
-  return http.ok ? ok({ ...api, http: http.value }) : http;
+  const api = { inProcess, operator: operator.value, policy: policy.value };
+  if (options.http === false) return ok({ ...api, http: undefined, certificate: undefined });
+  const http = await serveClients(options, { ...backend, service });
+  return http.ok ? ok({ ...api, ...http.value }) : http;
 }
 
 function serviceOf(
@@ -95,26 +93,30 @@ async function policyOf(
 }
 
 async function serveClients(
-  { config, ports, log }: KevaNodeOptions,
-  { service, userPort, connectionsMax }: Backend & { service: Service; userPort: UserPort },
-): Promise<Result<HttpServer, StartError>> {
-  const { clock } = ports;
+  { config, ports, log, tls: nodeTls }: KevaNodeOptions,
+  { service, connectionsMax, threads }: Backend & { service: Service },
+): Promise<Result<Pick<ClientApi, "http" | "certificate">, StartError>> {
   const { connectionsPerAddressMax } = config.limits;
-  const address = { host: listenHost(config, config.self), port: config.self.userPort };
+  const options = {
+    dated: true,
+    clock: ports.clock,
+    log,
+    service,
+    address: { host: listenHost(config, config.self), port: config.self.userPort },
+    limits: { connectionsMax, connectionsPerAddressMax },
+    hosts: config.nodes.flatMap(({ identity, address }) => [identity, address])
+      .concat(config.http.hosts),
+  };
+  const clientsCertified = config.tls?.clientCertificates === "required";
+  const tls = nodeTls && { credentials: nodeTls.credentials, clientsCertified };
+  const network = new UserPort({ ports, log, tls });
   try {
-    return ok(
-      await serveHttp({
-        dated: true,
-        network: userPort,
-        clock,
-        log,
-        service,
-        address,
-        limits: { connectionsMax, connectionsPerAddressMax },
-        hosts: config.nodes.flatMap(({ identity, address }) => [identity, address])
-          .concat(config.http.hosts),
-      }),
-    );
+    const threaded = threads && await startClientThreads(options, { ...threads, ports, tls });
+    const http = threaded ?? await serveHttp({ ...options, network });
+    const listening = { listener: threaded ?? network, counters: http.counters };
+    const certificate = nodeTls &&
+      new ServerCertificate({ ports, log, tls: nodeTls, ...listening });
+    return ok({ http, certificate });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     return err({ reason: `cannot listen for clients: ${error.reason}` });

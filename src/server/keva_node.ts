@@ -8,6 +8,7 @@ import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
 import { ed25519 } from "../platform/mod.ts";
 import { backupPlan } from "./backup_plan.ts";
+import { clientThreadsOf } from "./client_threads.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, openClientApi } from "./client_api.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
@@ -71,11 +72,13 @@ export class KevaNode {
     const ports = { ...options.ports, log };
     const authorised = keys?.source() ?? ok([]);
     if (!authorised.ok) return err({ reason: authorised.error });
-    const reserved = limits.openFilesReserved + (tls === undefined ? 0 : limits.halfOpenClientsMax);
+    const halted = Promise.withResolvers<string>();
+    const threads = clientThreadsOf(options, halted.resolve);
+    const reserved = limits.openFilesReserved + (threads?.count ?? 0) * limits.openFilesPerThread +
+      (tls === undefined ? 0 : limits.halfOpenClientsMax);
     const connectionsMax = affordable(config.limits.connectionsMax, reserved, ports.process, log);
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     const backup = backupPlan(options);
-    const halted = Promise.withResolvers<string>();
     const started = await startNode({
       ports,
       self: config.self.identity,
@@ -119,7 +122,7 @@ export class KevaNode {
       log,
       authorised: authorised.value,
     });
-    const api = await openClientApi(options, { node, keyRing, connectionsMax });
+    const api = await openClientApi(options, { node, keyRing, connectionsMax, threads });
     if (!api.ok) {
       await node.stop(0);
       return api;
@@ -161,7 +164,7 @@ export class KevaNode {
   /** Reloads the keys of nodes, the server certificate and the policy. Errors are logged. */
   reload(): void {
     this.#parts.keyRing?.reload();
-    this.#parts.api.userPort.reload();
+    void this.#parts.api.certificate?.reload();
     this.#parts.api.policy.reload();
   }
 

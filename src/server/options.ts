@@ -1,11 +1,11 @@
 /** What a node is started with. */
 
 import type { Outside } from "../backup/mod.ts";
-import type { Log, SecureNetwork, TlsNetwork } from "../base/mod.ts";
+import type { Log, SecureNetwork, Threads, TlsNetwork } from "../base/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports } from "../node/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
-import type { NodeTls } from "./user_port.ts";
+import type { NodeTls } from "./server_certificate.ts";
 
 export type KevaNodeOptions = {
   readonly config: Config;
@@ -20,6 +20,8 @@ export type KevaNodeOptions = {
   readonly tls?: NodeTls | undefined;
   /** How to reach stores for backups. Absent: with the variables of this process. */
   readonly outside?: Outside;
+  /** For `http.client_threads`. Absent: that setting is ignored. */
+  readonly threads?: Threads | undefined;
   /** False: only this program reaches the node, by `KevaNode.client()`. */
   readonly http?: boolean;
 };

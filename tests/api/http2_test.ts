@@ -215,7 +215,7 @@ for (const [name, [code, send, count = 1]] of Object.entries(FATAL)) {
     client.begin(`PUT ${KEY}`, { isOpen: true });
     times(count, () => send(client.frames));
     await client.wait();
-    assert.deepEqual([client.goAways, server.connections], [[{ last: 1, code }], 0]);
+    assert.deepEqual([client.goAways, server.counters.open.value], [[{ last: 1, code }], 0]);
   });
 }
 

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { latin1Bytes } from "../../src/base/mod.ts";
+import { Count, latin1Bytes } from "../../src/base/mod.ts";
 import { BodyMemory } from "../../src/api/http/body_memory.ts";
 import { type RequestLimits, RequestReader } from "../../src/api/http/request_reader.ts";
 import { ResponseWriter } from "../../src/api/http/response_writer.ts";
@@ -22,9 +22,9 @@ function parse(
   bytes: Uint8Array,
   cuts: readonly number[] = [],
   limits = LIMITS,
-  memory = new BodyMemory(1e9),
 ): string[] {
-  const reader = new RequestReader(limits, memory);
+  const held = new Count();
+  const reader = new RequestReader(limits, new BodyMemory(1e9, held));
   const seen: string[] = [];
   const offsets = [...cuts, bytes.length].filter((cut) => cut <= bytes.length).sort((a, b) =>
     a - b
@@ -42,7 +42,7 @@ function parse(
     }
   }
   reader.release();
-  assert.equal(memory.heldBytes, 0);
+  assert.equal(held.value, 0);
   return seen;
 }
 
@@ -269,7 +269,8 @@ Deno.test("RequestReader holds to every limit at one less, at it, and at one mor
 });
 
 Deno.test("RequestReader takes memory for what came, and refuses when there is none left", () => {
-  const memory = new BodyMemory(150);
+  const held = new Count();
+  const memory = new BodyMemory(150, held);
   const reader = () => new RequestReader(LIMITS, memory);
   const begin = (body: string): [RequestReader, string] => {
     const made = reader();
@@ -286,17 +287,17 @@ Deno.test("RequestReader takes memory for what came, and refuses when there is n
   };
   const [idle, idleEvent] = begin("");
   assert.equal(idleEvent, "more");
-  assert.equal(memory.heldBytes, 0, "an announced body costs nothing");
+  assert.equal(held.value, 0, "an announced body costs nothing");
   const [first, firstEvent] = begin("x".repeat(100));
   assert.equal(firstEvent, "request");
-  assert.equal(memory.heldBytes, 100);
+  assert.equal(held.value, 100);
   const [second, secondEvent] = begin("x");
   assert.equal(secondEvent, "error");
   assert.equal(second.error?.code, "memoryLimit");
   first.finish();
-  assert.equal(memory.heldBytes, 100, "held until the request is answered");
+  assert.equal(held.value, 100, "held until the request is answered");
   for (const one of [first, second, idle]) one.release();
-  assert.equal(memory.heldBytes, 0);
+  assert.equal(held.value, 0);
   assert.equal(begin("x")[1], "more");
 });
 

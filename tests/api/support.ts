@@ -20,6 +20,7 @@ import { FakeReplica } from "../support/fake_replica.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimNetwork } from "../support/sim_network.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { MemoryThreads } from "./memory_threads.ts";
 
 export type Options = {
   readonly limits?: Partial<HttpLimits>;
@@ -29,13 +30,29 @@ export type Options = {
   readonly policy?: PolicyFiles;
   /** Split the transmitted bytes into random pieces. */
   readonly fragment?: boolean;
+  /** Two client threads serve the connections. */
+  readonly threads?: boolean;
 };
+
+/** A test that runs without and with client threads. It gets the function that starts a server. */
+export function serverTest(
+  name: string,
+  run: (start: typeof Harness.start) => Promise<void>,
+): void {
+  for (const threads of [false, true]) {
+    Deno.test(
+      threads ? `${name}, with client threads` : name,
+      () => run((options) => Harness.start({ ...options, threads })),
+    );
+  }
+}
 
 export class Harness {
   readonly clock = new VirtualClock();
   readonly replica = new FakeReplica();
   readonly logged: string[] = [];
   readonly operatorToken: string = "";
+  readonly threads: MemoryThreads | undefined;
   readonly network: SimNetwork;
   readonly server: HttpServer;
 
@@ -62,7 +79,8 @@ export class Harness {
     const policies = new Policies({ replica, clock, hash, log, policy: policy.value, required });
     const tokens = new Tokens({ replica, clock, hash, random: new SeededRandom(2), log });
     const valueBytesMax = options.valueBytesMax ?? 1024;
-    const server = await serveHttp({
+    const threads = options.threads ? new MemoryThreads(clock) : undefined;
+    const server = await (threads?.serve ?? serveHttp)({
       network: network.on("server"),
       clock,
       log,
@@ -74,6 +92,7 @@ export class Harness {
     return Object.assign(new Harness(network, clock, server), {
       replica,
       logged,
+      threads,
       operatorToken: operator.text.reveal(),
     });
   }

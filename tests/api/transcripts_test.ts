@@ -25,7 +25,7 @@ import { err, hex, latin1Bytes, ok } from "../../src/base/mod.ts";
 import type { FailureCode } from "../../src/node/mod.ts";
 import { type ErrorCode, errorCodes } from "../../src/api/http/errors.ts";
 import { golden } from "../support/golden.ts";
-import { type Client, Harness, item } from "./support.ts";
+import { type Client, Harness, item, type Options } from "./support.ts";
 
 const DIRECTORY = new URL("testdata/", import.meta.url);
 /** Small, so that requests which exceed it are short. The other limits are the real ones. */
@@ -164,14 +164,14 @@ function shorten(line: string): string {
 /** An empty file, so that there is a policy from the beginning. */
 const policy = () => ok([]);
 
-async function runScript(name: string, fragment: boolean): Promise<string> {
+async function runScript(name: string, options: Options): Promise<string> {
   const isPolicy = name === "policy.http";
   const authenticated = name === "authenticated.http" || isPolicy;
   const valueBytesMax = VALUE_BYTES_MAX;
   const harness = await Harness.start({
     valueBytesMax,
     authenticated,
-    fragment,
+    ...options,
     ...isPolicy && { policy },
   });
   const output = await new Script(harness).run(read(name));
@@ -181,11 +181,17 @@ async function runScript(name: string, fragment: boolean): Promise<string> {
 
 for (const name of scripts) {
   Deno.test(`serveHttp() conversation ${name}`, async () => {
-    golden(import.meta.url, name, await runScript(name, false));
+    golden(import.meta.url, name, await runScript(name, {}));
   });
 
   Deno.test(`serveHttp() conversation ${name}, cut into random pieces`, async () => {
-    assert.equal(await runScript(name, true), read(name));
+    assert.equal(await runScript(name, { fragment: true }), read(name));
+  });
+
+  Deno.test(`serveHttp() conversation ${name}, with client threads`, async () => {
+    for (const fragment of [false, true]) {
+      assert.equal(await runScript(name, { fragment, threads: true }), read(name));
+    }
   });
 }
 

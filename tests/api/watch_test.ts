@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../src/base/mod.ts";
-import { Harness } from "./support.ts";
+import { type Harness, serverTest } from "./support.ts";
 
 const HEAD = "Host: n1\r\nAccept: text/event-stream\r\n";
 
@@ -32,39 +32,45 @@ function told(text: string): string[] {
     .map(([, kind, data]) => [kind, JSON.parse(data as string).key].filter(Boolean).join(" "));
 }
 
-Deno.test("a watch that breaks before its first event continues from its beginning", async () => {
-  const harness = await Harness.start();
-  const first = await harness.connect();
-  const text = await first.exchange(get(""));
-  assert.deepEqual(told(text), ["progress"]);
-  first.close();
-  change(harness, "put", "a");
-  const again = await harness.connect();
-  assert.deepEqual(told(await again.exchange(get("", resumes(text)))), ["put a"]);
-  await harness.stop();
-});
-
-Deno.test("a watch that breaks during its initial items starts again with a reset", async () => {
-  const harness = await Harness.start();
-  for (const key of ["a", "b", "c"]) change(harness, "put", key);
-  for (const parameters of ["?initial=true", "?initial=true&prefix=b"]) {
+serverTest(
+  "a watch that breaks before its first event continues from its beginning",
+  async (start) => {
+    const harness = await start();
     const first = await harness.connect();
-    const whole = await first.exchange(get(parameters));
+    const text = await first.exchange(get(""));
+    assert.deepEqual(told(text), ["progress"]);
     first.close();
-    // Breaks after each event before `synced`. The next watch must begin with a reset.
-    const blocks = whole.split("\n\n");
-    for (let count = 1; count < blocks.length - 1; count++) {
-      assert.equal(resumes(`${blocks.slice(0, count).join("\n\n")}\n\n`), "");
-    }
-    assert.notEqual(resumes(whole), "");
-    assert.equal(told(whole)[0], "reset");
-    assert.equal(told(whole).at(-1), "synced");
-  }
-  await harness.stop();
-});
+    change(harness, "put", "a");
+    const again = await harness.connect();
+    assert.deepEqual(told(await again.exchange(get("", resumes(text)))), ["put a"]);
+    await harness.stop();
+  },
+);
 
-Deno.test("a watch that breaks during the items after a reset starts again", async () => {
-  const harness = await Harness.start();
+serverTest(
+  "a watch that breaks during its initial items starts again with a reset",
+  async (start) => {
+    const harness = await start();
+    for (const key of ["a", "b", "c"]) change(harness, "put", key);
+    for (const parameters of ["?initial=true", "?initial=true&prefix=b"]) {
+      const first = await harness.connect();
+      const whole = await first.exchange(get(parameters));
+      first.close();
+      // Breaks after each event before `synced`. The next watch must begin with a reset.
+      const blocks = whole.split("\n\n");
+      for (let count = 1; count < blocks.length - 1; count++) {
+        assert.equal(resumes(`${blocks.slice(0, count).join("\n\n")}\n\n`), "");
+      }
+      assert.notEqual(resumes(whole), "");
+      assert.equal(told(whole)[0], "reset");
+      assert.equal(told(whole).at(-1), "synced");
+    }
+    await harness.stop();
+  },
+);
+
+serverTest("a watch that breaks during the items after a reset starts again", async (start) => {
+  const harness = await start();
   change(harness, "put", "old");
   for (let left = limits.historyChangesMax + 1; left > 0; left--) change(harness, "put", "new");
   for (const [parameters, id] of [["?initial=true", ""], ["?initial=true&from=1", "0"]] as const) {
@@ -78,28 +84,31 @@ Deno.test("a watch that breaks during the items after a reset starts again", asy
   await harness.stop();
 });
 
-Deno.test("a watch continues after the cluster was restored from an older backup", async () => {
-  const harness = await Harness.start();
-  change(harness, "put", "a");
-  const cases = [["", "reset"], ["?initial=true", "reset, put a, synced"]] as const;
-  for (const id of ["2", "99.3", "999999999999999"]) {
-    for (const [parameters, events] of cases) {
-      const client = await harness.connect();
-      const text = await client.exchange(get(parameters, `Last-Event-ID: ${id}\r\n`));
-      assert.match(text, /^HTTP\/1.1 200 OK\r\n/);
-      assert.equal(told(text).join(", "), events);
-      assert.equal(resumes(text), "Last-Event-ID: 1\r\n");
-      client.close();
+serverTest(
+  "a watch continues after the cluster was restored from an older backup",
+  async (start) => {
+    const harness = await start();
+    change(harness, "put", "a");
+    const cases = [["", "reset"], ["?initial=true", "reset, put a, synced"]] as const;
+    for (const id of ["2", "99.3", "999999999999999"]) {
+      for (const [parameters, events] of cases) {
+        const client = await harness.connect();
+        const text = await client.exchange(get(parameters, `Last-Event-ID: ${id}\r\n`));
+        assert.match(text, /^HTTP\/1.1 200 OK\r\n/);
+        assert.equal(told(text).join(", "), events);
+        assert.equal(resumes(text), "Last-Event-ID: 1\r\n");
+        client.close();
+      }
     }
-  }
-  for (const id of ["x", "-1", "1.x"]) {
-    assert.match(await harness.exchange(get("", `Last-Event-ID: ${id}\r\n`)), /^HTTP\/1.1 400 /);
-  }
-  await harness.stop();
-});
+    for (const id of ["x", "-1", "1.x"]) {
+      assert.match(await harness.exchange(get("", `Last-Event-ID: ${id}\r\n`)), /^HTTP\/1.1 400 /);
+    }
+    await harness.stop();
+  },
+);
 
-Deno.test("a watch gets a response and waits while there is no leader", async () => {
-  const harness = await Harness.start();
+serverTest("a watch gets a response and waits while there is no leader", async (start) => {
+  const harness = await start();
   change(harness, "put", "a");
   // The last one begins in the future: it gets one `closed` event, and its stream ends.
   for (

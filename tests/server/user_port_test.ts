@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import {
   type Address,
+  Count,
   err,
   type Network,
   ok,
@@ -10,6 +11,7 @@ import {
   type TlsCredentials,
   type TlsNetwork,
 } from "../../src/base/mod.ts";
+import { ServerCertificate } from "../../src/server/server_certificate.ts";
 import { UserPort } from "../../src/server/user_port.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
@@ -39,51 +41,58 @@ async function opened(first: TlsCredentials) {
   };
   const files: { now: Result<TlsCredentials, string> } = { now: ok(first) };
   const port = new UserPort({
-    ports: { clock, tlsNetwork, network: { listen: () => assert.fail() } as unknown as Network },
+    ports: { tlsNetwork, network: { listen: () => assert.fail() } as unknown as Network },
     log,
-    tls: { credentials: first, source: () => files.now },
-    clientsCertified: false,
+    tls: { credentials: first, clientsCertified: false },
   });
-  const counters = { handshakesFailed: 0, certificateEndsAtMs: null as number | null };
+  const counters = { handshakesFailed: new Count(), certificateEndsAtMs: null as number | null };
   await port.listen(ADDRESS, () => {}, counters);
+  const tls = { credentials: first, source: () => files.now };
+  const certificate = new ServerCertificate({
+    ports: { clock, tlsNetwork },
+    log,
+    tls,
+    counters,
+    listener: port,
+  });
   const said = () => log.lines.splice(0).map(({ level, event }) => `${level} ${event}`);
-  return { port, files, used, counters, clock, said };
+  return { certificate, files, used, counters, clock, said };
 }
 
 Deno.test("UserPort counts refused connections, and logs them at debug level only", async () => {
   const { counters, said } = await opened(credentials(90));
-  assert.equal(counters.handshakesFailed, 1);
+  assert.equal(counters.handshakesFailed.value, 1);
   assert.deepEqual(said(), ["debug client refused", "info certificate in use"]);
 });
 
-Deno.test("UserPort uses a changed certificate, once", async () => {
-  const { port, files, used, counters, clock, said } = await opened(credentials(90));
+Deno.test("ServerCertificate uses a changed certificate, once", async () => {
+  const { certificate, files, used, counters, clock, said } = await opened(credentials(90));
   said();
-  port.reload();
+  await certificate.reload();
   assert.equal(used.length, 1);
   files.now = ok(credentials(90, "another key"));
-  port.reload();
-  port.reload();
+  await certificate.reload();
+  await certificate.reload();
   files.now = ok(credentials(120));
-  port.reload();
+  await certificate.reload();
   assert.deepEqual(used.slice(1), [credentials(90, "another key"), credentials(120)]);
   assert.equal(counters.certificateEndsAtMs, clock.wallTime() + 120 * DAY_MS);
   assert.deepEqual(said(), ["info certificate in use", "info certificate in use"]);
 });
 
-Deno.test("UserPort keeps its certificate if the new files are not valid, and logs the reason", async () => {
-  const { port, files, used, said } = await opened(credentials(90));
+Deno.test("ServerCertificate keeps its certificate if the new files are not valid, and logs the reason", async () => {
+  const { certificate, files, used, said } = await opened(credentials(90));
   said();
   files.now = err("the private key does not match the certificate");
-  port.reload();
+  await certificate.reload();
   assert.equal(used.length, 1);
   assert.deepEqual(said(), ["error certificate not reloaded"]);
 });
 
-Deno.test("UserPort warns of a certificate that expires soon or has expired", async () => {
-  const { port, files, said } = await opened(credentials(13));
+Deno.test("ServerCertificate warns of a certificate that expires soon or has expired", async () => {
+  const { certificate, files, said } = await opened(credentials(13));
   assert.deepEqual(said().slice(1), ["warn the certificate for clients expires soon"]);
   files.now = ok(credentials(-1));
-  port.reload();
+  await certificate.reload();
   assert.deepEqual(said(), ["warn the certificate for clients has expired"]);
 });

@@ -4,29 +4,25 @@
  * each announce a large body would shut everybody else out.
  */
 
-import { assert } from "../../base/mod.ts";
+import { assert, Count } from "../../base/mod.ts";
 
 export class BodyMemory {
   readonly #bytesMax: number;
-  #held = 0;
+  readonly #held: Count;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, held = new Count()) {
     this.#bytesMax = bytesMax;
-  }
-
-  get heldBytes(): number {
-    return this.#held;
+    this.#held = held;
   }
 
   /** False, and nothing reserved, when that would be too much. */
   reserve(bytes: number): boolean {
-    if (this.#held + bytes > this.#bytesMax) return false;
-    this.#held += bytes;
-    return true;
+    if (this.#held.add(bytes) <= this.#bytesMax) return true;
+    this.release(bytes);
+    return false;
   }
 
   release(bytes: number): void {
-    this.#held -= bytes;
-    assert(this.#held >= 0, "only reserved body memory is released");
+    assert(this.#held.add(-bytes) >= 0, "only reserved body memory is released");
   }
 }

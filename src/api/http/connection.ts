@@ -15,18 +15,23 @@
 import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
 import { Http2Connection, type Http2Start } from "../http2/connection.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import type { ServerContext } from "./context.ts";
-import type { RouteCounter } from "./counters.ts";
+import type { Routing, ServerContext } from "./context.ts";
 import type { HttpLimits } from "./limits.ts";
 import { RequestReader } from "./request_reader.ts";
-import { closing, problemResponse, type Response, type ResponseStream } from "./response.ts";
+import {
+  closing,
+  discard,
+  problemResponse,
+  type Response,
+  type ResponseStream,
+} from "./response.ts";
 import { type Framing, ResponseWriter } from "./response_writer.ts";
 
 type Phase = "idle" | "head" | "body" | "serving" | "writing" | "lingering" | "closed";
 
 type Pending = {
   readonly answer: Response | Promise<Response>;
-  readonly counter: RouteCounter;
+  readonly counter: Routing["counter"];
   readonly headOnly: boolean;
   readonly keepAlive: boolean;
   readonly minorVersion: number;
@@ -43,6 +48,7 @@ export class ServerConnection {
   readonly #context: ServerContext;
   readonly #reader: RequestReader;
   readonly #writer: ResponseWriter;
+  /** Requests whose responses are not written completely. */
   #pending: Pending[] = [];
   /** Bytes of a body that were read since others were served. */
   #bytesOfTurn = 0;
@@ -105,7 +111,7 @@ export class ServerConnection {
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
     if (nowMs - this.#phaseStartMs < timeoutMs) return;
-    if (this.#phase !== "idle" && this.#phase !== "lingering") counters.timeouts++;
+    if (this.#phase !== "idle" && this.#phase !== "lingering") counters.timeouts.add(1);
     const unfinished = (this.#phase === "head" || this.#phase === "body") &&
       this.#reader.midRequest;
     if (!unfinished) return this.close();
@@ -126,6 +132,7 @@ export class ServerConnection {
       }
     } finally {
       this.close();
+      for (const { answer } of this.#pending) void Promise.resolve(answer).then(discard);
     }
   }
 
@@ -147,7 +154,7 @@ export class ServerConnection {
         case "error": {
           const first = this.#reader.http2Bytes;
           if (first !== null) return await this.#serveHttp2({ first, refused: null });
-          this.#context.counters.malformed++;
+          this.#context.counters.malformed.add(1);
           await this.#flush();
           if (this.#over) break;
           await this.#sendLast(problemResponse(this.#reader.error as HttpError));
@@ -190,7 +197,12 @@ export class ServerConnection {
    */
   async #decide(): Promise<void> {
     const reader = this.#reader;
-    const refused = this.#context.router.refuse(reader);
+    let refused = this.#context.router.refuse(reader);
+    if (refused instanceof Promise) {
+      this.#enter("serving");
+      refused = await refused;
+      if (this.#over) return;
+    }
     if (refused !== null) {
       this.#push(closing(refused));
       return await this.#flush();
@@ -234,7 +246,6 @@ export class ServerConnection {
   async #flush(): Promise<void> {
     const pending = this.#pending;
     if (pending.length === 0) return;
-    this.#pending = [];
     this.#enter("serving");
     const startMs = this.#phaseStartMs;
     for (let i = 0; i < pending.length; i++) {
@@ -255,6 +266,7 @@ export class ServerConnection {
       if (sent !== null) await sent;
       if (close) return await this.#hangUp();
     }
+    this.#pending = [];
     await this.#send();
     this.#reader.release();
   }
@@ -307,13 +319,25 @@ export class ServerConnection {
 
   /** Adds a response to the batch, and sends the batch if it has become large. */
   #write(response: Response, framing: Framing): Promise<void> | null {
-    const { body } = response;
+    const { body, longBody } = response;
+    if (longBody !== undefined) {
+      this.#writer.writeHead(response, framing);
+      if (framing.headOnly) discard(response);
+      return this.#sendPieces(longBody.pieces);
+    }
     if (body instanceof Uint8Array && body.length > COPIED_BYTES_MAX && !framing.headOnly) {
       this.#writer.writeHead(response, framing);
       return this.#sendWith(body);
     }
     this.#writer.write(response, framing);
     return this.#writer.length < this.#context.limits.responseBatchBytes ? null : this.#send();
+  }
+
+  async #sendPieces(pieces: ResponseStream): Promise<void> {
+    await this.#send();
+    for (let bytes = await pieces.next(); bytes !== null; bytes = await pieces.next()) {
+      await this.#connection.write(bytes);
+    }
   }
 
   async #sendWith(body: Uint8Array): Promise<void> {

@@ -3,11 +3,21 @@
 import type { Clock, Log } from "../../base/mod.ts";
 import type { Http2Budget } from "../http2/budget.ts";
 import type { BodyMemory } from "./body_memory.ts";
-import type { HttpCounters } from "./counters.ts";
+import type { HttpCounters, RouteCounter } from "./counters.ts";
+import type { HttpError } from "./errors.ts";
 import type { HttpLimits } from "./limits.ts";
+import type { ArrivingRequest } from "./request.ts";
 import type { RequestLimits } from "./request_reader.ts";
+import type { Response } from "./response.ts";
 import type { DateHeader } from "./response_writer.ts";
-import type { Router } from "./router.ts";
+
+/** The `Router`, which answers later if it is in another thread. */
+export interface Routing {
+  readonly counter: Pick<RouteCounter, "answered">;
+  refuse(request: ArrivingRequest): Response | null | Promise<Response | null>;
+  problem(request: ArrivingRequest, error: HttpError): Response | Promise<Response>;
+  handle(request: ArrivingRequest): Response | Promise<Response>;
+}
 
 export type ServerContext = {
   readonly clock: Clock;
@@ -17,7 +27,7 @@ export type ServerContext = {
   readonly requests: RequestLimits;
   readonly memory: BodyMemory;
   readonly http2: Http2Budget;
-  readonly router: Router;
+  readonly router: Routing;
   readonly counters: HttpCounters;
   /** True: every response closes its connection. */
   draining: boolean;

@@ -26,13 +26,17 @@ export function httpFamilies(counters: HttpCounters): Family[] {
         distribution: seconds(durationMs),
       })),
     ),
-    gauge("keva_http_connections", "Open connections.", open),
-    counter("keva_http_connections_accepted_total", "Connections let in.", accepted),
-    counter("keva_http_connections_refused_total", "Connections turned away by a cap.", refused),
+    gauge("keva_http_connections", "Open connections.", open.value),
+    counter("keva_http_connections_accepted_total", "Connections let in.", accepted.value),
+    counter(
+      "keva_http_connections_refused_total",
+      "Connections turned away by a cap.",
+      refused.value,
+    ),
     counter(
       "keva_http_handshakes_failed_total",
       "Connections that ended before TLS had let them in.",
-      handshakesFailed,
+      handshakesFailed.value,
     ),
     ...certificateEndsAtMs === null ? [] : [
       gauge(
@@ -44,12 +48,12 @@ export function httpFamilies(counters: HttpCounters): Family[] {
     counter(
       "keva_http_requests_malformed_total",
       "Requests that were not valid HTTP or broke a limit.",
-      malformed,
+      malformed.value,
     ),
     counter(
       "keva_http_timeouts_total",
       "Connections ended because the client took too long.",
-      timeouts,
+      timeouts.value,
     ),
   ];
 }

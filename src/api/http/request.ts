@@ -1,3 +1,5 @@
+import type { ByteWriter } from "../../base/mod.ts";
+
 /**
  * A request, independent of the connection on which it arrived.
  *
@@ -19,4 +21,12 @@ export interface Request {
   readonly isHttp2?: boolean;
   /** `name` is in lower case. */
   header(name: string): string | null;
+}
+
+/** A request on its connection, from where it can be passed to another thread. */
+export interface ArrivingRequest extends Request {
+  /** Whether all of its body has been received. */
+  readonly hasArrived: boolean;
+  /** Writes the length of the rest, then each name and value after its length. Lengths are u32. */
+  writeHeaders(writer: ByteWriter): void;
 }

@@ -14,14 +14,14 @@
  *   until the next `space()`, which comes after the answer.
  */
 
-import { assert, type Connection, EMPTY } from "../../base/mod.ts";
+import { assert, type ByteWriter, type Connection, EMPTY } from "../../base/mod.ts";
 import { startsWith } from "./ascii.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { BodyBuffer } from "./body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
 import type { BodyMemory } from "./body_memory.ts";
 import { CHUNKED, type HeadLimits, HeadParser } from "./head_parser.ts";
-import type { Request } from "./request.ts";
+import type { ArrivingRequest } from "./request.ts";
 
 export type RequestLimits = HeadLimits & { readonly bodyBytesMax: number };
 
@@ -30,7 +30,7 @@ const BUFFER_BYTES = 2 * 1024;
 /** Reads into less than this are not worth their system call. */
 const SPACE_BYTES_MIN = 1024;
 
-export class RequestReader implements Request {
+export class RequestReader implements ArrivingRequest {
   readonly certified: string | undefined;
   readonly isSecure: boolean;
   body: Uint8Array = EMPTY;
@@ -85,6 +85,16 @@ export class RequestReader implements Request {
   header(name: string): string | null {
     this.#assertHead();
     return this.#head.field(this.#buffer, this.#start, name);
+  }
+
+  writeHeaders(writer: ByteWriter): void {
+    this.#head.writeFields(writer, this.#buffer, this.#start);
+  }
+
+  /** Valid before `acceptBody`. */
+  get hasArrived(): boolean {
+    const { bodyLength } = this.#head;
+    return bodyLength !== CHUNKED && bodyLength <= this.#end - this.#at;
   }
 
   get bodyRoomBytes(): number {
@@ -153,7 +163,7 @@ export class RequestReader implements Request {
   acceptBody(): void {
     assert(this.#state === "decide", "a head that announces a body");
     const { bodyLength } = this.#head;
-    this.#inPlace = bodyLength !== CHUNKED && bodyLength <= this.#end - this.#at;
+    this.#inPlace = this.hasArrived;
     this.#state = "body";
     if (this.#inPlace) return;
     this.#decoder.start(bodyLength);

@@ -11,6 +11,8 @@ export type Response = {
   readonly headers: Readonly<Record<string, string>>;
   /** Text must be ASCII. Null for the statuses that have no body: 204 and 304. */
   readonly body: Uint8Array | string | null;
+  /** Instead of `body`, if its bytes are fetched from another thread. */
+  readonly longBody?: { readonly length: number; readonly pieces: ResponseStream };
   /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
   readonly stream?: ResponseStream;
   /** Called after the body or stream. Only HTTP/2 sends them. */
@@ -76,6 +78,11 @@ export function problemResponse(
     permission: error.permission,
   };
   return { status, headers: { ...headers, ...extra }, body: `${jsonText(problem)}\n` };
+}
+
+/** Frees what the response holds, when no more of it will be sent. */
+export function discard({ stream, longBody }: Response): void {
+  (stream ?? longBody?.pieces)?.end();
 }
 
 export function closing(response: Response): Response {

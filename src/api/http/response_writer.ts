@@ -125,9 +125,10 @@ export class ResponseWriter {
       this.#text(response.headers[name] as string);
       this.#lineEnd();
     }
-    if (response.body !== null) {
+    const body = response.longBody ?? response.body;
+    if (body !== null) {
       this.#bytes(CONTENT_LENGTH);
-      this.#text(String(response.body.length));
+      this.#text(String(body.length));
       this.#lineEnd();
     }
     if (framing.chunked === true) this.#bytes(CHUNKED);

@@ -2,31 +2,34 @@
 
 import {
   type Address,
+  AddressLimit,
   type Clock,
   type Connection,
+  Count,
+  type ListenAddress,
   type Listener,
   type Log,
+  type SharedAddresses,
   sleep,
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
 import { endpoints } from "../endpoints.ts";
 import { Http2Budget } from "../http2/budget.ts";
-import { refusal } from "./errors.ts";
-import { Admission } from "./admission.ts";
+import { type HttpError, refusal } from "./errors.ts";
 import { BodyMemory } from "./body_memory.ts";
 import { ServerConnection } from "./connection.ts";
-import type { ServerContext } from "./context.ts";
+import type { Routing, ServerContext } from "./context.ts";
 import { HttpCounters, type TlsCounters } from "./counters.ts";
 import { Hosts } from "./hosts.ts";
 import { type HttpLimits, httpLimits } from "./limits.ts";
-import { closing, problemResponse, type Response } from "./response.ts";
+import { closing, problemResponse } from "./response.ts";
 import { DateHeader } from "./response_writer.ts";
 import { Router } from "./router.ts";
 
 /** A `Network`, or one that also counts the TLS connections that it refuses. */
 export type ClientNetwork = {
   listen(
-    address: Address,
+    address: ListenAddress,
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener>;
@@ -48,8 +51,7 @@ export type HttpOptions = {
 export type HttpServer = {
   /** Has the actual port if the requested one was 0. */
   readonly address: Address;
-  readonly counters: Readonly<HttpCounters>;
-  readonly connections: number;
+  readonly counters: HttpCounters;
   /**
    * Shuts down gracefully: refuses new connections, and closes the existing ones after their last
    * response, or after a short grace period if they are idle. After `timeoutMs` it closes them all.
@@ -58,6 +60,33 @@ export type HttpServer = {
   drain(timeoutMs: number): Promise<void>;
   /** Closes all connections immediately. */
   close(): void;
+};
+
+/** The same for all threads of a server. */
+export type ConnectionSettings = {
+  readonly limits: HttpLimits;
+  readonly hosts: HttpOptions["hosts"];
+  readonly dated: HttpOptions["dated"];
+  /** Where threads count what the limits apply to. */
+  readonly shared?: {
+    readonly connections: SharedAddresses;
+    readonly refused: BigInt64Array;
+    readonly bodyBytes: BigInt64Array;
+    readonly busyThreads: BigInt64Array;
+    readonly streams: BigInt64Array;
+  };
+};
+
+type ConnectionParts = Pick<HttpOptions, "network" | "clock" | "log"> & {
+  readonly address: ListenAddress;
+  readonly router: Routing;
+  readonly counters: HttpCounters;
+};
+
+/** The part of a server that runs in each thread with connections. */
+export type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
+  /** Whether the node serves no clients although it runs. Do not call it after `drain`. */
+  setOutage(isOut: boolean): void;
 };
 
 /**
@@ -75,55 +104,69 @@ const DRAIN_GRACE_MS = 200;
 
 /** Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
-  const { network, clock, log, service } = options;
+  const { log, service, hosts, dated } = options;
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
+  const router = new Router({ routes: endpoints, service, log, counters });
+  const server = await serveConnections({ limits, hosts, dated }, { ...options, router, counters });
+  const follow = () => server.setOutage(service.isOut);
+  follow();
+  const unfollow = service.outages.listen(follow);
+  return {
+    address: server.address,
+    counters,
+    drain: (timeoutMs) => {
+      unfollow();
+      return server.drain(timeoutMs);
+    },
+    close: () => {
+      unfollow();
+      server.close();
+    },
+  };
+}
+
+export async function serveConnections(
+  { limits, hosts, dated, shared }: ConnectionSettings,
+  { network, address, clock, log, router, counters }: ConnectionParts,
+): Promise<ConnectionServer> {
   const context: ServerContext = {
     clock,
-    date: options.dated ? new DateHeader(clock) : undefined,
+    date: dated ? new DateHeader(clock) : undefined,
     log,
     limits,
-    requests: { ...limits, hosts: new Hosts(options.hosts) },
-    memory: new BodyMemory(limits.bodyBytesInFlightMax),
-    http2: new Http2Budget(limits.unsentBytesMax),
-    router: new Router({ routes: endpoints, service, log, counters }),
+    requests: { ...limits, hosts: new Hosts(hosts) },
+    memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
+    http2: new Http2Budget(limits.unsentBytesMax, new Count(shared?.streams)),
+    router,
     counters,
     draining: false,
   };
-  const connections = new Connections(context);
+  const connections = new Connections(context, shared);
   const listener = await network.listen(
-    options.address,
+    address,
     (connection) => connections.accept(connection),
     counters,
   );
-  const follow = (): void => {
-    const { isOut } = service;
-    // Idle connections stay open: their next request is refused safely, while it would be lost if it
-    // were on its way when they are closed.
-    context.draining = isOut;
-    if (isOut) connections.endStreams();
-  };
-  follow();
-  const unfollow = service.outages.listen(follow);
   const sweep = clock.every(SWEEP_INTERVAL_MS, () => connections.expire(clock.now()));
   const close = (): void => {
-    unfollow();
     listener.close();
     sweep.cancel();
     connections.close();
   };
   return {
     address: listener.address,
-    counters,
-    get connections(): number {
-      return connections.size;
+    setOutage(isOut: boolean): void {
+      // Idle connections stay open: their next request is refused safely, while it would be lost if it
+      // were on its way when they are closed.
+      context.draining = isOut;
+      if (isOut) connections.endStreams();
     },
     async drain(timeoutMs: number): Promise<void> {
-      unfollow();
       context.draining = true;
       connections.refuse();
       const deadline = clock.after(timeoutMs, close);
-      if (connections.size > 0) {
+      if (counters.open.value > 0) {
         const graceMs = Math.min(DRAIN_GRACE_MS, timeoutMs);
         await sleep(clock, graceMs);
       }
@@ -138,17 +181,24 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
 
 class Connections {
   readonly #context: ServerContext;
-  readonly #admission: Admission;
+  readonly #admission: AddressLimit;
   readonly #serving = new Set<ServerConnection>();
   /** Refused connections whose response has not been sent yet. */
   readonly #refused = new Set<ServerConnection>();
+  /** Their number in all threads. */
+  readonly #refusedCount: Count;
+  /** During a shutdown: the threads that may have requests, and whether this is one of them. */
+  readonly #busyThreads: Count;
+  #isBusy = false;
   #isRefusing = false;
   #whenEmpty: (() => void) | null = null;
 
-  constructor(context: ServerContext) {
-    const { connectionsMax, connectionsPerAddressMax } = context.limits;
+  constructor(context: ServerContext, shared: ConnectionSettings["shared"]) {
+    const { connectionsMax: max, connectionsPerAddressMax: perAddressMax } = context.limits;
     this.#context = context;
-    this.#admission = new Admission(connectionsMax, connectionsPerAddressMax);
+    this.#admission = new AddressLimit({ max, perAddressMax, shared: shared?.connections });
+    this.#refusedCount = new Count(shared?.refused);
+    this.#busyThreads = new Count(shared?.busyThreads);
   }
 
   get size(): number {
@@ -158,28 +208,31 @@ class Connections {
   accept(connection: Connection): void {
     const { host } = connection.remote;
     const { counters, limits } = this.#context;
-    const isStopping = this.#isRefusing;
-    const full = isStopping ? "The node is shutting down." : this.#admission.enter(host);
-    if (full === null) {
-      counters.accepted++;
+    const reason = this.#isRefusing ? "stopping" : this.#admission.enter(host);
+    if (reason === null) {
+      counters.accepted.add(1);
       const served = new ServerConnection(connection, this.#context);
       this.#track(this.#serving, served, served.run(), () => this.#admission.leave(host));
       return;
     }
-    counters.refused++;
-    if (this.#refused.size >= limits.refusedConnectionsMax) return connection.close();
+    counters.refused.add(1);
+    if (this.#refusedCount.value >= limits.refusedConnectionsMax) return connection.close();
+    this.#refusedCount.add(1);
     const refused = new ServerConnection(connection, this.#context);
-    this.#track(this.#refused, refused, refused.dismiss(refusalOf(full, isStopping)), () => {});
+    const ended = refused.dismiss(closing(problemResponse(refusalOf(reason, limits))));
+    this.#track(this.#refused, refused, ended, () => this.#refusedCount.add(-1));
   }
 
   expire(nowMs: number): void {
     for (const connection of this.#serving) connection.expire(nowMs);
     for (const connection of this.#refused) connection.expire(nowMs);
+    if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
   /** From now on, new connections get a refusal. */
   refuse(): void {
     this.#isRefusing = true;
+    this.#setBusy(true);
     this.endStreams();
   }
 
@@ -214,11 +267,11 @@ class Connections {
   ): void {
     const { counters } = this.#context;
     set.add(connection);
-    counters.open++;
+    counters.open.add(1);
     // A rejection is a failed assertion. It is not handled, so that it ends the process.
     void ended.finally(() => {
       set.delete(connection);
-      counters.open--;
+      counters.open.add(-1);
       after();
       if (this.#whenEmpty !== null) this.#closeIdle();
     });
@@ -227,11 +280,21 @@ class Connections {
   /** Idle connections stay open while others are busy, because they may still send a request. */
   #closeIdle(): void {
     const all = [...this.#serving];
-    if (all.every((connection) => connection.idle)) all.forEach((connection) => connection.close());
+    this.#setBusy(all.some((connection) => !connection.idle));
+    if (this.#busyThreads.value === 0) all.forEach((connection) => connection.close());
     if (this.size === 0) this.#whenEmpty?.();
+  }
+
+  #setBusy(isBusy: boolean): void {
+    this.#busyThreads.add(Number(isBusy) - Number(this.#isBusy));
+    this.#isBusy = isBusy;
   }
 }
 
-function refusalOf(detail: string, isStopping: boolean): Response {
-  return closing(problemResponse(refusal(isStopping ? "stopping" : "tooManyConnections", detail)));
+function refusalOf(reason: "stopping" | "total" | "address", limits: HttpLimits): HttpError {
+  if (reason === "stopping") return refusal("stopping", "The node is shutting down.");
+  const all = reason === "total"
+    ? `${limits.connectionsMax} connections`
+    : `${limits.connectionsPerAddressMax} connections that one address may have`;
+  return refusal("tooManyConnections", `All ${all} are in use.`);
 }

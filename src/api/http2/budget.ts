@@ -1,15 +1,18 @@
 /** Limits what all HTTP/2 connections of a server hold together. */
 
+import { Count } from "../../base/mod.ts";
+
 type Holder = { resetLargestResponse(): void };
 
 export class Http2Budget {
   /** Open streams. */
-  streams = 0;
+  readonly streams: Count;
   readonly #unsentBytesMax: number;
   readonly #unsent = new Map<Holder, number>();
   #unsentBytes = 0;
 
-  constructor(unsentBytesMax: number) {
+  constructor(unsentBytesMax: number, streams = new Count()) {
+    this.streams = streams;
     this.#unsentBytesMax = unsentBytesMax;
   }
 

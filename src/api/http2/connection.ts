@@ -116,11 +116,11 @@ export class Http2Connection implements StreamOwner {
     if (nowMs >= this.#closeAt) return this.close();
     if (this.#isOver) return;
     if (nowMs - this.sender.writingSince >= limits.bodyTimeoutMs) {
-      counters.timeouts++;
+      counters.timeouts.add(1);
       return this.close();
     }
     if (nowMs - this.#incompleteSince >= limits.headerTimeoutMs) {
-      counters.timeouts++;
+      counters.timeouts.add(1);
       const reason = `a frame or header block took more than ${limits.headerTimeoutMs} ms`;
       return this.#abort(Code.enhanceYourCalm, reason);
     }
@@ -134,7 +134,7 @@ export class Http2Connection implements StreamOwner {
 
   closed({ id }: Stream): void {
     this.#streams.delete(id);
-    this.context.http2.streams--;
+    this.context.http2.streams.add(-1);
     if (this.#streams.size > 0) return;
     this.#idleSince = this.context.clock.now();
     if (this.#phase === "finishing") this.#hangUp();
@@ -189,7 +189,7 @@ export class Http2Connection implements StreamOwner {
       }
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
-      this.context.counters.malformed++;
+      this.context.counters.malformed.add(1);
       this.#abort(error.code, error.message);
     }
     return false;
@@ -231,7 +231,7 @@ export class Http2Connection implements StreamOwner {
     const { requests, http2, draining } = this.context;
     const stream = new Stream(id, new Http2Request(fields.value, requests, this.#connection), this);
     this.#streams.set(id, stream);
-    http2.streams++;
+    http2.streams.add(1);
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
@@ -242,7 +242,7 @@ export class Http2Connection implements StreamOwner {
     const { limits: { streamsPerConnectionMax, streamsMax }, http2 } = this.context;
     const { size } = this.#streams;
     return size < streamsPerConnectionMax &&
-      (size < limits.streamsPerConnectionMin || http2.streams < streamsMax);
+      (size < limits.streamsPerConnectionMin || http2.streams.value < streamsMax);
   }
 
   #takeData(frame: Frame): void {

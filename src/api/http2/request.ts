@@ -3,10 +3,10 @@
  * refused here too, with the same error.
  */
 
-import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
+import { type ByteWriter, type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
 import { isHost, isTarget } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Request } from "../http/request.ts";
+import type { ArrivingRequest } from "../http/request.ts";
 import type { RequestLimits } from "../http/request_reader.ts";
 import { quote } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
@@ -25,7 +25,7 @@ const WRONG_IN_VALUE = /[^\t -~\x80-\xff]|^[\t ]|[\t ]$/;
 /** What HTTP/1.1 needs for colon, space and line end. */
 const LINE_EXTRA_BYTES = 4;
 
-export class Http2Request implements Request {
+export class Http2Request implements ArrivingRequest {
   readonly isHttp2 = true;
   readonly isSecure: boolean;
   readonly certified: string | undefined;
@@ -34,6 +34,7 @@ export class Http2Request implements Request {
   method = "";
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
+  hasArrived = false;
   /** From Content-Length. */
   bodyLength: number | null = null;
   #fields: readonly Field[] = [];
@@ -61,6 +62,15 @@ export class Http2Request implements Request {
       if (field[0] === name) found = found === null ? field[1] : `${found}, ${field[1]}`;
     }
     return name === "host" ? this.header(":authority") ?? found : found;
+  }
+
+  writeHeaders(writer: ByteWriter): void {
+    const texts = ["host", this.header("host") ?? ""];
+    for (const { 0: name, 1: value } of this.#fields) {
+      if (name[0] !== ":" && name !== "host") texts.push(name, value);
+    }
+    writer.u32(texts.reduce((total, { length }) => total + 4 + length, 0));
+    for (const text of texts) writer.latin1(text);
   }
 
   #readTarget(): HttpError | null {

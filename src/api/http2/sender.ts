@@ -68,7 +68,9 @@ export class Sender {
     return new Promise((resolve) => this.#onRoom = resolve);
   }
 
-  head(stream: number, { status, headers, body, trailers }: Response, isLast: boolean): void {
+  head(stream: number, response: Response, isLast: boolean): void {
+    const { status, headers, trailers } = response;
+    const body = response.longBody ?? response.body;
     const frames = this.#beginBlock(stream, isLast);
     const { date } = this.#context;
     writeField(frames, ":status", String(status));

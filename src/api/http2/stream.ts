@@ -12,7 +12,7 @@ import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { CHUNKED } from "../http/head_parser.ts";
-import type { Response, ResponseStream } from "../http/response.ts";
+import { discard, type Response, type ResponseStream } from "../http/response.ts";
 import { isKeyTarget } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
@@ -46,7 +46,6 @@ export class Stream implements Source {
   readonly #owner: StreamOwner;
   readonly #request: Http2Request;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
-  #isRequestComplete = false;
   #isHandling = false;
   #receiveWindow = WINDOW_DEFAULT;
   #body: BodyBuffer | null = null;
@@ -64,25 +63,30 @@ export class Stream implements Source {
 
   /** `refused`: the response to every request of this connection. */
   begin(isComplete: boolean, refused: Response | null): void {
-    const { context: { router, clock }, sender } = this.#owner;
+    const { router, clock } = this.#owner.context;
     const request = this.#request;
-    this.#isRequestComplete = isComplete;
+    this.#request.hasArrived = isComplete;
     if (refused !== null) return this.#respond(refused);
     if (request.error !== null) return this.#refuse(request.error);
     if (isComplete) return this.#complete();
-    const early = router.refuse(request);
-    if (early !== null) {
-      router.counter.answered(early.countedStatus ?? early.status, 0);
-      return this.#respond(early);
-    }
     this.#waitingSince = clock.now();
-    if (request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
+    whenReady(router.refuse(request), (early) => this.#decide(early));
+  }
+
+  /** Refuses the request before its body has arrived, or asks for the body. */
+  #decide(refused: Response | null): void {
+    const { context: { router }, sender } = this.#owner;
+    if (this.#phase !== "body") return;
+    if (refused !== null) {
+      router.counter.answered(refused.countedStatus ?? refused.status, 0);
+      this.#respond(refused);
+    } else if (this.#request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
   }
 
   /** Takes DATA, or the trailers of the request, whose fields are ignored. */
   receive({ type, flags, payload, length }: Frame): void {
-    if (this.#isRequestComplete) return this.reset(Code.streamClosed);
-    const isLast = this.#isRequestComplete = (flags & Flag.endStream) !== 0;
+    if (this.#request.hasArrived) return this.reset(Code.streamClosed);
+    const isLast = this.#request.hasArrived = (flags & Flag.endStream) !== 0;
     if (this.#phase === "lingering" && isLast) this.close();
     if (this.#phase !== "body") return;
     if (type === FrameType.headers) return isLast ? this.#complete() : this.reset(Code.protocol);
@@ -128,7 +132,7 @@ export class Stream implements Source {
   sent(): void {
     this.#waitingSince = Infinity;
     this.#countUnsent(0);
-    const stream = this.#response?.stream;
+    const stream = this.#response?.stream ?? this.#response?.longBody?.pieces;
     if (stream === undefined) this.#end();
     else void this.#pull(stream);
   }
@@ -139,7 +143,7 @@ export class Stream implements Source {
   }
 
   expire(nowMs: number): void {
-    const { context: { limits, counters, router }, uploads } = this.#owner;
+    const { context: { limits, counters }, uploads } = this.#owner;
     if (this.#phase === "lingering") {
       if (nowMs - this.#waitingSince >= limits.lingerTimeoutMs) this.reset(Code.none);
       return;
@@ -148,10 +152,10 @@ export class Stream implements Source {
       this.unsent.length <= this.#waitingBytes - LONG_BYTES;
     if (hasProgress) [this.#waitingSince, this.#waitingBytes] = [nowMs, this.unsent.length];
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
-    counters.timeouts++;
+    counters.timeouts.add(1);
     if (this.#phase !== "body") return this.reset(Code.cancel);
     const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
-    this.#respond(router.problem(this.#request, refusal("requestTimeout", detail)));
+    this.#fail(refusal("requestTimeout", detail));
   }
 
   reset(code: number): void {
@@ -165,7 +169,7 @@ export class Stream implements Source {
     this.unsent = EMPTY;
     this.#owner.sender.cancel(this);
     this.#countUnsent(0);
-    this.endResponse();
+    if (this.#response !== null) discard(this.#response);
     this.#release();
     this.#owner.closed(this);
   }
@@ -182,18 +186,27 @@ export class Stream implements Source {
   }
 
   #refuse(error: HttpError): void {
-    const { counters, router } = this.#owner.context;
-    counters.malformed++;
-    this.#respond(router.problem(this.#request, error));
+    this.#owner.context.counters.malformed.add(1);
+    this.#fail(error);
+  }
+
+  #fail(error: HttpError): void {
+    this.#phase = "serving";
+    this.#waitingSince = Infinity;
+    whenReady(
+      this.#owner.context.router.problem(this.#request, error),
+      (one) => this.#respond(one),
+    );
   }
 
   #respond(response: Response): void {
-    const { body, stream, trailers } = response;
-    if (this.#phase === "closed") return stream?.end();
+    const { body, longBody, stream, trailers } = response;
+    if (this.#phase === "closed") return discard(response);
     this.#phase = "responding";
+    this.#waitingSince = Infinity;
     this.#response = response;
     this.#release();
-    this.endsWithData = stream === undefined && trailers === undefined;
+    this.endsWithData = (stream ?? longBody ?? trailers) === undefined;
     const isLast = this.#request.method === "HEAD" || (this.endsWithData && !body?.length);
     this.#owner.sender.head(this.id, response, isLast);
     if (isLast) return this.#finish();
@@ -208,8 +221,9 @@ export class Stream implements Source {
     if (this.unsent.length === 0) return;
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
-    // The value of a key is sent from the memory of the store.
-    if (!isKeyTarget(this.#request.target)) this.#countUnsent(bytes.length);
+    // The value of a key is sent from the memory of the store, unless that is in another thread.
+    const isCopy = !isKeyTarget(this.#request.target) || this.#response?.longBody !== undefined;
+    if (isCopy) this.#countUnsent(bytes.length);
   }
 
   async #pull(stream: ResponseStream): Promise<void> {
@@ -239,7 +253,7 @@ export class Stream implements Source {
 
   /** The rest of a refused request is discarded for a while, because curl fails on an early reset. */
   #finish(): void {
-    if (this.#isRequestComplete) return this.close();
+    if (this.#request.hasArrived) return this.close();
     this.#phase = "lingering";
     this.#waitingSince = this.#owner.context.clock.now();
   }
@@ -258,4 +272,9 @@ export class Stream implements Source {
     this.#owner.uploads.leave(this);
     this.#owner.handlers.leave(this);
   }
+}
+
+function whenReady<T>(value: T | Promise<T>, use: (value: T) => void): void {
+  if (value instanceof Promise) void value.then(use);
+  else use(value);
 }

@@ -14,6 +14,9 @@ import { PATIENCE_MS, until } from "../../support/wait.ts";
 /** The binary under test. `E2E_BINARY` can name another one. */
 export const BINARY = Deno.env.get("E2E_BINARY") ?? `${ROOT}/dist/keva`;
 
+/** Runs every test with so many client threads. */
+const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
+
 export type ClusterOptions = {
   readonly nodes?: number;
   /** Election timeout in seconds. */
@@ -137,6 +140,8 @@ export class Node {
       args: rest,
       cwd: this.#cwd,
       user: this.#user,
+      ...THREADS !== undefined && this.binary === BINARY &&
+        { env: { KEVA_HTTP_CLIENT_THREADS: THREADS } },
     });
   }
 

@@ -1,0 +1,64 @@
+/** The certificate that a node shows to clients: its renewal, and its expiry in log and metrics. */
+
+import type { TlsCounters } from "../api/mod.ts";
+import type { Clock, Log, Result, TlsCredentials, TlsNetwork } from "../base/mod.ts";
+
+/**
+ * The server certificate and a function that reads it again. Both only return valid credentials.
+ */
+export type NodeTls = {
+  readonly credentials: TlsCredentials;
+  readonly source: () => Result<TlsCredentials, string>;
+};
+
+export type ServerCertificateOptions = {
+  readonly ports: { readonly tlsNetwork: TlsNetwork; readonly clock: Clock };
+  readonly log: Log;
+  readonly tls: NodeTls;
+  readonly counters: TlsCounters;
+  /** It uses `tls.credentials` at first. */
+  readonly listener: { use(credentials: TlsCredentials): void | Promise<void> };
+};
+
+/** For operators who renew certificates by hand. */
+const EXPIRES_SOON_MS = 14 * 24 * 3_600_000;
+
+export class ServerCertificate {
+  readonly #options: ServerCertificateOptions;
+  #inUse: TlsCredentials;
+
+  constructor(options: ServerCertificateOptions) {
+    this.#options = options;
+    this.#inUse = options.tls.credentials;
+    this.#report(this.#inUse);
+  }
+
+  /** If the new certificate is not valid, logs the reason and keeps the old one. */
+  async reload(): Promise<void> {
+    const { tls, log, listener } = this.#options;
+    const read = tls.source();
+    if (!read.ok) {
+      return log.error("certificate not reloaded", {
+        reason: `${read.error}; the one of before goes on to be used`,
+      });
+    }
+    if (JSON.stringify(read.value) === JSON.stringify(this.#inUse)) return;
+    this.#inUse = read.value;
+    const changing = listener.use(read.value);
+    if (changing !== undefined) await changing;
+    this.#report(read.value);
+  }
+
+  #report(credentials: TlsCredentials): void {
+    const { log, counters, ports: { clock, tlsNetwork } } = this.#options;
+    const expiry = tlsNetwork.check(credentials);
+    if (!expiry.ok) return;
+    const { atMs, text } = expiry.value;
+    counters.certificateEndsAtMs = atMs;
+    const leftMs = atMs - clock.wallTime();
+    if (leftMs <= 0) log.warn("the certificate for clients has expired", { expired: text });
+    else if (leftMs < EXPIRES_SOON_MS) {
+      log.warn("the certificate for clients expires soon", { expires: text });
+    } else log.info("certificate in use", { expires: text });
+  }
+}
