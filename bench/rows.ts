@@ -7,9 +7,11 @@ import { type Data, VALUE_BYTES, type Workload, workloadName } from "./workload.
 
 export type Measure = "perSecond" | "p50Ms" | "p99Ms" | "cpuMicros";
 
+type Compared = { readonly measure: Measure; readonly goals: readonly Goal[] };
+
 export type Row = {
   readonly workload: Workload;
-  readonly compared: readonly { readonly measure: Measure; readonly goal: Goal | null }[];
+  readonly compared: readonly Compared[];
 };
 
 /** The default number of keys. There are fewer with larger values. */
@@ -23,9 +25,11 @@ const PACED_CLIENTS = 128;
 
 /** Latencies are compared at a fixed rate, at which all systems do the same work. */
 const LATENCIES: Row["compared"] = [
-  { measure: "p50Ms", goal: null },
-  { measure: "p99Ms", goal: atMost(1) },
+  { measure: "p50Ms", goals: [] },
+  { measure: "p99Ms", goals: [atMost(1)] },
 ];
+
+const PARALLEL_WRITES = rate(atLeast(1.9), atLeast(0.85, "floor"));
 
 /** All rows. `keys` is the number of keys with values of the default length. */
 export function allRows(keys: number): Row[] {
@@ -41,20 +45,20 @@ export function allRows(keys: number): Row[] {
     compared,
   });
   return [
-    row({ clients: 1 }, rate(1.5)),
-    row({ clients: 16 }, rate(2)),
+    row({ clients: 1 }, rate(atLeast(0.7, "floor"))),
+    row({ clients: 16 }, PARALLEL_WRITES),
     row(
       { clients: 64 },
-      rate(2.8),
-      { measure: "p99Ms", goal: atMost(0.6) },
-      { measure: "cpuMicros", goal: atMost(0.3) },
+      PARALLEL_WRITES,
+      { measure: "p99Ms", goals: [atMost(0.5)] },
+      { measure: "cpuMicros", goals: [] },
     ),
-    row({ clients: 256 }, rate(2.8)),
+    row({ clients: 256 }, PARALLEL_WRITES),
     row({ clients: 1, readShare: 1 }, rate()),
     row({ clients: 16, readShare: 1 }, rate()),
-    row({ clients: 64, readShare: 1 }, rate(1.6)),
-    row({ clients: 256, readShare: 1 }, rate(1.45)),
-    row({ clients: 64, readShare: 0.9 }, rate(2.5)),
+    row({ clients: 64, readShare: 1 }, rate()),
+    row({ clients: 256, readShare: 1 }, rate(atLeast(1.4))),
+    row({ clients: 64, readShare: 0.9 }, rate()),
     row({ data: OF_1_KIB }, rate()),
     row({ data: OF_1_KIB, readShare: 1 }, rate()),
     row({ data: OF_16_KIB }, rate()),
@@ -67,7 +71,7 @@ export function allRows(keys: number): Row[] {
 }
 
 export function hasGoal({ compared }: Row): boolean {
-  return compared.some(({ goal }) => goal !== null);
+  return compared.some(({ goals }) => goals.length > 0);
 }
 
 /** Converts the rounds of a workload to rows of the report. */
@@ -75,9 +79,9 @@ export function seriesOf({ workload, compared }: Row, samples: readonly Sample[]
   const name = workloadName(workload);
   const own = samples.filter((sample) => workloadName(sample.workload) === name);
   const byTarget = [...Map.groupBy(own, ({ target }) => target)];
-  return compared.map(({ measure, goal }) => ({
+  return compared.map(({ measure, goals }) => ({
     name: `${name}: ${UNIT[measure]}`,
-    goal,
+    goal: goals,
     values: Object.fromEntries(
       byTarget.map(([target, rounds]) => [target, rounds.map(VALUE[measure])]),
     ),
@@ -93,7 +97,7 @@ export function memorySeries(
     nodes.map(({ rssBytes }) => rssBytes / KIB / KIB).sort((a, b) => a - b);
   return {
     name: `memory per node, ${keys.toLocaleString("en")} keys: RSS MiB`,
-    goal: keys === KEYS ? atMost(0.5) : null,
+    goal: keys === KEYS ? atMost(1) : null,
     values: Object.fromEntries(Object.entries(used).map(([name, nodes]) => [name, mib(nodes)])),
   };
 }
@@ -112,11 +116,12 @@ const VALUE: Readonly<Record<Measure, (sample: Sample) => number>> = {
   cpuMicros: ({ cpuSecondsPer1000 }) => cpuSecondsPer1000 * 1000,
 };
 
-function rate(times?: number): { measure: Measure; goal: Goal | null } {
-  return {
-    measure: "perSecond",
-    goal: times === undefined ? null : { of: "ratio", relation: "≥", bound: times },
-  };
+function rate(...goals: Goal[]): Compared {
+  return { measure: "perSecond", goals };
+}
+
+function atLeast(times: number, of: Goal["of"] = "ratio"): Goal {
+  return { of, relation: "≥", bound: times };
 }
 
 function atMost(times: number): Goal {

@@ -37,18 +37,21 @@ Deno.test("the table of details has a line for each workload of each target", ()
 
 Deno.test("a ratio is the median of the rounds' ratios, not the ratio of the medians", () => {
   const values = { keva: [10, 40, 90], etcd: [10, 20, 30] };
-  const { ratio, figures } = compare({ name: "row", goal: null, values });
-  assert.deepEqual(ratio, { median: 2, min: 1, max: 3 });
+  const { ratios, figures } = compare({ name: "row", goal: null, values });
+  assert.deepEqual(ratios["etcd"], { median: 2, min: 1, max: 3 });
   assert.equal(figures["etcd"]?.median, 20);
 });
 
-Deno.test("compare() also compares with another binary of Keva", () => {
-  const { ratio } = compare({
+Deno.test("compare() gives a ratio to every other target that has a figure above 0", () => {
+  const { ratios } = compare({
     name: "row",
     goal: null,
-    values: { keva: [10, 40], other: [10, 20] },
+    values: { keva: [10, 40], other: [10, 20], floor: [20, 80], etcd: [0, 0] },
   });
-  assert.deepEqual(ratio, { median: 1.5, min: 1, max: 2 });
+  assert.deepEqual(ratios, {
+    other: { median: 1.5, min: 1, max: 2 },
+    floor: { median: 0.5, min: 0.5, max: 0.5 },
+  });
 });
 
 const VALUES = { keva: [30], etcd: [10] };
@@ -67,17 +70,24 @@ const GOALS: [goal: Goal, values: Record<string, number[]>, reached: boolean | n
 for (const [goal, values, reached] of GOALS) {
   const { of, relation, bound } = goal;
   Deno.test(`a goal, ${of} ${relation} ${bound}, of ${JSON.stringify(values)}: ${reached}`, () => {
-    assert.equal(compare({ name: "row", goal, values }).reached, reached);
+    assert.equal(compare({ name: "row", goal, values }).goals[0]?.reached, reached);
   });
 }
 
 Deno.test("the table of comparisons shows missed goals and missing figures", () => {
-  const goal: Goal = { of: "ratio", relation: "≥", bound: 2.8 };
-  const short = compare({ name: "writes", goal, values: { keva: [25], etcd: [10] } });
+  const goal: Goal[] = [{ of: "ratio", relation: "≥", bound: 2 }, {
+    of: "floor",
+    relation: "≥",
+    bound: 0.8,
+  }];
+  const short = compare({ name: "writes", goal, values: { keva: [25], etcd: [10], floor: [50] } });
   const alone = compare({ name: "reads", goal, values: { keva: [25] } });
-  const [, first, second] = comparisonTable([short, alone], ["keva", "etcd"]).split("\n");
-  assert.match(first as string, /^writes +25\.0 +10\.0 +2\.50 +2\.50 – 2\.50 +≥ 2\.8 × +SHORT$/);
-  assert.match(second as string, /^reads +25\.0 +– +– +25\.0 – 25\.0 +≥ 2\.8 ×$/);
+  const table = comparisonTable([short, alone], ["keva", "etcd", "floor"]);
+  assert.deepEqual(table.replaceAll(/ {2,}/g, "|").split("\n"), [
+    "|keva|etcd|floor|keva/etcd|keva/floor|goals",
+    "writes|25.0|10.0|50.0|2.50 (2.50 – 2.50)|0.50 (0.50 – 0.50)|≥ 2 × etcd ok, ≥ 0.8 × floor SHORT",
+    "reads|25.0 (25.0 – 25.0)|–|–|–|–|≥ 2 × etcd, ≥ 0.8 × floor",
+  ]);
 });
 
 Deno.test("number() prints at least three significant digits", () => {

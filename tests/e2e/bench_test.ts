@@ -52,9 +52,9 @@ function check(report: Report): void {
     assert.deepEqual(nodes.map(({ name }) => name), ["n1", "n2", "n3"]);
     assert.ok(nodes.every(({ rssBytesMax }) => rssBytesMax > 0), name);
   }
-  for (const { name, figures, ratio } of report.rows) {
+  for (const { name, figures, ratios } of report.rows) {
     assert.ok((figures["keva"]?.median ?? 0) > 0, name);
-    assert.equal(ratio, null, "there is only one target");
+    assert.deepEqual(ratios, {}, "there is only one target");
   }
   assert.match(report.rows.at(-1)?.name as string, /^memory per node, 200 keys/);
   for (const { nodes } of report.samples) {
