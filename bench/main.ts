@@ -8,15 +8,17 @@ import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
 import { kevaKind } from "./keva/target.ts";
 import { describeMachine } from "./machine.ts";
+import { natsKind } from "./nats/target.ts";
 import { type Options, optionsOf, USAGE } from "./options.ts";
 import { planMs } from "./plan.ts";
 import { reportText, wrongAnswers } from "./report.ts";
 import { run } from "./run.ts";
 import { RealStage } from "./stage.ts";
 import type { TargetKind } from "./target.ts";
+import { zookeeperKind } from "./zookeeper/target.ts";
 
 /** How long each target may take to start, fill and stop, in addition to the rounds. */
-const PATIENCE_MS = 120_000;
+const PATIENCE_MS = 300_000;
 /** The limit for each experiment and target. Writing five million keys takes 15 minutes. */
 const EXPERIMENT_MS_MAX = 40 * 60_000;
 
@@ -69,6 +71,8 @@ async function kindsOf({ targets, targetsNamed, against }: Options): Promise<Tar
     }
   }
   if (targets.includes("floor")) kinds.push(floorKind);
+  if (targets.includes("zookeeper")) kinds.push(await zookeeperKind());
+  if (targets.includes("nats")) kinds.push(await natsKind());
   return kinds;
 }
 

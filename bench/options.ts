@@ -5,7 +5,7 @@ import { ROOT } from "../tools/paths.ts";
 import type { Experiment } from "./events/experiment.ts";
 import { EXPERIMENTS } from "./events/mod.ts";
 import { type Plan, planOf } from "./plan.ts";
-import { type TargetName, TARGETS } from "./target.ts";
+import { hasExperiments, type TargetName, TARGETS } from "./target.ts";
 
 export const USAGE =
   `deno task bench [--quick] [--only PATTERN] [--targets LIST | --against FILE] [--json FILE]
@@ -14,8 +14,8 @@ export const USAGE =
   --only PATTERN  the rows and experiments whose name matches a regular expression, as in
                   --only 'writes, 64|reads of'; experiments run only if they are named
   --targets LIST  what is measured (default keva,etcd; without etcd if it is not available);
-                  floor is a minimal replicated store on Keva's runtime, which has only rows and
-                  no experiments
+                  also zookeeper, nats and floor, a minimal replicated store on Keva's runtime;
+                  experiments leave these three out
   --against FILE  another binary of Keva instead of etcd; the effect of a change shows best
                   in many short rounds, --rounds 15 --seconds 1.5
   --json FILE     also writes all figures and rounds as JSON
@@ -67,8 +67,11 @@ export function optionsOf(args: string[]): Options | undefined {
     ...(seconds !== undefined && { measureMs: seconds * 1000 }),
   });
   const experiments = only === undefined ? [] : EXPERIMENTS.filter(({ name }) => only.test(name));
-  if (targets?.includes("floor") && experiments.length > 0) {
-    throw new Error(`floor has no experiments such as "${experiments[0]!.name}"; narrow --only`);
+  const names: TargetName[] = against !== undefined
+    ? ["keva", "other"]
+    : targets?.split(",").map(targetName) ?? ["keva", "etcd"];
+  if (experiments.length > 0 && !names.some(hasExperiments)) {
+    throw new Error(`"${experiments[0]!.name}" needs keva or etcd in --targets`);
   }
   if (plan.rows.length === 0 && experiments.length === 0) {
     throw new Error(`no row's name matches --only "${flags.only}"`);
@@ -76,9 +79,7 @@ export function optionsOf(args: string[]): Options | undefined {
   return {
     plan,
     experiments,
-    targets: against !== undefined
-      ? ["keva", "other"]
-      : targets?.split(",").map(targetName) ?? ["keva", "etcd"],
+    targets: names,
     targetsNamed: targets !== undefined,
     against,
     json,

@@ -1,7 +1,13 @@
 /** Creates targets, each with its own directory, and stops them. */
 
 import type { Stage } from "./events/experiment.ts";
-import type { Shape, Target, TargetKind, TargetName } from "./target.ts";
+import {
+  hasExperiments,
+  type Shape,
+  type Target,
+  type TargetKind,
+  type TargetName,
+} from "./target.ts";
 
 export class RealStage implements Stage {
   readonly kinds: readonly TargetKind[];
@@ -15,8 +21,9 @@ export class RealStage implements Stage {
     this.#directory = directory;
   }
 
+  /** Those that take part in experiments. */
   get targets(): readonly TargetName[] {
-    return this.kinds.map(({ name }) => name);
+    return this.kinds.map(({ name }) => name).filter(hasExperiments);
   }
 
   async with<T>(
@@ -45,7 +52,7 @@ export class RealStage implements Stage {
       if (name === undefined) return run(started);
       return this.with(name, (target) => start(rest, [...started, target]));
     };
-    return start(this.targets, []);
+    return start(this.kinds.map(({ name }) => name), []);
   }
 
   say(progress: string): void {

@@ -15,11 +15,8 @@ import {
 } from "../../src/api/http2/frames.ts";
 import { HpackDecoder } from "../../src/api/http2/hpack.ts";
 import { concat } from "../../src/base/mod.ts";
+import { Connection, connectTo } from "../load/connection.ts";
 import { type CallFrames, frame, opening } from "./frames.ts";
-import { OutputBuffer } from "./output_buffer.ts";
-
-/** Large enough to receive many answers in one read. */
-const INPUT_BYTES = 1024 * 1024;
 
 const UNEXPECTED_OF_HEADERS = Flag.padded | Flag.priority;
 
@@ -35,11 +32,7 @@ type Call = {
   readonly parts: Uint8Array[];
 };
 
-export class Http2Connection {
-  readonly #tcp: Deno.TcpConn;
-  readonly #output: OutputBuffer;
-  readonly #input = new Uint8Array(INPUT_BYTES);
-  readonly #view = new DataView(this.#input.buffer);
+export class Http2Connection extends Connection {
   readonly #hpack = new HpackDecoder();
   readonly #calls = new Map<number, Call>();
   /** Calls that wait for room in the peer's window. */
@@ -47,37 +40,23 @@ export class Http2Connection {
   #nextStream = 1;
   #sendWindow = WINDOW_DEFAULT;
   #receivedBytes = 0;
-  #ended: string | null = null;
 
   private constructor(tcp: Deno.TcpConn) {
-    this.#tcp = tcp;
-    this.#output = new OutputBuffer(tcp, (reason) => this.#end(reason));
-    this.#output.append(opening());
-    void this.#receive();
+    super(tcp, opening());
   }
 
   static async connect(port: number): Promise<Http2Connection> {
-    const tcp = await Deno.connect({ hostname: "127.0.0.1", port });
-    tcp.setNoDelay(true);
-    return new Http2Connection(tcp);
-  }
-
-  get hasEnded(): boolean {
-    return this.#ended !== null;
+    return new Http2Connection(await connectTo(port));
   }
 
   /** Makes a call and checks its answer. Returns the fault, or null. Never rejects. */
   call(frames: CallFrames, check: Check): Promise<string | null> {
-    if (this.#ended !== null) return Promise.resolve(this.#ended);
+    if (this.ended !== null) return Promise.resolve(this.ended);
     return new Promise((answer) => {
       const call = { frames, check, answer, fault: "no message", parts: [] };
       if (this.#waiting.length > 0 || frames.flowBytes > this.#sendWindow) this.#waiting.push(call);
       else this.#send(call);
     });
-  }
-
-  close(): void {
-    this.#end("closed");
   }
 
   #send(call: Call): void {
@@ -86,36 +65,17 @@ export class Http2Connection {
     this.#calls.set(this.#nextStream, call);
     this.#nextStream += 2;
     this.#sendWindow -= frames.flowBytes;
-    this.#output.append(frames.bytes);
+    this.output.append(frames.bytes);
   }
 
-  #end(reason: string): void {
-    if (this.#ended !== null) return;
-    this.#ended = reason;
-    this.#tcp.close();
+  protected override fail(reason: string): void {
     for (const { answer } of [...this.#calls.values(), ...this.#waiting]) answer(reason);
   }
 
-  async #receive(): Promise<void> {
-    try {
-      for (let filled = 0;;) {
-        const count = await this.#tcp.read(this.#input.subarray(filled));
-        if (count === null) throw new Error("closed by the node");
-        filled += count;
-        const taken = this.#takeFrames(filled);
-        this.#input.copyWithin(0, taken, filled);
-        filled -= taken;
-      }
-    } catch (error) {
-      this.#end(error instanceof Error ? error.message : String(error));
-    }
-  }
-
-  /** Processes all complete frames, and returns the position after them. */
-  #takeFrames(filled: number): number {
+  protected override takeAll(filled: number): number {
     let at = 0;
     while (filled - at >= FRAME_HEAD_BYTES) {
-      const lengthAndType = this.#view.getUint32(at);
+      const lengthAndType = this.view.getUint32(at);
       const length = lengthAndType >>> 8;
       if (length > FRAME_PAYLOAD_BYTES_MAX) throw new Error("a frame exceeds the maximum size");
       const start = at + FRAME_HEAD_BYTES;
@@ -128,8 +88,8 @@ export class Http2Connection {
 
   #take(type: number, at: number, end: number): void {
     const start = at + FRAME_HEAD_BYTES;
-    const flags = this.#input[at + 4] as number;
-    const stream = this.#view.getUint32(at + 5);
+    const flags = this.input[at + 4] as number;
+    const stream = this.view.getUint32(at + 5);
     switch (type) {
       case FrameType.data:
         if ((flags & Flag.padded) !== 0) throw new Error("padding is not supported");
@@ -142,7 +102,7 @@ export class Http2Connection {
         if ((flags & Flag.endStream) !== 0) this.#takeTrailers(stream, start, end);
         break;
       case FrameType.resetStream:
-        this.#finish(stream, `stream reset with code ${this.#view.getUint32(start)}`);
+        this.#finish(stream, `stream reset with code ${this.view.getUint32(start)}`);
         break;
       case FrameType.settings:
         // The window of a stream is at least the default, and no call of the benchmark exceeds that.
@@ -152,7 +112,7 @@ export class Http2Connection {
         if ((flags & Flag.ack) === 0) this.#acknowledge(type, start, end);
         break;
       case FrameType.windowUpdate:
-        if (stream === 0) this.#widen(this.#view.getUint32(start));
+        if (stream === 0) this.#widen(this.view.getUint32(start));
         break;
       case FrameType.goAway:
         throw new Error("the node closes the connection");
@@ -162,7 +122,7 @@ export class Http2Connection {
   }
 
   #acknowledge(type: number, start: number, end: number): void {
-    this.#output.append(frame({ type, flags: Flag.ack }, this.#input.subarray(start, end)));
+    this.output.append(frame({ type, flags: Flag.ack }, this.input.subarray(start, end)));
   }
 
   #widen(increment: number): void {
@@ -178,21 +138,21 @@ export class Http2Connection {
   #takeData(stream: number, start: number, end: number): void {
     this.#receivedBytes += end - start;
     if (this.#receivedBytes > WINDOW_MAX / 2) {
-      this.#output.append(new FrameWriter().windowUpdate(0, this.#receivedBytes).take());
+      this.output.append(new FrameWriter().windowUpdate(0, this.#receivedBytes).take());
       this.#receivedBytes = 0;
     }
     const call = this.#calls.get(stream);
     if (call === undefined) return;
     const isWhole = call.parts.length === 0 && end - start > MESSAGE_HEAD_BYTES &&
-      this.#view.getUint32(start + 1) === end - start - MESSAGE_HEAD_BYTES;
-    if (isWhole) call.fault = call.check(this.#input, start + MESSAGE_HEAD_BYTES, end);
-    else call.parts.push(this.#input.slice(start, end));
+      this.view.getUint32(start + 1) === end - start - MESSAGE_HEAD_BYTES;
+    if (isWhole) call.fault = call.check(this.input, start + MESSAGE_HEAD_BYTES, end);
+    else call.parts.push(this.input.slice(start, end));
   }
 
   #takeTrailers(stream: number, start: number, end: number): void {
     const call = this.#calls.get(stream);
     if (call === undefined) return;
-    const fields = this.#hpack.decode(this.#input.subarray(start, end));
+    const fields = this.#hpack.decode(this.input.subarray(start, end));
     if (!fields.ok) throw new Error(fields.error);
     const status = fields.value.find(([name]) => name === "grpc-status")?.[1];
     if (status !== "0") return this.#finish(stream, `grpc-status ${status}`);

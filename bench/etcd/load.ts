@@ -5,22 +5,21 @@
  * A correct answer has the gRPC status 0 and a revision. For a read it also has the value of the key.
  */
 
+import { type Connect, type Place, SharedProtocol } from "../load/connection.ts";
 import { serveJobs } from "../load/process.ts";
-import type { Protocol, Session } from "../load/session.ts";
+import type { Session } from "../load/session.ts";
 import type { Operation } from "../workload.ts";
 import { Http2Connection } from "./http2.ts";
 import { itemFault, KvCall, revisionOf } from "./kv.ts";
 import { MessageReader } from "../../src/api/protobuf.ts";
 
-type Connect = () => Promise<Http2Connection>;
-
 class GrpcSession implements Session {
   revision = 0;
-  readonly #connect: Connect;
+  readonly #connect: Connect<Http2Connection>;
   readonly #valueBytes: number;
   readonly #calls: Readonly<Record<Operation, KvCall>>;
 
-  constructor(connect: Connect, place: { readonly port: number; readonly valueBytes: number }) {
+  constructor(connect: Connect<Http2Connection>, place: Place) {
     this.#connect = connect;
     this.#valueBytes = place.valueBytes;
     this.#calls = { read: new KvCall("read", place), write: new KvCall("write", place) };
@@ -43,30 +42,8 @@ class GrpcSession implements Session {
   }
 }
 
-/** A connection to each node, which is reopened when it has ended. */
-class GrpcProtocol implements Protocol {
-  readonly #connections = new Map<number, Promise<Http2Connection>>();
-
-  session(port: number, valueBytes: number): Session {
-    return new GrpcSession(() => this.#connection(port), { port, valueBytes });
-  }
-
-  close(): void {
-    for (const connection of this.#connections.values()) {
-      connection.then((open) => open.close(), () => {});
-    }
-  }
-
-  async #connection(port: number): Promise<Http2Connection> {
-    const known = this.#connections.get(port);
-    const open = await known?.catch(() => undefined);
-    if (open !== undefined && !open.hasEnded) return open;
-    // Only the first client that notices the end reconnects.
-    if (this.#connections.get(port) === known) {
-      this.#connections.set(port, Http2Connection.connect(port));
-    }
-    return await this.#connections.get(port) as Http2Connection;
-  }
+if (import.meta.main) {
+  await serveJobs(() =>
+    new SharedProtocol(Http2Connection.connect, (connect, place) => new GrpcSession(connect, place))
+  );
 }
-
-if (import.meta.main) await serveJobs(() => new GrpcProtocol());

@@ -31,12 +31,12 @@ type Member = { readonly name: string; readonly clientUrl: string; readonly peer
 
 /** Rejects with the reason if etcd can neither be found nor downloaded. */
 export async function etcdKind(): Promise<TargetKind> {
-  const { binary, version } = await findEtcd();
+  const { path, version } = await findEtcd();
   return {
     name: "etcd",
     version,
     make: (directory, shape) =>
-      new EtcdTarget(binary, directory, shape?.alone ? ["n1"] : ["n1", "n2", "n3"]),
+      new EtcdTarget(path, directory, shape?.alone ? ["n1"] : ["n1", "n2", "n3"]),
   };
 }
 

@@ -15,6 +15,9 @@ type Event =
 /** How much longer than planned a job may take, because it waits for pending requests. */
 const PATIENCE_MS = 20_000;
 
+/** All targets are filled at once, and NATS syncs each key by itself. */
+const FILL_KEY_MS_MAX = 5;
+
 /** Needed to start its worker. */
 const READ_OWN_CODE = `--allow-read=${ROOT}/bench`;
 
@@ -83,10 +86,10 @@ export class LoadProcess {
   }
 }
 
-/** The planned duration of a job. Filling writes at least a thousand keys per second. */
+/** The planned duration of a job. */
 function jobMs(job: LoadJob): number {
   if (job.kind === "round") return job.warmupMs + job.measureMs;
-  return job.kind === "fill" ? job.data.keys : START_MS_MAX;
+  return job.kind === "fill" ? job.data.keys * FILL_KEY_MS_MAX : START_MS_MAX;
 }
 
 async function* linesOf(stream: ReadableStream<Uint8Array<ArrayBuffer>>): AsyncGenerator<string> {

@@ -43,12 +43,7 @@ Deno.test("floor: every acknowledged key is in the logs of a majority and can be
   }
 });
 
-Deno.test("floor: it is measured only if it is named, and has no experiments", () => {
+Deno.test("floor: it is measured only if it is named", () => {
   assert.deepEqual(optionsOf([])?.targets, ["keva", "etcd"]);
   assert.deepEqual(optionsOf(["--targets", "keva,floor"])?.targets, ["keva", "floor"]);
-  const args = ["--targets", "keva,floor", "--only", "leader killed"];
-  assert.throws(
-    () => optionsOf(args),
-    /floor has no experiments such as "leader killed"; narrow --only/,
-  );
 });

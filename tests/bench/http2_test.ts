@@ -133,7 +133,7 @@ Deno.test("on a closed connection, pending and later calls fail", () =>
     end();
     assert.match(await call as string, /closed by the node|reset/);
     assert.equal(await connection.call(callOf(1), () => null), await call);
-    assert.ok(connection.hasEnded);
+    assert.notEqual(connection.ended, null);
   }));
 
 Deno.test("pings and settings are acknowledged", () =>

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { optionsOf } from "../../bench/options.ts";
 import { dataOf, leftOut, type Plan, planMs, planOf, roundsOf } from "../../bench/plan.ts";
 import { hasGoal, seriesOf } from "../../bench/rows.ts";
+import { RealStage } from "../../bench/stage.ts";
 import { workloadName } from "../../bench/workload.ts";
 import { sample, workload } from "./support.ts";
 
@@ -59,10 +60,23 @@ Deno.test("experiments run only if they are named", () => {
   assert.deepEqual(optionsOf(["--only", "leader killed"])?.plan.rows, []);
 });
 
+Deno.test("experiments leave out the targets that have only rows", () => {
+  const { targets } = optionsOf(["--only", ".", "--targets", "keva,etcd,floor,zookeeper,nats"])!;
+  const kinds = targets.map((name) => ({ name, version: "1", make: () => assert.fail() }));
+  assert.deepEqual(new RealStage(kinds, "unused").targets, ["keva", "etcd"]);
+});
+
 Deno.test("optionsOf() refuses wrong flags in one sentence", () => {
   const refused: [args: string[], reason: RegExp][] = [
     [["--only", "nothing"], /^no row's name matches --only "nothing"$/],
-    [["--targets", "keva,other"], /^--targets has "other"; allowed: keva, etcd, floor$/],
+    [
+      ["--targets", "keva,other"],
+      /^--targets has "other"; allowed: keva, etcd, floor, zookeeper, nats$/,
+    ],
+    [
+      ["--targets", "nats", "--only", "durability"],
+      /^"durability" needs keva or etcd in --targets$/,
+    ],
     [["--rounds", "1.5"], /^--rounds is "1.5"; allowed: whole numbers above 0$/],
     [["--keys", "0"], /^--keys is "0"; allowed: whole numbers above 0$/],
   ];
