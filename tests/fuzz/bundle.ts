@@ -3,7 +3,15 @@
  * valid, because lengths that exceed the input are reduced.
  */
 
-import { ByteWriter, DiskError, fromUtf8, utf8 } from "../../src/base/mod.ts";
+import {
+  ByteWriter,
+  DiskError,
+  fromUtf8,
+  isAscii,
+  latin1Text,
+  ok,
+  utf8,
+} from "../../src/base/mod.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 
 export type Files = ReadonlyMap<string, Uint8Array>;
@@ -23,7 +31,9 @@ export function unpackFiles(input: Uint8Array): Files {
   for (let at = 0; at < input.length;) {
     const nameEnd = at + 1 + (input[at] as number);
     if (nameEnd + 4 > input.length) break;
-    const name = fromUtf8(input.subarray(at + 1, nameEnd));
+    const name = isAscii(input, at + 1, nameEnd)
+      ? ok(latin1Text(input, at + 1, nameEnd))
+      : fromUtf8(input.subarray(at + 1, nameEnd));
     const end = Math.min(input.length, nameEnd + 4 + view.getUint32(nameEnd, true));
     if (name.ok) files.set(name.value, input.subarray(nameEnd + 4, end));
     at = end;

@@ -352,6 +352,7 @@ function coveredBy(changes: NameChange[], folder: string): NameChange[] {
 
 /** Normalises a path: no leading or trailing slash and no `.`. The root is the empty string. */
 function normal(path: string): string {
+  if (!/(^|\/)\.?(\/|$)/.test(path)) return path;
   return path.split("/").filter((part) => part !== "" && part !== ".").join("/");
 }
 
@@ -361,5 +362,5 @@ function parents(path: string): string[] {
 }
 
 function folderOf(path: string): string {
-  return parents(path).at(-1) ?? "";
+  return path.slice(0, Math.max(0, path.lastIndexOf("/")));
 }

@@ -139,22 +139,22 @@ export class SimInode {
     this.#own(to);
     const first = Math.floor(from / SECTOR_BYTES);
     const end = Math.ceil(to / SECTOR_BYTES);
-    for (let sector = first; sector < end; sector++) {
-      if (!this.#durable.has(sector)) this.#durable.set(sector, this.#sector(sector));
-    }
+    const before = this.#copyOf(first, end);
     change();
+    const after = this.#copyOf(first, end);
     for (let sector = first; sector < end; sector++) {
+      if (!this.#durable.has(sector)) this.#durable.set(sector, before(sector));
       const versions = this.#versions.get(sector) ?? [];
-      versions.push({ stamp: this.#stamp, bytes: this.#sector(sector) });
+      versions.push({ stamp: this.#stamp, bytes: after(sector) });
       this.#versions.set(sector, versions);
     }
   }
 
-  #sector(sector: number): Uint8Array {
-    const start = sector * SECTOR_BYTES;
-    const bytes = new Uint8Array(SECTOR_BYTES);
-    bytes.set(this.#bytes.subarray(start, start + SECTOR_BYTES));
-    return bytes;
+  /** Copies the sectors into one buffer, because allocating takes longer than copying. */
+  #copyOf(first: number, end: number): (sector: number) => Uint8Array {
+    const copy = new ArrayBuffer((end - first) * SECTOR_BYTES);
+    new Uint8Array(copy).set(this.#bytes.subarray(first * SECTOR_BYTES, end * SECTOR_BYTES));
+    return (sector) => new Uint8Array(copy, (sector - first) * SECTOR_BYTES, SECTOR_BYTES);
   }
 
   /** Makes sure that this file has its own buffer of at least this size. */

@@ -4,6 +4,7 @@
  * deterministic.
  */
 
+import { nextTick } from "node:process";
 import { setImmediate } from "node:timers";
 import { assert, type Clock, type Timer } from "../../src/base/mod.ts";
 
@@ -132,7 +133,12 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** Waits until all promises have settled: the runtime runs their callbacks before the next macrotask. */
+/** So often the event loop gets a turn, for work in real time such as loading a module. */
+const WAITS_PER_TURN = 64;
+let waits = 0;
+
+/** Waits until all promises have settled. A tick that their callbacks request runs after all of them. */
 function promises(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+  if (++waits % WAITS_PER_TURN === 0) return new Promise((resolve) => setImmediate(resolve));
+  return new Promise((resolve) => void Promise.resolve().then(() => nextTick(resolve)));
 }

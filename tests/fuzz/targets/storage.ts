@@ -183,7 +183,7 @@ function within(files: Files, folder: string): Files {
 
 function contentText(disk: SimDisk): string {
   const files = withoutLock(filesOn(disk, DATA));
-  return [...files].map(([path, bytes]) => `${path} ${hex(bytes)}`).join("\n");
+  return [...files].map(([path, bytes]) => `${path} ${bytes.toHex()}`).join("\n");
 }
 
 function recoveredText({ hard, snapshot, entries }: Recovered): string {
