@@ -92,6 +92,20 @@ export function withoutRest(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : bytes.slice();
 }
 
+const POOL_BYTES = 16 * 1024;
+let pool = new ArrayBuffer(0);
+let poolLeft = 0;
+
+/**
+ * Zeros for data that lives briefly. Short arrays are cut from a shared buffer, because the runtime
+ * takes long to allocate and free each buffer. No byte is given out twice.
+ */
+export function pooledBytes(length: number): Uint8Array {
+  if (length > POOL_BYTES / 8) return new Uint8Array(length);
+  if (length > poolLeft) pool = new ArrayBuffer(poolLeft = POOL_BYTES);
+  return new Uint8Array(pool, poolLeft -= length, length);
+}
+
 /**
  * Appends to a growing buffer. `view()` shares the buffer, `finish()` gives it away.
  *
@@ -107,9 +121,9 @@ export class ByteWriter {
   #long: { readonly at: number; readonly bytes: Uint8Array }[] = [];
   #longBytes = 0;
 
-  /** Byte strings of at least `longBytesMin` are not copied. */
-  constructor(capacityBytes = CAPACITY_BYTES_MIN, longBytesMin = Infinity) {
-    this.#buffer = new Uint8Array(capacityBytes);
+  /** `first`: the first buffer, or its size. Byte strings of at least `longBytesMin` are not copied. */
+  constructor(first: number | Uint8Array = CAPACITY_BYTES_MIN, longBytesMin = Infinity) {
+    this.#buffer = typeof first === "number" ? new Uint8Array(first) : first;
     this.#longBytesMin = longBytesMin;
   }
 

@@ -60,6 +60,7 @@ import {
   err,
   inTurns,
   limits,
+  pooledBytes,
   type Result,
   setU32At,
   STAMP_BYTES,
@@ -139,7 +140,7 @@ export type StampedCommand = Command & {
 export type Named = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
 export function encodeCommand(command: Command): Uint8Array {
-  const writer = new ByteWriter(64 + commandBytes(command));
+  const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
   writeCommand(writer, command);
   return writer.finish();
 }

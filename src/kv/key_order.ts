@@ -51,14 +51,18 @@ export class KeyOrder {
   /** Adds `slot`. `compare` compares its key, which must not be in the order yet. */
   add(slot: Slot, compare: Comparison): void {
     if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
-    let { run: at, position } = placeOf(this.#runs, compare);
+    // The keys of a snapshot come in ascending order, and need no search.
+    const last = this.#runs.at(-1) as Run;
+    const isLast = last.length === 0 || compare(last.at(last.length - 1)) > 0;
+    let { run: at, position } = isLast
+      ? { run: this.#runs.length - 1, position: last.length }
+      : placeOf(this.#runs, compare);
     if (this.#run(at).length === RUN_SLOTS) {
       // When keys are added in ascending order, splitting would leave every run half empty.
-      const isBehindAll = at === this.#runs.length - 1 && position === RUN_SLOTS;
-      const kept = isBehindAll ? RUN_SLOTS : RUN_SLOTS / 2;
-      if (isBehindAll) this.#runs.push(new Run(this.#epoch));
+      const kept = isLast ? RUN_SLOTS : RUN_SLOTS / 2;
+      if (isLast) this.#runs.push(new Run(this.#epoch));
       else this.#split(at, kept);
-      if (position > kept || isBehindAll) [at, position] = [at + 1, position - kept];
+      if (position > kept || isLast) [at, position] = [at + 1, position - kept];
     }
     const run = this.#own(at);
     run.slots.copyWithin(position + 1, position, run.length);

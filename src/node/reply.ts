@@ -15,6 +15,7 @@ import {
   DecodeError,
   err,
   ok,
+  pooledBytes,
   type Result,
 } from "../base/mod.ts";
 import { decodeOutcome, type Outcome, writeOutcome } from "../kv/mod.ts";
@@ -35,7 +36,7 @@ const CODES: readonly FailureCode[] = [
  * The replies are views of one buffer, because a buffer for each would be larger than its content.
  */
 export function encodeReplies(replies: readonly Reply[]): Uint8Array[] {
-  const writer = new ByteWriter(32 * replies.length);
+  const writer = new ByteWriter(pooledBytes(32 * replies.length));
   const ends = replies.map((reply) => writeReply(writer, reply).length);
   const bytes = writer.finish();
   return ends.map((end, at) => bytes.subarray(at === 0 ? 0 : ends[at - 1], end));

@@ -56,10 +56,14 @@ export class Writes {
   }
 
   /** Accepts a client's command. The next `dispatch` appends or forwards it. Never rejects. */
-  submit(request: Omit<Submission, "settle">): Promise<Result<Outcome, Failure>> {
+  submit(
+    { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
+  ): Promise<Result<Outcome, Failure>> {
     return new Promise((answer) => {
       const submission: Submission = {
-        ...request,
+        command,
+        outcomeBytesMax,
+        deadlineAt,
         settle: (reply) => {
           if (reply === "notLeader") this.#pending.putBack(submission, this.#leader);
           else answer(reply);

@@ -127,13 +127,14 @@ function writeRaft(body: ByteWriter, message: Exclude<Message, { kind: "install"
 }
 
 function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null {
-  const head = { from: ends.from, to: ends.to };
+  const { from, to } = ends;
   const term = () => reader.u64();
   switch (kind) {
     case RAFT_KINDS.voteRequest:
       return {
         kind: "voteRequest",
-        ...head,
+        from,
+        to,
         term: term(),
         pre: reader.flag(),
         transfer: reader.flag(),
@@ -142,7 +143,8 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
     case RAFT_KINDS.voteReply:
       return {
         kind: "voteReply",
-        ...head,
+        from,
+        to,
         term: term(),
         pre: reader.flag(),
         granted: reader.flag(),
@@ -150,18 +152,20 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
     case RAFT_KINDS.append:
       return {
         kind: "append",
-        ...head,
+        from,
+        to,
         term: term(),
         previous: readPosition(reader),
         commit: reader.u64(),
         entries: readMany(reader, readEntry),
       };
     case RAFT_KINDS.accepted:
-      return { kind: "accepted", ...head, term: term(), matched: reader.u64() };
+      return { kind: "accepted", from, to, term: term(), matched: reader.u64() };
     case RAFT_KINDS.rejected:
       return {
         kind: "rejected",
-        ...head,
+        from,
+        to,
         term: term(),
         previous: reader.u64(),
         hint: readPosition(reader),
@@ -169,25 +173,27 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
     case RAFT_KINDS.heartbeat:
       return {
         kind: "heartbeat",
-        ...head,
+        from,
+        to,
         term: term(),
         commit: reader.u64(),
         round: reader.u64(),
       };
     case RAFT_KINDS.echo:
-      return { kind: "echo", ...head, term: term(), round: reader.u64() };
+      return { kind: "echo", from, to, term: term(), round: reader.u64() };
     case RAFT_KINDS.readRequest:
-      return { kind: "readRequest", ...head, term: term(), attempt: reader.u64() };
+      return { kind: "readRequest", from, to, term: term(), attempt: reader.u64() };
     case RAFT_KINDS.readReply:
       return {
         kind: "readReply",
-        ...head,
+        from,
+        to,
         term: term(),
         attempt: reader.u64(),
         index: reader.u64(),
       };
     case RAFT_KINDS.timeoutNow:
-      return { kind: "timeoutNow", ...head, term: term() };
+      return { kind: "timeoutNow", from, to, term: term() };
     default:
       return null;
   }

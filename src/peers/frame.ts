@@ -9,7 +9,17 @@
  * ```
  */
 
-import { assert, ByteWriter, crc32Of, err, type Hash, ok, type Result } from "../base/mod.ts";
+import {
+  assert,
+  ByteWriter,
+  crc32Of,
+  err,
+  type Hash,
+  ok,
+  pooledBytes,
+  type Result,
+  u32At,
+} from "../base/mod.ts";
 
 const FRAME_HEADER_BYTES = 9;
 /**
@@ -96,8 +106,7 @@ export class FrameReader {
     const there = this.#end - this.#start;
     this.#expectedBytes = 0;
     if (there < FRAME_HEADER_BYTES) return ok(null);
-    const view = new DataView(this.#buffer.buffer, this.#start, FRAME_HEADER_BYTES);
-    const length = view.getUint32(0, true);
+    const length = u32At(this.#buffer, this.#start);
     if (length < FRAME_HEADER_BYTES - LENGTH_BYTES || length > this.#frameBytesMax) {
       return err(`frame of ${length} bytes, the limit is ${this.#frameBytesMax}`);
     }
@@ -107,7 +116,7 @@ export class FrameReader {
     }
     const end = this.#start + LENGTH_BYTES + length;
     const checked = this.#buffer.subarray(this.#start + FRAME_HEADER_BYTES - 1, end);
-    if (this.#hash.crc32(checked) !== view.getUint32(LENGTH_BYTES, true)) {
+    if (this.#hash.crc32(checked) !== u32At(this.#buffer, this.#start + LENGTH_BYTES)) {
       return err("frame checksum does not match");
     }
     this.#start = end;
@@ -119,7 +128,11 @@ export class FrameReader {
    * buffer, because copying it would block the node for up to 50 ms.
    */
   #own(body: Uint8Array): Uint8Array {
-    if (body.length < BUFFER_KEPT_BYTES_MAX) return body.slice();
+    if (body.length < BUFFER_KEPT_BYTES_MAX) {
+      const copy = pooledBytes(body.length);
+      copy.set(body);
+      return copy;
+    }
     const rest = this.#buffer.subarray(this.#start, this.#end);
     this.#buffer = new Uint8Array(Math.max(BUFFER_BYTES, rest.length));
     this.#buffer.set(rest);

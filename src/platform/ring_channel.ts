@@ -7,7 +7,7 @@
  */
 
 import { setImmediate } from "node:timers";
-import { type Channel, lengthOf, setU32At, u32At } from "../base/mod.ts";
+import { type Channel, lengthOf, pooledBytes, setU32At, u32At } from "../base/mod.ts";
 
 /** The numbers at the start of a ring. Positions count bytes, and wrap around at 2^32. */
 const WRITTEN = 0;
@@ -108,7 +108,7 @@ export class RingChannel implements Channel {
       this.#filled += count;
       if (this.#filled < part.length) break;
       const isLength = part === this.#receivedLength;
-      this.#receiving = isLength ? new Uint8Array(u32At(part, 0)) : this.#receivedLength;
+      this.#receiving = isLength ? pooledBytes(u32At(part, 0)) : this.#receivedLength;
       this.#filled = 0;
       if (!isLength) onMessage(part);
     }

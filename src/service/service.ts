@@ -185,15 +185,16 @@ export class Service {
     request: PutRequest,
     options: WriteOptions = {},
   ): Answer<PutAnswer> {
-    const { key, value, contentType, lifetime } = request;
+    const { key, value, valueRoomBytes, contentType, lifetime } = request;
     const refused = checkKey(key) ?? this.#access.refuse(caller, "write", key) ??
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
       checkLifetime(lifetime);
     if (refused !== null) return err(refused);
-    const written = await this.#write(caller, { kind: "put", ...request }, options);
+    const put = { kind: "put", key, value, valueRoomBytes, contentType } as const;
+    const written = await this.#write(caller, lifetime ? { ...put, lifetime } : put, options);
     if (!written.ok) return written;
-    const { existed, ...rest } = written.value;
-    return ok({ ...rest, created: !existed });
+    const { revision, existed, replayed } = written.value;
+    return ok({ revision, created: !existed, ...replayed && REPLAYED });
   }
 
   async delete(

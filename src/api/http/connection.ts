@@ -143,9 +143,12 @@ export class ServerConnection {
           if (this.#pending.length > 0) await this.#flush();
           else if (!await this.#fill()) return;
           break;
-        case "head":
-          await this.#decide();
+        case "head": {
+          const refused = this.#context.router.refuse(this.#reader);
+          if (refused === null && !this.#reader.awaitsContinue) this.#reader.acceptBody();
+          else await this.#decide(refused);
           break;
+        }
         case "request": {
           const flushed = this.#dispatch();
           if (flushed !== null) await flushed;
@@ -195,9 +198,8 @@ export class ServerConnection {
    * Called before a body is read. Refuses the request, or sends `100 Continue` if the client waits
    * for it.
    */
-  async #decide(): Promise<void> {
+  async #decide(refused: ReturnType<Routing["refuse"]>): Promise<void> {
     const reader = this.#reader;
-    let refused = this.#context.router.refuse(reader);
     if (refused instanceof Promise) {
       this.#enter("serving");
       refused = await refused;
@@ -219,13 +221,14 @@ export class ServerConnection {
   /** Starts a request. If it returns a promise, the next request has to wait for it. */
   #dispatch(): Promise<void> | null {
     const safe = SAFE_METHODS.includes(this.#reader.method);
-    if (!safe) return this.#dispatchAlone();
+    if (!safe && this.#pending.length > 0) return this.#dispatchAfterOthers();
     this.#handle();
-    return this.#pending.length < this.#context.limits.pipelinedRequestsMax ? null : this.#flush();
+    const mayGoOn = safe && this.#pending.length < this.#context.limits.pipelinedRequestsMax;
+    return mayGoOn ? null : this.#flush();
   }
 
-  async #dispatchAlone(): Promise<void> {
-    if (this.#pending.length > 0) await this.#flush();
+  async #dispatchAfterOthers(): Promise<void> {
+    await this.#flush();
     if (this.#over) return;
     this.#handle();
     await this.#flush();
