@@ -149,6 +149,12 @@ export const limits = {
   /** Indexes with known digests. More: those of the lowest index are forgotten. */
   digestsMax: 128,
 
+  /**
+   * A node stores its commit index with the next entries when it has advanced so far. After a restart it
+   * applies the log up to there without waiting for a leader.
+   */
+  commitStoreIntervalEntries: 64,
+
   /** Payload of one AppendEntries message. A single larger entry is sent alone. */
   appendBytesMax: 1 * MIB,
   appendEntriesMax: 4_096,
@@ -217,7 +223,7 @@ export const limits = {
   connectionsPerAddressMax: 256,
   /**
    * File descriptors that are not available to client connections: two links per peer, unfinished
-   * handshakes between nodes, refused connections, log, snapshots and the runtime itself.
+   * handshakes between nodes, refused and just accepted connections, log, snapshots and the runtime itself.
    */
   openFilesReserved: 256,
   /**
@@ -261,7 +267,7 @@ export const limits = {
   streamsMax: 8_192,
   /** Streams of a connection whose windows allow more than 64 KiB. Further long bodies wait. */
   longBodiesPerConnectionMax: 8,
-  /** Responses over HTTP/2 that wait for their clients, in each thread. More: the largest ones are reset. */
+  /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
   unsentBytesMax: 128 * MIB,
   /** An encoded header block with its continuations. More: GOAWAY. */
   headerBlockBytesMax: 64 * KIB,
@@ -277,11 +283,21 @@ export const limits = {
   /** File descriptors that the runtime needs for a thread. */
   openFilesPerThread: 16,
   /**
-   * A value that is copied to a client thread with its response. Longer: it is fetched in pieces, so
+   * The runtime accepts so many connections before a thread can refuse one. If it runs out of file
+   * descriptors meanwhile, that listener never accepts again, so they are reserved for each thread.
+   */
+  acceptedAtOnce: 128,
+  /**
+   * A body that is copied to a client thread with its response. Longer: it is fetched in pieces, so
    * that clients which do not read cannot fill the memory with copies.
    */
-  threadValueBytesMax: 16 * KIB,
+  threadBodyBytesMax: 16 * KIB,
   threadPieceBytes: 64 * KIB,
+  /**
+   * Unanswered questions of a client thread about requests that it has not passed on. More: a request is
+   * refused only after its body has arrived, and an error has the form of the HTTP API.
+   */
+  threadQuestionsMax: 1_024,
   /** A client thread that does not answer the main thread. Longer: the process ends. */
   threadSilenceMsMax: 15_000,
 

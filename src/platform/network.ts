@@ -74,7 +74,7 @@ export async function listenOn(server: Server, address: ListenAddress): Promise<
       const { host, port, isShared: reusePort = false } = address;
       server.listen({ host, port, reusePort }, () => resolve());
     }));
-  server.on("error", () => {}); // too many open files: a later connection may succeed
+  server.on("error", () => {}); // an error of one connection must not end the process
   const bound = server.address() as { address: string; port: number };
   return { host: bound.address, port: bound.port };
 }

@@ -74,7 +74,8 @@ export class KevaNode {
     if (!authorised.ok) return err({ reason: authorised.error });
     const halted = Promise.withResolvers<string>();
     const threads = clientThreadsOf(options, halted.resolve);
-    const reserved = limits.openFilesReserved + (threads?.count ?? 0) * limits.openFilesPerThread +
+    const reserved = limits.openFilesReserved +
+      (threads?.count ?? 0) * (limits.openFilesPerThread + limits.acceptedAtOnce) +
       (tls === undefined ? 0 : limits.halfOpenClientsMax);
     const connectionsMax = affordable(config.limits.connectionsMax, reserved, ports.process, log);
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);

@@ -164,6 +164,7 @@ http2Test("HTTP/2: the connection with the most unread responses loses one", {
   await client.wait();
   const other = await Http2Client.of(harness);
   const answer = await other.ask("GET /key/a");
+  if (harness.threads) await harness.clock.advance(250);
   await client.wait();
   assert.deepEqual(unread.flatMap(({ reset }) => reset ?? []), [Code.enhanceYourCalm]);
   assert.equal(answer.reset, undefined);

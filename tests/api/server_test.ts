@@ -1,7 +1,7 @@
 /** Letting connections in, and ending them in good order. Virtual time. */
 
 import assert from "node:assert/strict";
-import { AssertionError, latin1Bytes } from "../../src/base/mod.ts";
+import { AssertionError, latin1Bytes, ok, sleep } from "../../src/base/mod.ts";
 import { BodyMemory } from "../../src/api/http/body_memory.ts";
 import { gate, request, serverTest, statuses } from "./support.ts";
 
@@ -255,3 +255,23 @@ serverTest(
     await harness.stop();
   },
 );
+
+serverTest(
+  "HttpServer.drain() breaks a backup, so that it does not look complete",
+  async (start) => {
+    const harness = await start();
+    const backup = harness.replica.backup();
+    assert.ok(backup.ok);
+    const pause = () => sleep(harness.clock, 50);
+    harness.replica.backup = () => ok({ ...backup.value, frames: endless(), pause });
+    const client = await harness.connect();
+    assert.match(await client.exchange(request("GET /v1/backup")), /200 OK/);
+    await Promise.all([harness.server.drain(5000), harness.clock.advance(1000)]);
+    assert.ok(client.ended);
+    assert.doesNotMatch(client.take(), /0\r\n\r\n$/);
+  },
+);
+
+function* endless(): Generator<Uint8Array> {
+  while (true) yield latin1Bytes("frame");
+}

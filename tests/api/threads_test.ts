@@ -1,7 +1,9 @@
 /** What only a server with client threads does. `serverTest` runs the other tests with threads. */
 
 import assert from "node:assert/strict";
+import { Code } from "../../src/api/http2/frames.ts";
 import { latin1Bytes, limits } from "../../src/base/mod.ts";
+import { Http2Client } from "./http2_client.ts";
 import { Harness, item, request, statuses } from "./support.ts";
 
 const GET = request("GET /v1/storage/key/a");
@@ -49,5 +51,20 @@ Deno.test("client threads: headers stay right when there are more texts than the
     assert.deepEqual(statuses(text), [200, 200]);
     assert.ok(text.includes(`\r\n${type}\r\nContent-Security-Policy: sandbox\r\n`), text);
   }
+  await harness.stop();
+});
+
+Deno.test("client threads: streams that are reset at once cause a limited number of questions", async () => {
+  const harness = await Harness.start({ threads: true });
+  const client = await Http2Client.of(harness);
+  harness.threads!.isHung = true;
+  const headers = { "x-long": "x".repeat(1_000) };
+  for (let count = 0; count < 1_800; count++) {
+    const { stream } = client.begin("PUT /v1/storage/key/a", { headers, isOpen: true });
+    client.frames.reset(stream, Code.cancel);
+    if (count % 100 === 99) await client.wait();
+  }
+  const bytesEach = harness.threads!.copiedBytes / limits.threadQuestionsMax;
+  assert.ok(bytesEach > 1_000 && bytesEach < 1_100, `${bytesEach}`);
   await harness.stop();
 });

@@ -33,6 +33,7 @@ const P99_TIMES_MAX = 20;
 const BASELINE_MS = 8_000;
 
 clusterTest("abuse: thousands of slow and silent connections do not disturb other clients", {
+  alsoWithThreads: true,
   settings: SETTINGS,
   openFilesMax: OPEN_FILES,
   ignore: !IS_LINUX,
@@ -42,7 +43,7 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   const target = await cluster.leader();
   const [other, third] = await cluster.followers() as [Node, Node];
   const { pid } = target.running;
-  await target.running.line(/fewer clients than limits.connections_max.*connections=17\d\d/);
+  await target.running.line(/fewer clients than limits.connections_max.*connections=1[47]\d\d/);
   const regularClients = new RegularClients([target, other], 6);
   const usual = rssBytes(pid);
   let p99MsMax = P99_MS_MAX;

@@ -39,6 +39,7 @@ async function curlAs(cluster: Cluster, node: Node, pair: Pair): ReturnType<type
 }
 
 clusterTest("tls: requests with a certificate, with a token, and with neither", {
+  alsoWithThreads: true,
   settings: `${TLS}[access]\nclients = "authenticated"\n`,
   tls: clientTls(first, [first.ca]),
 }, async ({ cluster }) => {
@@ -204,6 +205,7 @@ clusterTest("tls: unfinished handshakes do not disturb other clients", {
 });
 
 clusterTest("tls: a certificate is renewed under load without a failed request", {
+  alsoWithThreads: true,
   settings: `${TLS}client_certificates = "required"\n`,
   tls: clientTls(first, [first.ca, second.ca]),
 }, async ({ cluster, random }) => {

@@ -13,6 +13,8 @@ export type Response = {
   readonly body: Uint8Array | string | null;
   /** Instead of `body`, if its bytes are fetched from another thread. */
   readonly longBody?: { readonly length: number; readonly pieces: ResponseStream };
+  /** Its bytes are parts of messages from another thread. */
+  readonly isRemote?: true;
   /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
   readonly stream?: ResponseStream;
   /** Called after the body or stream. Only HTTP/2 sends them. */
@@ -28,7 +30,7 @@ export type Response = {
 export interface ResponseStream {
   /** Waits for the next bytes; null at the end. */
   next(): Promise<Uint8Array | null>;
-  /** Ends the stream; a pending `next` resolves to null. May be called repeatedly. */
+  /** Ends the stream; a pending `next` resolves to null, or rejects if the client needs the rest. May be called repeatedly. */
   end(): void;
 }
 

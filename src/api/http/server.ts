@@ -14,7 +14,7 @@ import {
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
 import { endpoints } from "../endpoints.ts";
-import { Http2Budget } from "../http2/budget.ts";
+import { Http2Budget, type SharedBudget } from "../http2/budget.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { BodyMemory } from "./body_memory.ts";
 import { ServerConnection } from "./connection.ts";
@@ -73,7 +73,7 @@ export type ConnectionSettings = {
     readonly refused: BigInt64Array;
     readonly bodyBytes: BigInt64Array;
     readonly busyThreads: BigInt64Array;
-    readonly streams: BigInt64Array;
+    readonly http2: SharedBudget;
   };
 };
 
@@ -137,7 +137,7 @@ export async function serveConnections(
     limits,
     requests: { ...limits, hosts: new Hosts(hosts) },
     memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
-    http2: new Http2Budget(limits.unsentBytesMax, new Count(shared?.streams)),
+    http2: new Http2Budget(limits.unsentBytesMax, shared?.http2),
     router,
     counters,
     draining: false,
@@ -226,6 +226,7 @@ class Connections {
   expire(nowMs: number): void {
     for (const connection of this.#serving) connection.expire(nowMs);
     for (const connection of this.#refused) connection.expire(nowMs);
+    this.#context.http2.enforce();
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 

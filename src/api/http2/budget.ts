@@ -4,15 +4,27 @@ import { Count } from "../../base/mod.ts";
 
 type Holder = { resetLargestResponse(): void };
 
+/** Where the threads of a server count. */
+export type SharedBudget = {
+  readonly threads: number;
+  readonly streams: BigInt64Array;
+  readonly unsentBytes: BigInt64Array;
+};
+
 export class Http2Budget {
   /** Open streams. */
   readonly streams: Count;
   readonly #unsentBytesMax: number;
   readonly #unsent = new Map<Holder, number>();
-  #unsentBytes = 0;
+  readonly #threads: number;
+  /** Of all threads, and of this one. */
+  readonly #unsentBytes: Count;
+  #ownBytes = 0;
 
-  constructor(unsentBytesMax: number, streams = new Count()) {
-    this.streams = streams;
+  constructor(unsentBytesMax: number, shared?: SharedBudget) {
+    this.streams = new Count(shared?.streams);
+    this.#unsentBytes = new Count(shared?.unsentBytes);
+    this.#threads = shared?.threads ?? 1;
     this.#unsentBytesMax = unsentBytesMax;
   }
 
@@ -24,8 +36,15 @@ export class Http2Budget {
     const held = (this.#unsent.get(holder) ?? 0) + bytes;
     if (held > 0) this.#unsent.set(holder, held);
     else this.#unsent.delete(holder);
-    this.#unsentBytes += bytes;
-    while (bytes > 0 && this.#unsentBytes > this.#unsentBytesMax) {
+    this.#ownBytes += bytes;
+    this.#unsentBytes.add(bytes);
+    if (bytes > 0) this.enforce();
+  }
+
+  /** Only threads above their share reset responses. Call it regularly, because others count too. */
+  enforce(): void {
+    const max = this.#unsentBytesMax;
+    while (this.#ownBytes > max / this.#threads && this.#unsentBytes.value > max) {
       const [largest] = [...this.#unsent].reduce((a, b) => a[1] >= b[1] ? a : b);
       largest.resetLargestResponse();
     }

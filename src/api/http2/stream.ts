@@ -7,7 +7,7 @@
  * - whenever the stream waits for the client, there is a deadline, which `expire` checks.
  */
 
-import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
+import { AssertionError, EMPTY, latin1Bytes, NetworkError, withoutRest } from "../../base/mod.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
@@ -126,7 +126,8 @@ export class Stream implements Source {
     if ((response.body?.length ?? 0) > LONG_BYTES) await clock.yield();
     this.#isHandling = false;
     // A long response keeps the turn until it is sent, so that no more are made than the client reads.
-    if (this.countedBytes <= LONG_BYTES || response.stream !== undefined) this.#release();
+    const heldBytes = this.#phase === "closed" ? 0 : response.longBody?.length ?? this.countedBytes;
+    if (heldBytes <= LONG_BYTES || response.stream !== undefined) this.#release();
   }
 
   sent(): void {
@@ -221,9 +222,14 @@ export class Stream implements Source {
     if (this.unsent.length === 0) return;
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
-    // The value of a key is sent from the memory of the store, unless that is in another thread.
-    const isCopy = !isKeyTarget(this.#request.target) || this.#response?.longBody !== undefined;
-    if (isCopy) this.#countUnsent(bytes.length);
+    // The value of a key is sent from the memory of the store. A client thread has a copy of one piece.
+    const isValue = isKeyTarget(this.#request.target);
+    if (this.#response?.isRemote) {
+      // Otherwise the other responses of the same message would stay in memory too.
+      this.unsent = withoutRest(this.unsent);
+      this.#response = { ...this.#response, body: null };
+    } else if (isValue) return;
+    this.#countUnsent(isValue ? bytes.length : this.#response?.longBody?.length ?? bytes.length);
   }
 
   async #pull(stream: ResponseStream): Promise<void> {

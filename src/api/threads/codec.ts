@@ -73,7 +73,7 @@ export class Codec {
     const flags = reader.u8();
     const headers = this.#readFields(reader);
     const body = flags & ResponseFlag.body ? reader.bytes() : null;
-    const response: Mutable<Response> = { status, headers, body };
+    const response: Mutable<Response> = { status, headers, body, isRemote: true };
     if (flags & ResponseFlag.longBody) {
       response.longBody = { length: reader.u32(), pieces: openStream() };
     }

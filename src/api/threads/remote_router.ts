@@ -1,10 +1,10 @@
 /** In a client thread: passes requests to the router of the main thread, where `Responder` takes them. */
 
-import { type ByteReader, NetworkError } from "../../base/mod.ts";
+import { type ByteReader, limits, NetworkError } from "../../base/mod.ts";
 import type { Routing } from "../http/context.ts";
 import type { HttpError } from "../http/errors.ts";
 import type { ArrivingRequest } from "../http/request.ts";
-import type { Response } from "../http/response.ts";
+import { problemResponse, type Response } from "../http/response.ts";
 import { Codec, type RemoteStream } from "./codec.ts";
 import { Kind, type Mailbox, readJson, writeJson } from "./mailbox.ts";
 
@@ -17,6 +17,7 @@ export class RemoteRouter implements Routing {
   /** A stream has the id of its request. */
   readonly #streams = new Map<number, PulledStream>();
   readonly #isUsed = (id: number): boolean => this.#waiting.has(id) || this.#streams.has(id);
+  #questions = 0;
 
   constructor(mailbox: Mailbox) {
     this.#mailbox = mailbox;
@@ -24,13 +25,13 @@ export class RemoteRouter implements Routing {
 
   /** If the body has arrived already, an early refusal would save nothing. */
   refuse(request: ArrivingRequest): Promise<Response | null> | null {
-    const ask = () => request.hasArrived ? null : this.#ask(Kind.refuse, request);
+    const ask = () => request.hasArrived ? null : this.#askIfFew(Kind.refuse, request);
     // The frames with the body usually follow in the same read.
     return request.isHttp2 ? Promise.resolve().then(ask) : ask();
   }
 
-  problem(request: ArrivingRequest, error: HttpError): Promise<Response> {
-    return this.#ask(Kind.problem, request, error) as Promise<Response>;
+  async problem(request: ArrivingRequest, error: HttpError): Promise<Response> {
+    return await this.#askIfFew(Kind.problem, request, error) ?? problemResponse(error);
   }
 
   handle(request: ArrivingRequest): Promise<Response> {
@@ -52,6 +53,17 @@ export class RemoteRouter implements Routing {
     this.#waiting.delete(id);
   }
 
+  /** A client could cause any number of these questions, by resetting its HTTP/2 streams. */
+  #askIfFew(
+    kind: number,
+    request: ArrivingRequest,
+    error?: HttpError,
+  ): Promise<Response | null> | null {
+    if (this.#questions >= limits.threadQuestionsMax) return null;
+    this.#questions++;
+    return this.#ask(kind, request, error).finally(() => this.#questions--);
+  }
+
   #ask(kind: number, request: ArrivingRequest, error?: HttpError): Promise<Response | null> {
     const id = this.#mailbox.newId(this.#isUsed);
     const writer = this.#mailbox.add(kind, id);
@@ -71,7 +83,7 @@ export class RemoteRouter implements Routing {
 class PulledStream implements RemoteStream {
   trailers: Response["headers"] = {};
   readonly #send: (kind: number) => void;
-  #state: "open" | "ending" | "ended" = "open";
+  #state: "open" | "ending" | "ended" | "broken" = "open";
   #reader: PromiseWithResolvers<Uint8Array | null> | null = null;
 
   constructor(send: (kind: number) => void) {
@@ -79,6 +91,7 @@ class PulledStream implements RemoteStream {
   }
 
   next(): Promise<Uint8Array | null> {
+    if (this.#state === "broken") return Promise.reject(broken());
     if (this.#state === "ended") return Promise.resolve(null);
     if (this.#state === "open") this.#send(Kind.next);
     this.#reader = Promise.withResolvers();
@@ -97,9 +110,13 @@ class PulledStream implements RemoteStream {
   }
 
   ended(trailers: Response["headers"] | null): void {
-    this.#state = "ended";
-    if (trailers === null) return this.#reader?.reject(new NetworkError("reset", "broken stream"));
+    this.#state = trailers === null ? "broken" : "ended";
+    if (trailers === null) return this.#reader?.reject(broken());
     this.trailers = trailers;
     this.#reader?.resolve(null);
   }
+}
+
+function broken(): NetworkError {
+  return new NetworkError("reset", "the response is not complete");
 }

@@ -14,7 +14,6 @@ import {
 import type { Request } from "../http/request.ts";
 import { closing, type Response, type ResponseStream } from "../http/response.ts";
 import type { Router } from "../http/router.ts";
-import { isKeyTarget } from "../http/target.ts";
 import { Codec } from "./codec.ts";
 import { Kind, type Mailbox, readJson, writeJson } from "./mailbox.ts";
 
@@ -24,7 +23,12 @@ export type ResponderOptions = {
   readonly log: Log;
 };
 
-type OpenStream = { readonly stream: ResponseStream; readonly trailers: Response["trailers"] };
+type OpenStream = {
+  readonly stream: ResponseStream;
+  readonly trailers: Response["trailers"];
+  /** The last call of `next`. */
+  pulled: Promise<void> | null;
+};
 
 export class Responder {
   readonly #mailbox: Mailbox;
@@ -38,8 +42,7 @@ export class Responder {
   }
 
   onMessage(kind: number, id: number, content: ByteReader): void {
-    if (kind === Kind.next) return void this.#pull(id);
-    if (kind === Kind.end) return this.#cancel(id);
+    if (kind === Kind.next || kind === Kind.end) return this.#onStream(kind, id);
     const request = this.#codec.readRequest(content);
     if (kind === Kind.handle) return void this.#handle(id, request);
     const { router } = this.#options;
@@ -51,7 +54,7 @@ export class Responder {
   }
 
   close(): void {
-    for (const id of this.#streams.keys()) this.#cancel(id);
+    for (const { stream } of this.#streams.values()) stream.end();
   }
 
   async #handle(id: number, request: Request): Promise<void> {
@@ -64,24 +67,35 @@ export class Responder {
     const response = await answer;
     counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
     const { body } = response;
-    const isLongValue = body instanceof Uint8Array && body.length > limits.threadValueBytesMax &&
-      isKeyTarget(request.target);
-    if (!isLongValue) return this.#respond(id, response);
+    const isLong = body instanceof Uint8Array && body.length > limits.threadBodyBytesMax;
+    if (!isLong) return this.#respond(id, response);
     const longBody = { length: body.length, pieces: piecesOf(body) };
     this.#respond(id, { ...response, body: null, longBody });
   }
 
   #respond(id: number, response: Response): void {
     const stream = response.stream ?? response.longBody?.pieces;
-    if (stream !== undefined) this.#streams.set(id, { stream, trailers: response.trailers });
+    if (stream !== undefined) {
+      this.#streams.set(id, { stream, trailers: response.trailers, pulled: null });
+    }
     this.#codec.writeResponse(this.#mailbox.add(Kind.response, id), response);
   }
 
-  async #pull(id: number): Promise<void> {
+  #onStream(kind: number, id: number): void {
+    const open = this.#streams.get(id);
+    if (open === undefined) return; // its end is on the way to the thread
+    if (kind === Kind.next) return void (open.pulled = this.#pull(id));
+    open.stream.end();
+    // Only the next call tells whether the response is complete. A backup that is not must break.
+    void Promise.resolve(open.pulled).then(() => this.#pull(id, { isLast: true }));
+  }
+
+  async #pull(id: number, { isLast = false } = {}): Promise<void> {
     try {
       const bytes = await this.#streams.get(id)?.stream.next();
       if (!bytes) this.#finish(id);
-      else if (this.#streams.has(id)) this.#mailbox.add(Kind.bytes, id).bytes(bytes);
+      else if (isLast) this.#finish(id, { isBroken: true });
+      else this.#mailbox.add(Kind.bytes, id).bytes(bytes);
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       if (!(error instanceof NetworkError)) {
@@ -89,12 +103,6 @@ export class Responder {
       }
       this.#finish(id, { isBroken: true });
     }
-  }
-
-  /** Ends the stream before its trailers are read, so that they say that it is incomplete. */
-  #cancel(id: number): void {
-    this.#streams.get(id)?.stream.end();
-    this.#finish(id);
   }
 
   #finish(id: number, { isBroken = false } = {}): void {
@@ -109,5 +117,5 @@ export class Responder {
 function piecesOf(value: Uint8Array): ResponseStream {
   let at = 0;
   const take = () => at < value.length ? value.subarray(at, at += limits.threadPieceBytes) : null;
-  return { next: () => Promise.resolve(take()), end: () => {} };
+  return { next: () => Promise.resolve(take()), end: () => at = value.length };
 }

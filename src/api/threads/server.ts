@@ -35,7 +35,7 @@ export async function serveHttpInThreads(
   { count, random, start, onFailure }: ThreadOptions,
 ): Promise<ThreadedServer> {
   const { network, clock, log, service } = options;
-  const settings = settingsOf(options, random);
+  const settings = settingsOf(options, { count, random });
   const counters = new HttpCounters(settings.counters);
   const router = new Router({ routes: endpoints, service, log, counters });
   // Threads would share their port with those of another node. This listener fails if it is in use.
@@ -73,7 +73,7 @@ export async function serveHttpInThreads(
 
 function settingsOf(
   { service, limits, hosts, dated }: HttpOptions,
-  random: Random,
+  { count, random }: Pick<ThreadOptions, "count" | "random">,
 ): ThreadSettings {
   return {
     limits: httpLimits(service.valueBytesMax, limits ?? {}),
@@ -85,7 +85,7 @@ function settingsOf(
       refused: Count.sharedMemory(),
       bodyBytes: Count.sharedMemory(),
       busyThreads: Count.sharedMemory(),
-      streams: Count.sharedMemory(),
+      http2: { threads: count, streams: Count.sharedMemory(), unsentBytes: Count.sharedMemory() },
     },
   };
 }

@@ -17,6 +17,8 @@ export const BINARY = Deno.env.get("E2E_BINARY") ?? `${ROOT}/dist/keva`;
 /** Runs every test with so many client threads. */
 const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
 
+export const CLIENT_THREADS = "http.client_threads = 2\n";
+
 export type ClusterOptions = {
   readonly nodes?: number;
   /** Election timeout in seconds. */
@@ -352,9 +354,17 @@ const TEST_LIMIT_MS = 15 * 60_000;
 /** A test with its own cluster, whose nodes are not started yet. `E2E_SEED` sets the seed. */
 export function clusterTest(
   name: string,
-  options: ClusterOptions & { readonly ignore?: boolean },
+  options: ClusterOptions & { readonly ignore?: boolean; readonly alsoWithThreads?: boolean },
   run: (test: ClusterTest) => Promise<void>,
 ): void {
+  if (options.alsoWithThreads) {
+    const settings = CLIENT_THREADS + (options.settings ?? "");
+    clusterTest(
+      `${name}, with client threads`,
+      { ...options, settings, alsoWithThreads: false },
+      run,
+    );
+  }
   const fn = (): Promise<void> =>
     withCluster(options, async (test) => {
       const limit = Promise.withResolvers<never>();
