@@ -11,7 +11,7 @@
  * - R11 a membership must be committed before the next one is appended (§4.1).
  */
 
-import { invariant, type Random } from "../base/mod.ts";
+import { invariant, limits, type Random } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
 import { Log } from "./log.ts";
 import { isFounding, isVoter, memberIds, Memberships } from "./membership.ts";
@@ -79,6 +79,10 @@ export class Core {
   #term: Term;
   #vote: NodeId | null;
   #commit: Index;
+  /** The commit index in the last hard state that was taken. */
+  #commitTaken: Index;
+  /** What this node last answered to entries: the matched index, and the term of that leader. */
+  acknowledged: { readonly matched: Index; readonly term: Term } | null = null;
   #hardDirty = false;
   applied: Index;
   snapshot: SnapshotRef;
@@ -127,6 +131,7 @@ export class Core {
     this.#term = recovered.hard.term;
     this.#vote = recovered.hard.vote;
     this.#commit = Math.max(position.index, Math.min(recovered.hard.commit, this.log.last.index));
+    this.#commitTaken = this.#commit;
     this.applied = position.index;
     this.memberships = new Memberships(membership, position.index);
     for (const entry of recovered.entries) this.#adoptMembership(entry);
@@ -294,7 +299,9 @@ export class Core {
   // --- Hard state -------------------------------------------------------------------------------
 
   get hardDirty(): boolean {
-    return this.#hardDirty;
+    const isCommitDue = this.#commit - this.#commitTaken >= limits.commitStoreIntervalEntries;
+    // The commit index is not worth a sync of its own, nor space on a full disk.
+    return this.#hardDirty || (isCommitDue && this.log.hasUnwritten && !this.isFull);
   }
 
   /**
@@ -305,6 +312,7 @@ export class Core {
   takeHard(): HardState {
     this.#hardDirty = false;
     const commit = Math.min(this.#commit, this.log.stable);
+    this.#commitTaken = commit;
     return { term: this.#term, vote: this.#vote, commit };
   }
 

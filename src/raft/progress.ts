@@ -67,9 +67,10 @@ export class Progress {
 
   /** An AppendEntries with `count` entries from `next` on was sent. */
   sent(count: number, bytes: number): void {
+    if (count === 0) return; // it may get no answer
     if (this.#mode === "probe") {
       this.#probeSent = true;
-    } else if (count > 0) {
+    } else {
       this.#next += count;
       this.#inFlight.push({ last: this.#next - 1, bytes });
       this.#inFlightBytes += bytes;

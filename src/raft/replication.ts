@@ -284,7 +284,14 @@ export function onAppend(core: Core, message: Append): void {
   }
   for (const entry of entries) acceptEntry(core, entry);
   const matched = previous.index + entries.length;
+  const { commit, term, acknowledged } = core;
   core.commitTo(Math.min(message.commit, matched));
+  // A message that only brings a new commit index needs no answer. If the leader has missed the last
+  // one, it repeats the message, which then brings nothing new and is answered.
+  const isKnown = entries.length === 0 && acknowledged?.term === term &&
+    acknowledged.matched === matched;
+  if (isKnown && core.commit > commit) return;
+  core.acknowledged = { matched, term };
   core.sendAfterWrite.push({ kind: "accepted", ...reply, matched });
 }
 

@@ -23,8 +23,9 @@ Deno.test("R6 Progress stays in order and within its bounds whatever the followe
         assert.notEqual(progress.mode, "snapshot");
         const count = Math.min(value, last + 1 - progress.next);
         progress.sent(count, bytes);
-        if (before === "probe") assert.equal(progress.ready, false, "one probe at a time");
-        else if (count > 0) {
+        if (before === "probe") {
+          assert.equal(progress.ready, count === 0, "one probe with entries at a time");
+        } else if (count > 0) {
           messages++;
           bytesInFlight += bytes;
         }
