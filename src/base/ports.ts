@@ -83,9 +83,11 @@ export interface Process {
   usage(): ProcessUsage;
   /**
    * How many more files and sockets this process may open, at most `enough`. It finds out by
-   * opening them, so call it only at the start, when nothing else needs a file.
+   * opening them, so ask for many only at the start, when nothing else needs a file.
    */
   spareFiles(enough: number): number;
+  /** Soon returns unused memory to the system. Costs a full garbage collection. */
+  returnMemory?(): void;
 }
 
 // --- Threads ----------------------------------------------------------------------------------

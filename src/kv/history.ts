@@ -10,7 +10,7 @@
 
 import { assert, EMPTY, hasPrefix, limits } from "../base/mod.ts";
 import { ContentTypes, type StoredItem } from "./items.ts";
-import type { Slab } from "./slabs.ts";
+import { Slab } from "./slabs.ts";
 import type { Item, Revision } from "./types.ts";
 
 /** The position after change `position` of entry `revision`; Infinity: after all of its changes. */
@@ -71,6 +71,7 @@ export class Change {
 
 const TYPES = new ContentTypes();
 const CAPACITY_MIN = 1024;
+const KEY_SLAB_BYTES = 16 * 1024;
 
 export class History {
   #ring = new Ring(CAPACITY_MIN);
@@ -79,6 +80,7 @@ export class History {
   #end = 0;
   #bytes = 0;
   #floor: Revision;
+  #deletedKeys = new Slab(0);
 
   /** Begins after the entry `floor`. */
   constructor(floor: Revision) {
@@ -96,6 +98,7 @@ export class History {
     const isFirst = this.#end === this.#head;
     assert(isFirst || this.#comesAfterLast(revision, position), "changes come in their order");
     this.#ring.set(this.#end, { revision, position }, stored, deleted);
+    if (deleted) this.#copyKey(this.#ring.place(this.#end), stored.key);
     this.#bytes += this.#ring.sizeBytes(this.#end++);
     while (this.#isFull && this.#ring.revision(this.#head) < revision) this.#dropOldestEntry();
   }
@@ -123,6 +126,17 @@ export class History {
     if (!this.#isWholeBehind(cursor)) return false;
     for (let at = this.#firstBehind(cursor); at < this.#end; at++) visit(this.#ring.key(at));
     return true;
+  }
+
+  /** In the slab of its item, a deleted key would keep all values of that slab in memory. */
+  #copyKey(place: number, key: Uint8Array): void {
+    if (!this.#deletedKeys.hasRoomFor(key.length)) {
+      this.#deletedKeys = new Slab(Math.max(KEY_SLAB_BYTES, key.length));
+    }
+    const slab = this.#ring.slabs[place] = this.#deletedKeys;
+    this.#ring.offsets[place] = slab.used;
+    slab.bytes.set(key, slab.used);
+    slab.used += key.length;
   }
 
   #isWholeBehind({ revision, position }: Cursor): boolean {

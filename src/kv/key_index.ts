@@ -8,6 +8,8 @@ import { NO_SLOT, type Slot } from "./slots.ts";
 const BUCKETS_MIN = 1024;
 /** The table doubles when more than this many quarters of the buckets are used. */
 const USED_QUARTERS_MAX = 3;
+/** It is halved when less than this is used. */
+const USED_SHARE_MIN = 1 / 16;
 
 export class KeyIndex {
   /** Two numbers per bucket: a hash, and a slot plus one, or 0 when the bucket is empty. */
@@ -31,7 +33,7 @@ export class KeyIndex {
 
   /** `slot` must not be in the table. */
   add(hash: number, slot: Slot): void {
-    if (4 * (this.#size + 1) > USED_QUARTERS_MAX * (this.#mask + 1)) this.#grow();
+    if (4 * (this.#size + 1) > USED_QUARTERS_MAX * (this.#mask + 1)) this.#resize(2);
     this.#size++;
     this.#put(hash, slot + 1);
   }
@@ -54,6 +56,7 @@ export class KeyIndex {
       at = next;
     }
     buckets[2 * at] = buckets[2 * at + 1] = 0;
+    if (this.#mask >= BUCKETS_MIN && this.#size < USED_SHARE_MIN * this.#mask) this.#resize(1 / 2);
   }
 
   #put(hash: number, entry: number): void {
@@ -64,10 +67,10 @@ export class KeyIndex {
     buckets[2 * at + 1] = entry;
   }
 
-  #grow(): void {
+  #resize(factor: number): void {
     const old = this.#buckets;
-    this.#buckets = new Uint32Array(2 * old.length);
-    this.#mask = old.length - 1;
+    this.#buckets = new Uint32Array(factor * old.length);
+    this.#mask = this.#buckets.length / 2 - 1;
     for (let at = 0; at < old.length; at += 2) {
       if (old[at + 1] !== 0) this.#put(old[at] as number, old[at + 1] as number);
     }

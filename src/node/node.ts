@@ -50,6 +50,7 @@ import { FullDisk, UNREQUESTED } from "./full_disk.ts";
 import type { ClusterLevel } from "./cluster_level.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import { Members } from "./members/members.ts";
+import { MemoryReturn } from "./memory_return.ts";
 import { Reads } from "./reads.ts";
 import { Snapshots } from "./snapshots.ts";
 import type { NodeOptions } from "./options.ts";
@@ -105,6 +106,7 @@ export class Node implements Replica {
   readonly #drain: Drain;
   readonly #backups: Backups | undefined;
   readonly #digests: Digests;
+  readonly #memory: MemoryReturn;
   readonly #ticker: Timer;
 
   #turnScheduled = false;
@@ -277,6 +279,7 @@ export class Node implements Replica {
       linearize: (deadlineAt) => this.linearize(deadlineAt),
       execute: (command, deadlineAt) => this.execute(command, deadlineAt),
     });
+    this.#memory = new MemoryReturn(options.ports);
     directory.forgetRecovered();
     this.#ticker = clock.every(tickMs, () => this.#tick());
     this.#schedule();
@@ -580,13 +583,19 @@ export class Node implements Replica {
     if (ready.write) this.#directory.wal.append(ready.write);
     if (ready.restore) this.#applier.restore(ready.restore);
     for (const reads of ready.confirmedReads) this.#reads.confirmed(reads);
-    if (this.#applier.advance(this.#raft)) this.#schedule();
+    if (this.#applier.advance(this.#raft)) this.#applyMoreSoon();
     else this.#fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
     this.#members.review();
     this.#reads.applied(this.#applier.applied);
     this.advances.notify(this.#applier.applied);
     this.#snapshots.takeWhenDue();
     this.#collector.reviewRole();
+  }
+
+  /** Turns that follow each other directly would delay the messages of an election. */
+  #applyMoreSoon(): void {
+    if (this.#raft.leader !== null) return this.#schedule();
+    void this.#options.ports.clock.yield().then(() => this.#schedule());
   }
 
   #tick(): void {
@@ -607,6 +616,7 @@ export class Node implements Replica {
     this.#input(() => this.#fullDisk.tick());
     this.#expirer.tick();
     this.#backups?.tick();
+    this.#memory.tick(this.state, this.#raft.status.snapshot.index);
     // With a stalled disk, the copies of this leader do not count, so writes wait for more
     // followers.
     const stalled = this.#directory.wal.status().pendingSyncMs;

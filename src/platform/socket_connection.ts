@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../base/mod.ts";
-import { socketClosed } from "./closed_sockets.ts";
+import { socketClosed } from "./free_memory.ts";
 import { connectionOpened, depart } from "./departures.ts";
 
 const BROKEN = "the other side broke the connection";
@@ -31,6 +31,7 @@ export class SocketConnection implements Connection {
   #unreadBytes = 0;
   #paused = false;
   #ended = false;
+  #hasWritten = false;
   /** Why it can no longer be used. Errors are created only when needed, because that takes time. */
   #failure: string | undefined;
   /** The read that waits for bytes. */
@@ -79,6 +80,7 @@ export class SocketConnection implements Connection {
     if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
     // An empty buffer that is no part of another ends the whole process, in this runtime.
     if (bytes.length === 0) return Promise.resolve();
+    this.#hasWritten = true;
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         this.#leaving.delete(settle);
@@ -108,6 +110,8 @@ export class SocketConnection implements Connection {
     if (socket.destroyed) return;
     // A peer that stops reading would block a graceful close.
     if (this.#leaving.size > 0) return void socket.destroy();
+    // A graceful close takes several turns, in which refused connections could use up all descriptors.
+    if (!this.#hasWritten && this.alpn === undefined) return void socket.destroy();
     socket.destroySoon();
     const deadline = setTimeout(() => socket.destroy(), limits.lingerTimeoutMs);
     socket.once("close", () => clearTimeout(deadline));

@@ -4,6 +4,7 @@
 
 import { cpuUsage } from "node:process";
 import type { Process } from "../base/mod.ts";
+import { returnMemory } from "./free_memory.ts";
 
 export const systemProcess: Process = {
   usage() {
@@ -16,6 +17,7 @@ export const systemProcess: Process = {
       openFiles: countOpenFiles(),
     };
   },
+  returnMemory: () => returnMemory(systemProcess),
   spareFiles(enough) {
     if (Deno.build.os === "windows") return enough; // it has no limit
     const opened: Deno.FsFile[] = [];

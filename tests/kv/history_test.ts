@@ -120,3 +120,13 @@ Deno.test("History of a state that an image gave begins behind the image", () =>
   apply(loaded.value, put("b", utf8("2")));
   assert.equal(all(loaded.value, state.now).length, 1);
 });
+
+Deno.test("History keeps deleted keys without the memory of their values", () => {
+  const state = new KvState(hash);
+  const keys = Array.from({ length: 20 }, (_, number) => `${number}`.padEnd(2_000, "k"));
+  for (const key of keys) apply(state, put(key, new Uint8Array(100_000)));
+  const before = state.now;
+  for (const key of keys) apply(state, { kind: "delete", key: utf8(key) });
+  assert.deepEqual(all(state, before).map(({ key }) => latin1Text(key)), keys);
+  assert.ok(all(state, before).every(({ key }) => key.buffer.byteLength < 100_000));
+});

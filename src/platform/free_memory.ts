@@ -1,0 +1,42 @@
+/** Makes the runtime free memory. It has no function for this, so side effects are used. */
+
+import { limits, type Process } from "../base/mod.ts";
+
+/** V8 begins a collection when 64 MiB were added since the last one. */
+const ENOUGH_BYTES = 65 * 1024 * 1024;
+/** Time for a collection, which runs in small steps. */
+const COLLECTION_MS = 1_000;
+const SOCKETS_MAX = 2_000;
+
+let closed = 0;
+
+/**
+ * The runtime frees the native part of a closed socket, about 2 KB, only in a full garbage collection.
+ * V8 does not know of this memory, so it would wait until many short connections have taken 100 MB.
+ */
+export function socketClosed(): void {
+  closed++;
+  if (closed < SOCKETS_MAX) return;
+  closed = 0;
+  beginCollection();
+}
+
+/**
+ * glibc keeps freed memory for later use. The runtime tells it to return that to the system when a
+ * worker ends (https://github.com/denoland/deno/pull/32617), so this starts one that does nothing.
+ */
+export function returnMemory(process: Pick<Process, "spareFiles">): void {
+  beginCollection();
+  if (Deno.build.os !== "linux") return;
+  Deno.unrefTimer(setTimeout(() => {
+    // The runtime ends the whole process if it cannot open the files of a worker.
+    if (process.spareFiles(limits.openFilesPerThread) < limits.openFilesPerThread) return;
+    const worker = new Worker("data:text/javascript,close()", { type: "module" });
+    worker.onerror = (event) => event.preventDefault(); // then the memory stays with the process
+  }, COLLECTION_MS));
+}
+
+/** The system never provides this memory, because nothing is written to it. */
+function beginCollection(): void {
+  new ArrayBuffer(ENOUGH_BYTES).transfer(0);
+}
