@@ -5,11 +5,16 @@ import { type Usage, usageOf } from "./usage.ts";
 import type { Data, Workload } from "./workload.ts";
 
 const FILL_CLIENTS = 64;
+const IDLE_STEP_MS = 250;
+const IDLE_MS_MAX = 10_000;
+/** The part of one core that all nodes together take at most when they are idle. */
+const BUSY_SHARE = 0.3;
 
 export type NodeSample = {
   readonly name: string;
   readonly leads: boolean;
   readonly cpuSeconds: number;
+  readonly mainCpuSeconds: number;
   readonly rssBytes: number;
   readonly anonymousBytes: number;
 };
@@ -66,6 +71,8 @@ export async function measure(target: Target, round: Round): Promise<Sample> {
     name,
     leads: name === leader,
     cpuSeconds: (end.nodes[i] as Usage).cpuSeconds - (begin.nodes[i] as Usage).cpuSeconds,
+    mainCpuSeconds: (end.nodes[i] as Usage).mainCpuSeconds -
+      (begin.nodes[i] as Usage).mainCpuSeconds,
     rssBytes: (end.nodes[i] as Usage).rssBytes,
     anonymousBytes: (end.nodes[i] as Usage).anonymousBytes,
   }));
@@ -85,4 +92,20 @@ export async function measure(target: Target, round: Round): Promise<Sample> {
     generatorCpuSecondsPer1000: generatorCpu / operations * 1000,
     generatorBusy: generatorCpu / elapsedMs * 1000,
   };
+}
+
+/**
+ * Waits while nodes are busy without requests. After many writes they may take snapshots for seconds,
+ * which would slow down the next target only.
+ */
+export async function untilIdle(targets: readonly Target[]): Promise<void> {
+  const pids = targets.flatMap(({ nodes }) => nodes.map(({ pid }) => pid));
+  const cpuSeconds = () => pids.reduce((sum, pid) => sum + usageOf(pid).cpuSeconds, 0);
+  let before = cpuSeconds();
+  for (let waitedMs = 0; waitedMs < IDLE_MS_MAX; waitedMs += IDLE_STEP_MS) {
+    await new Promise((resolve) => setTimeout(resolve, IDLE_STEP_MS));
+    const now = cpuSeconds();
+    if (now - before < BUSY_SHARE * IDLE_STEP_MS / 1000) return;
+    before = now;
+  }
 }

@@ -5,19 +5,13 @@ import { detailName, detailsOf } from "./details.ts";
 import { number } from "./figures.ts";
 import { fillAll } from "./fill.ts";
 import type { Machine } from "./machine.ts";
-import { measure, type Sample } from "./measure.ts";
+import { measure, type Sample, untilIdle } from "./measure.ts";
 import type { Options } from "./options.ts";
 import { leftOut, type Plan, roundsOf } from "./plan.ts";
 import { headline, notesOf, type Report } from "./report.ts";
 import { seriesOf } from "./rows.ts";
 import type { RealStage } from "./stage.ts";
 import type { Target } from "./target.ts";
-import { usageOf } from "./usage.ts";
-
-const IDLE_STEP_MS = 250;
-const IDLE_MS_MAX = 10_000;
-/** The part of one core that all nodes together take at most when they are idle. */
-const BUSY_SHARE = 0.3;
 
 export async function run(
   { plan, experiments }: Options,
@@ -58,29 +52,16 @@ export async function run(
 async function runRounds(plan: Plan, targets: readonly Target[]): Promise<Sample[]> {
   const { warmupMs, measureMs } = plan;
   const samples: Sample[] = [];
-  for (const workload of roundsOf(plan)) {
-    for (const target of targets) {
-      await untilIdle(targets);
+  await untilIdle(targets);
+  for (const [at, workload] of [...roundsOf(plan)].entries()) {
+    // The order changes with each round, so that no target always follows the same one.
+    const isReversed = Math.floor(at / plan.rows.length) % 2 === 1;
+    for (const target of isReversed ? targets.toReversed() : targets) {
       const sample = await measure(target, { workload, warmupMs, measureMs });
       samples.push(sample);
+      if (workload.readShare < 1) await untilIdle(targets);
       console.log(`${detailName(sample)}: ${number(sample.perSecond)}/s`);
     }
   }
   return samples;
-}
-
-/**
- * Waits while nodes are busy without requests. After many writes they may take snapshots for seconds,
- * which would slow down the next target only.
- */
-async function untilIdle(targets: readonly Target[]): Promise<void> {
-  const pids = targets.flatMap(({ nodes }) => nodes.map(({ pid }) => pid));
-  const cpuSeconds = () => pids.reduce((sum, pid) => sum + usageOf(pid).cpuSeconds, 0);
-  let before = cpuSeconds();
-  for (let waitedMs = 0; waitedMs < IDLE_MS_MAX; waitedMs += IDLE_STEP_MS) {
-    await new Promise((resolve) => setTimeout(resolve, IDLE_STEP_MS));
-    const now = cpuSeconds();
-    if (now - before < BUSY_SHARE * IDLE_STEP_MS / 1000) return;
-    before = now;
-  }
 }

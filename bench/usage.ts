@@ -2,6 +2,8 @@
 
 export type Usage = {
   readonly cpuSeconds: number;
+  /** The part of the main thread. */
+  readonly mainCpuSeconds: number;
   readonly rssBytes: number;
   /** The part of `rssBytes` that is not file cache, so the system cannot reclaim it. */
   readonly anonymousBytes: number;
@@ -18,6 +20,7 @@ export function usageOf(pid: number): Usage {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return {
     cpuSeconds: (user + system) / TICKS_PER_SECOND,
+    mainCpuSeconds: mainThreadMs(pid) / 1000,
     rssBytes: bytesOf(status, "VmRSS"),
     anonymousBytes: bytesOf(status, "RssAnon"),
   };

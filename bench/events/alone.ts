@@ -1,39 +1,83 @@
-/** Measures reads on a single node, and whether it serves its connections evenly. */
+/** Measures a single node, without and with client threads. */
 
-import { fill, measure, type Sample } from "../measure.ts";
+import type { Goal, Series } from "../comparison.ts";
+import { fill, measure, type Sample, untilIdle } from "../measure.ts";
 import type { Target, TargetName } from "../target.ts";
-import type { Workload } from "../workload.ts";
+import { type Workload, workloadName } from "../workload.ts";
 import { type Experiment, seriesOf, type Stage, USUAL } from "./experiment.ts";
 
-const ROUNDS = 7;
-const CLIENTS = [64, 256, 512] as const;
+const ROUNDS = 9;
+const THREADED = { alone: true, settings: "http.client_threads = 2\n" } as const;
+const EVEN: Goal = { of: "keva", relation: "≤", bound: 5 };
+const AHEAD: Goal = { of: "ratio", relation: "≥", bound: 1 };
+/** `gain` is the goal for two client threads, compared with none. */
+const LOADS = [
+  { readShare: 1, clients: 64, gain: 1.2 },
+  { readShare: 1, clients: 256, gain: 1.2 },
+  { readShare: 1, clients: 512, gain: null },
+  { readShare: 0, clients: 64, gain: 1.2 },
+  { readShare: 0, clients: 256, gain: 1.2 },
+  { readShare: 0.8, clients: 64, gain: 0.95 },
+  { readShare: 0.8, clients: 256, gain: 0.95 },
+] as const;
+
+type Seen = Partial<Record<TargetName, Sample[]>>;
 
 export const alone: Experiment = {
   name: "one node alone",
   run: (stage) =>
-    withEach(stage, async (targets) => {
-      await Promise.all(targets.map((target) => fill(target, USUAL)));
-      const series = [];
-      for (const clients of CLIENTS) {
-        const seen = await rounds(targets, clients);
-        const what = `one node, reads, ${clients} clients`;
-        series.push(
-          seriesOf(`${what}: per s`, null, seen, (all) => all.map(({ perSecond }) => perSecond)),
-          seriesOf(`${what}: p50 ms`, null, seen, (all) => all.map(({ p50Ms }) => p50Ms)),
-          seriesOf(`${what}: p99 ms`, null, seen, (all) => all.map(({ p99Ms }) => p99Ms)),
-          seriesOf(
-            `${what}: p99 to p50`,
-            { of: "keva", relation: "≤", bound: 5 },
-            seen,
-            (all) => all.map(({ p50Ms, p99Ms }) => p99Ms / p50Ms),
-          ),
-        );
-      }
-      return series;
-    }),
+    withEach(
+      stage,
+      (targets) =>
+        stage.targets.includes("keva")
+          ? stage.with("keva", (threaded) => measureAll(targets, threaded), THREADED)
+          : measureAll(targets),
+    ),
 };
 
-/** Starts a single node of every target. */
+async function measureAll(plain: readonly Target[], threaded?: Target): Promise<Series[]> {
+  const targets = threaded ? [...plain, threaded] : plain;
+  await Promise.all(targets.map((target) => fill(target, USUAL)));
+  const series: Series[] = [];
+  for (const { gain, ...load } of LOADS) {
+    const workload: Workload = { data: USUAL, ...load, hot: false, perSecond: null };
+    const [seen, withThreads]: [Seen, Sample[]] = [{}, []];
+    // In turn, so that a change of the machine's speed affects all of them.
+    for (let round = 0; round < ROUNDS; round++) {
+      for (const target of targets) {
+        const sample = await measure(target, { workload, warmupMs: 300, measureMs: 1_000 });
+        (target === threaded ? withThreads : seen[target.name] ??= []).push(sample);
+        if (load.readShare < 1) await untilIdle(targets);
+      }
+    }
+    const what = `one node, ${workloadName(workload)}`;
+    series.push(...rowsOf(what, seen));
+    if (threaded === undefined) continue;
+    const keva = withThreads.map((one, at) => one.perSecond / (seen.keva?.[at]?.perSecond ?? NaN));
+    series.push(...rowsOf(`${what}, 2 threads`, { ...seen, keva: withThreads }), {
+      name: `${what}: 2 threads to none`,
+      goal: gain && { of: "keva", relation: "≥", bound: gain },
+      values: { keva },
+    });
+  }
+  return series;
+}
+
+function rowsOf(what: string, seen: Seen): Series[] {
+  const row = (name: string, goal: Goal | null, figure: (sample: Sample) => number) =>
+    seriesOf(`${what}: ${name}`, goal, seen, (all) => all.map(figure));
+  return [
+    row("per s", AHEAD, ({ perSecond }) => perSecond),
+    row("p50 ms", null, ({ p50Ms }) => p50Ms),
+    row("p99 ms", null, ({ p99Ms }) => p99Ms),
+    row("p99 to p50", EVEN, ({ p50Ms, p99Ms }) => p99Ms / p50Ms),
+    row("CPU µs each", null, (one) => 1_000 * one.cpuSecondsPer1000),
+    row("of it main thread", null, (one) => 1e6 * one.nodes[0]!.mainCpuSeconds / one.operations),
+    row("load CPU µs each", null, (one) => 1_000 * one.generatorCpuSecondsPer1000),
+  ];
+}
+
+/** Starts a single node of each target, so that they can be measured in turn. */
 function withEach<T>(stage: Stage, run: (targets: readonly Target[]) => Promise<T>): Promise<T> {
   const start = (started: readonly Target[]): Promise<T> => {
     const name = stage.targets[started.length];
@@ -41,20 +85,4 @@ function withEach<T>(stage: Stage, run: (targets: readonly Target[]) => Promise<
     return stage.with(name, (target) => start([...started, target]), { alone: true });
   };
   return start([]);
-}
-
-/** Measures the targets in turn, so that a change of the machine's speed affects all of them. */
-async function rounds(
-  targets: readonly Target[],
-  clients: number,
-): Promise<Partial<Record<TargetName, Sample[]>>> {
-  const workload: Workload = { data: USUAL, readShare: 1, clients, hot: false, perSecond: null };
-  const seen: Partial<Record<TargetName, Sample[]>> = {};
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const target of targets) {
-      const sample = await measure(target, { workload, warmupMs: 400, measureMs: 1_500 });
-      (seen[target.name] ??= []).push(sample);
-    }
-  }
-  return seen;
 }

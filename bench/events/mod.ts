@@ -5,6 +5,7 @@ import { alone } from "./alone.ts";
 import { backups, largeBackups } from "./backups.ts";
 import { closed } from "./closed.ts";
 import { commands } from "./commands.ts";
+import { deleted } from "./deleted.ts";
 import { diskBytes, durability } from "./disk.ts";
 import type { Experiment } from "./experiment.ts";
 import { failover } from "./failover.ts";
@@ -43,6 +44,7 @@ export const EXPERIMENTS: readonly Experiment[] = [
   once,
   alone,
   closed,
+  deleted,
   long,
   commands,
 ];

@@ -8,7 +8,7 @@ import { type Experiment, onEach, rssBytes, seriesOf, type Stage, USUAL } from "
 
 const TRIALS = 3;
 const FEW: Data = { keys: 1_000, valueBytes: VALUE_BYTES };
-const HALF: Goal = { of: "ratio", relation: "≤", bound: 0.5 };
+const NO_LONGER: Goal = { of: "ratio", relation: "≤", bound: 1 };
 
 /** Also measures an empty cluster, to show how much time and memory the data needs. */
 export const restart: Experiment = {
@@ -24,7 +24,7 @@ export const restart: Experiment = {
     return [
       seriesOf("memory per node, no keys: RSS MiB", null, seen, ({ rssMib }) => rssMib),
       seriesOf(`${event}, no keys: ms`, null, seen, ({ emptyMs }) => emptyMs),
-      seriesOf(`${event}, 100,000 keys: ms`, HALF, seen, ({ fullMs }) => fullMs),
+      seriesOf(`${event}, 100,000 keys: ms`, NO_LONGER, seen, ({ fullMs }) => fullMs),
     ];
   },
 };

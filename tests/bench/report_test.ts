@@ -105,7 +105,16 @@ Deno.test("the report warns of conditions that distort the figures", () => {
   assert.match(notesOf([], { ...MACHINE, load1: 1.5 }).join(), /busy before/);
   assert.match(notesOf([sample({ generatorBusy: 0.97 })], MACHINE).join(), /97 % busy/);
   const led = (name: string) =>
-    sample({ nodes: [{ name, leads: true, cpuSeconds: 1, rssBytes: 1, anonymousBytes: 1 }] });
+    sample({
+      nodes: [{
+        name,
+        leads: true,
+        cpuSeconds: 1,
+        mainCpuSeconds: 1,
+        rssBytes: 1,
+        anonymousBytes: 1,
+      }],
+    });
   assert.match(notesOf([led("n1"), led("n2")], MACHINE).join(), /leader changed/);
   const paced = (perSecond: number) =>
     notesOf([sample({ workload: workload({ perSecond: 1000 }), perSecond })], MACHINE).join();
