@@ -6,6 +6,7 @@ import { runCalm } from "./calm.ts";
 import { chaosEnd, startChaos } from "./chaos.ts";
 import { Dice } from "./dice.ts";
 import { drawOptions, withLimits } from "./options.ts";
+import { checkTimeoutsVary } from "./timeouts.ts";
 import { type Trace, World } from "./world.ts";
 
 export type Outcome = {
@@ -42,6 +43,7 @@ function run(seed: number, trace: Trace): Outcome {
       startChaos(world, chaosEnd(world));
       world.agenda.runTo(chaosEnd(world));
       runCalm(world);
+      checkTimeoutsVary(options, seed);
     } catch (error) {
       // This includes assertions of the core, because none of them may fail.
       failure = error instanceof Error ? `${error.message}\n${stackOf(error)}` : String(error);
