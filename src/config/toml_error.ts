@@ -78,10 +78,10 @@ function duplicate(lines: readonly string[], line: number): string | null {
     const at = above.findIndex((one) => HEADER.exec(one)?.groups?.["name"] === table["name"]);
     if (at === -1) return null;
     const first = HEADER.exec(above[at] as string)?.groups;
+    const [before, header] = [first, table].map((one) => printableText(one?.["header"] ?? ""));
     return first?.["open"] === table["open"]
-      ? `the table ${table["header"]} already exists on line ${at + 1}; merge the two`
-      : `line ${at + 1} has ${first?.["header"]}, this one ${table["header"]}; ` +
-        "use the same brackets";
+      ? `the table ${header} already exists on line ${at + 1}; merge the two`
+      : `line ${at + 1} has ${before}, this one ${header}; use the same brackets`;
   }
   const key = /^\s*(?<key>[^\s=]+)\s*=/.exec(faulty)?.groups?.["key"];
   const tableStart = above.findLastIndex((one) => HEADER.test(one)) + 1;

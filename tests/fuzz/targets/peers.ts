@@ -12,6 +12,7 @@ import {
   encodeRenewal,
   encodeWelcome,
   type Greeting,
+  isCall,
   isRenewal,
   type SelfIdentity,
   shown,
@@ -117,7 +118,13 @@ function expectGreetingAgain(greeting: Greeting, input: Uint8Array, frame: Frame
   const asked = isRenewal(frame) ? encodeRenewal : encodeHello;
   const encode = decodeHello(frame).ok ? asked : encodeWelcome;
   const again = encode(hash, self, greeting.to);
-  expectSame(again.subarray(FRAME_HEADER_BYTES - 1), input, "written again");
+  // A call differs from other greetings only in its kind.
+  const skipped = isCall(frame) ? 1 : 0;
+  expectSame(
+    again.subarray(FRAME_HEADER_BYTES - 1 + skipped),
+    input.subarray(skipped),
+    "written again",
+  );
 }
 
 function encoded(message: typeof EXAMPLES[number]): Uint8Array {
