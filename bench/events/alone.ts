@@ -72,7 +72,12 @@ function rowsOf(what: string, seen: Seen): Series[] {
     row("p99 ms", null, ({ p99Ms }) => p99Ms),
     row("p99 to p50", EVEN, ({ p50Ms, p99Ms }) => p99Ms / p50Ms),
     row("CPU µs each", null, (one) => 1_000 * one.cpuSecondsPer1000),
-    row("of it main thread", null, (one) => 1e6 * one.nodes[0]!.mainCpuSeconds / one.operations),
+    // etcd moves its work between threads.
+    ...seen.keva === undefined ? [] : [{
+      name: `${what}: of it main thread`,
+      goal: null,
+      values: { keva: seen.keva.map((one) => 1e6 * one.nodes[0]!.mainCpuSeconds / one.operations) },
+    }],
     row("load CPU µs each", null, (one) => 1_000 * one.generatorCpuSecondsPer1000),
   ];
 }
