@@ -3,6 +3,7 @@
  * connections.
  */
 
+import type { Buffer } from "node:buffer";
 import net from "node:net";
 import { type BrowserContext, chromium } from "playwright-core";
 import type { SeededRandom } from "../../support/seeded_random.ts";
@@ -14,6 +15,7 @@ const ARGS = [
 ];
 const LAUNCH_TIMEOUT_MS = 120_000;
 const FLUSH_MS_MAX = 500;
+const END_OF_HEAD = "\r\n\r\n";
 
 /** The browser that `E2E_BROWSER` names, or one from the PATH. Null if there is none. */
 export function findBrowser(): string | null {
@@ -87,7 +89,7 @@ export class Gateway {
     });
   }
 
-  /** Breaks the connection after some bytes, often inside an event, or after some time. */
+  /** Breaks the connection after some bytes of the body, often inside an event, or after some time. */
   #cutSoon(browser: net.Socket, node: net.Socket): void {
     const { random } = this.#options;
     let left = random.below(2) === 0 ? random.below(40_000) : Infinity;
@@ -105,6 +107,9 @@ export class Gateway {
       random.below(4) === 0 ? random.below(9_000) : random.below(1_000),
     );
     browser.on("close", () => clearTimeout(timer));
+    // Chromium takes a part of the headers for all of them, and gives up if the content type is
+    // missing. A node sends its headers in one piece.
+    node.once("data", (bytes: Buffer) => left += bytes.indexOf(END_OF_HEAD) + END_OF_HEAD.length);
     node.on("data", (bytes: Uint8Array) => {
       if (left < 0) return;
       browser.write(bytes.subarray(0, left));
