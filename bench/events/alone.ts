@@ -72,7 +72,7 @@ function rowsOf(what: string, seen: Seen): Series[] {
     row("p99 ms", null, ({ p99Ms }) => p99Ms),
     row("p99 to p50", EVEN, ({ p50Ms, p99Ms }) => p99Ms / p50Ms),
     row("CPU µs each", null, (one) => 1_000 * one.cpuSecondsPer1000),
-    // etcd moves its work between threads.
+    // Keva only: etcd has no thread with a fixed job.
     ...seen.keva === undefined ? [] : [{
       name: `${what}: of it main thread`,
       goal: null,

@@ -107,8 +107,8 @@ export class Gateway {
       random.below(4) === 0 ? random.below(9_000) : random.below(1_000),
     );
     browser.on("close", () => clearTimeout(timer));
-    // Chromium takes a part of the headers for all of them, and gives up if the content type is
-    // missing. A node sends its headers in one piece.
+    // Never cut inside the headers, because Chromium would not reconnect. They arrive in the first
+    // chunk.
     node.once("data", (bytes: Buffer) => left += bytes.indexOf(END_OF_HEAD) + END_OF_HEAD.length);
     node.on("data", (bytes: Uint8Array) => {
       if (left < 0) return;
