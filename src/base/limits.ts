@@ -283,6 +283,11 @@ export const limits = {
   /** File descriptors that the runtime needs for a thread. */
   openFilesPerThread: 16,
   /**
+   * Threads for files outside of the data directory. Only calls that hang need more than two. All in
+   * use: further calls fail.
+   */
+  fileThreadsMax: 12,
+  /**
    * The runtime accepts so many connections before a thread can refuse one. If it runs out of file
    * descriptors meanwhile, that listener never accepts again, so they are reserved for each thread.
    */

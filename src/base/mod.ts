@@ -18,6 +18,7 @@ export * from "./limits.ts";
 export * from "./meters.ts";
 export * from "./order.ts";
 export * from "./output.ts";
+export * from "./outside_files.ts";
 export * from "./path.ts";
 export * from "./pem.ts";
 export * from "./ports.ts";

@@ -138,6 +138,17 @@ export class DiskError extends Error {
 
 export type OpenMode = "read" | "write" | "create";
 
+export type Permissions = {
+  /** The nine permission bits. */
+  readonly mode: number;
+  /** The file belongs to the user of this process or, for root, to the owner of its directory. */
+  readonly isOwn: boolean;
+  /** This user cannot change the mode, because the file is root's or on a read-only mount. */
+  readonly isProvided?: boolean;
+  /** The file has the group that its directory passes on to all new files (setgid). */
+  readonly hasVolumeGroup?: boolean;
+};
+
 /**
  * Files and directories. Reads and writes are synchronous: they move bytes to or from the page
  * cache. Only what waits for the device is asynchronous. Paths use `/`; new files get mode 0600,
@@ -155,8 +166,7 @@ export interface Disk {
   /** Names in a directory, sorted; empty when the directory is missing. */
   list(path: string): string[];
   exists(path: string): boolean;
-  /** The nine permission bits, and whether the file belongs to the user of this process. */
-  permissions(path: string): { readonly mode: number; readonly isOwn: boolean };
+  permissions(path: string): Permissions;
   /** Creates the directory and its parents. No error when it exists. */
   makeDirectory(path: string): void;
   /** Atomically replaces `to`. */
@@ -168,6 +178,33 @@ export interface Disk {
   lock(path: string): Result<DiskLock, DiskError>;
   /** Bytes that can still be written to the file system that holds `path`. */
   freeBytes(path: string): number;
+  /** Use it through `OutsideFiles`. Absent: the calls above are used, and must not hang. */
+  readonly background?: BackgroundDisk;
+}
+
+/**
+ * The same files as those of a {@link Disk}. A call may hang for any time, but delays neither the event
+ * loop nor other calls. Every method may reject with {@link DiskError}.
+ */
+export interface BackgroundDisk {
+  open(path: string, mode: "read" | "create"): Promise<BackgroundFile>;
+  read(path: string, sizeBytesMax: number): Promise<Uint8Array>;
+  list(path: string): Promise<string[]>;
+  exists(path: string): Promise<boolean>;
+  permissions(path: string): Promise<Permissions>;
+  rename(from: string, to: string): Promise<void>;
+  remove(path: string): Promise<void>;
+  syncDirectory(path: string): Promise<void>;
+}
+
+/** Either read or written, one call at a time. It must be closed. */
+export interface BackgroundFile {
+  /** Fewer bytes only at the end of the file. */
+  readAt(offset: number, lengthBytes: number): Promise<Uint8Array>;
+  append(bytes: Uint8Array): Promise<void>;
+  size(): Promise<number>;
+  sync(): Promise<void>;
+  close(): Promise<void>;
 }
 
 export interface DiskFile {

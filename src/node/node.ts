@@ -53,7 +53,7 @@ import { Members } from "./members/members.ts";
 import { MemoryReturn } from "./memory_return.ts";
 import { Reads } from "./reads.ts";
 import { Snapshots } from "./snapshots.ts";
-import type { NodeOptions } from "./options.ts";
+import type { NodeOptions, Permanence } from "./options.ts";
 import { finishRequests } from "./shutdown.ts";
 import { failures } from "./submission.ts";
 import type {
@@ -216,7 +216,7 @@ export class Node implements Replica {
       linearize: (deadlineAt) => this.linearize(deadlineAt),
       execute: (command, deadlineAt) => this.execute(command, deadlineAt),
       input: (act) => this.#input(act),
-      halt: (reason) => this.#halt(reason),
+      halt: (reason, permanence) => this.#halt(reason, permanence),
       isStopped: () => this.#stopped,
     });
     this.memberChanges = this.#members.changes;
@@ -552,10 +552,10 @@ export class Node implements Replica {
   }
 
   /** Stops immediately, because this node was removed or its state cannot be trusted any more. */
-  #halt(reason: string): void {
+  #halt(reason: string, permanence?: Permanence): void {
     if (this.#stopped) return;
     this.#options.ports.log.error("node halted", { reason });
-    void this.#close().then(() => this.#options.onHalt(reason));
+    void this.#close().then(() => this.#options.onHalt(reason, permanence));
   }
 
   // --- The loop ----------------------------------------------------------------------------------

@@ -71,8 +71,11 @@ export type NodeOptions = {
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupPlan;
   /** The node has stopped because of an error or its removal. Its process must end. */
-  readonly onHalt: (reason: string) => void;
+  readonly onHalt: (reason: string, permanence?: Permanence) => void;
 };
+
+/** `isPermanent`: starting the node again cannot help until an operator has acted. */
+export type Permanence = { readonly isPermanent?: boolean };
 
 export function ownLocation({ self, members }: NodeOptions): Location {
   const member = members.find(({ id }) => id === self);

@@ -22,10 +22,10 @@ import { loadSnapshot } from "./applier.ts";
 import { ClusterLevel, levelMismatch } from "./cluster_level.ts";
 import { AddressBook } from "./members/address_book.ts";
 import { Node, type Started } from "./node.ts";
-import { type NodeOptions, ownLocation } from "./options.ts";
+import { type NodeOptions, ownLocation, type Permanence } from "./options.ts";
 
 /** Why a node did not start, and what to do. */
-export type StartError = { readonly reason: string };
+export type StartError = { readonly reason: string } & Permanence;
 
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
@@ -52,7 +52,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   const found = await initialState(directory, options);
   if (!found.ok) {
     await directory.release();
-    return err({ reason: found.error });
+    return found;
   }
   const { kv, level, book } = found.value;
   directory.raiseLevel(level.min); // the last start may have ended before this
@@ -107,18 +107,19 @@ export function bootstrapMembership(members: readonly { readonly id: NodeId }[])
 async function initialState(
   directory: DataDirectory,
   options: NodeOptions,
-): Promise<Result<Pick<Started, "kv" | "level" | "book">, string>> {
+): Promise<Result<Pick<Started, "kv" | "level" | "book">, StartError>> {
   const { ports: { hash, clock }, levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
   const pause = () => clock.yield();
   const kv = await loadSnapshot(directory.snapshots, snapshot, { hash, pause });
-  if (!kv.ok) return kv;
+  if (!kv.ok) return err({ reason: kv.error });
   const level = new ClusterLevel(levelMax, kv.value, entries);
   const book = new AddressBook(options, directory.identity, kv.value);
   if (book.newest !== null) level.raise(BOOK_LEVEL); // the log of a new member does not show it yet
-  const mismatch = levelMismatch(level) ?? book.removal ??
+  if (book.removal !== null) return err({ reason: book.removal, isPermanent: true });
+  const mismatch = levelMismatch(level) ??
     (book.newest === null ? membershipMismatch(directory, options) : null);
-  return mismatch === null ? ok({ kv: kv.value, level, book }) : err(mismatch);
+  return mismatch === null ? ok({ kv: kv.value, level, book }) : err({ reason: mismatch });
 }
 
 /** Without an address book, only the configuration has the addresses of the members. */

@@ -2,12 +2,12 @@
  * The Disk port, implemented with the files of the operating system.
  */
 
-import { statfsSync } from "node:fs";
+import { lchownSync, statfsSync } from "node:fs";
+import { dirname } from "node:path";
 import {
   concat,
   type Disk,
   DiskError,
-  type DiskErrorCode,
   type DiskFile,
   type DiskLock,
   err,
@@ -15,7 +15,9 @@ import {
   type OpenMode,
   type Result,
 } from "../base/mod.ts";
-import { createFor, isOwn } from "./owner.ts";
+import { backgroundDisk } from "./background_disk.ts";
+import { diskError, isReadOnly } from "./disk_errors.ts";
+import { ownership } from "./owner.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 
 const FILE_MODE = 0o600;
@@ -23,8 +25,8 @@ const DIRECTORY_MODE = 0o700;
 const PART_BYTES = 64 * 1024;
 /** Removing a file takes the system about 0.2 ms for each MB. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
-/** Errors that mean that there is no space left. */
-const FULL_CODES: readonly unknown[] = ["ENOSPC", "EDQUOT"];
+
+const { createFor, permissions } = ownership({ lchownSync }, { dirname });
 
 export function nativeDisk(): Disk {
   /**
@@ -33,6 +35,7 @@ export function nativeDisk(): Disk {
    */
   const pipes = new Map<string, Uint8Array>();
   return {
+    background: backgroundDisk(pipes),
     open: openAny,
     read(path, sizeBytesMax) {
       const bytes = pipes.get(path) ?? readWhole(path, sizeBytesMax);
@@ -42,14 +45,7 @@ export function nativeDisk(): Disk {
     },
     list,
     exists,
-    permissions(path) {
-      const { mode, own } = guard(path, "stat", () => {
-        const { mode, uid } = Deno.statSync(path);
-        return { mode, own: isOwn(path, uid) };
-      });
-      // On systems without permissions and owners, there is nothing to complain about.
-      return { mode: (mode ?? FILE_MODE) & 0o777, isOwn: own };
-    },
+    permissions: (path) => guard(path, "stat", () => permissions(path)),
     makeDirectory(path) {
       guard(path, "make directory", () => {
         createFor(path, () => Deno.mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE }));
@@ -113,7 +109,7 @@ class NativeFile implements DiskFile {
     guard(this.path, "write", () => this.#moveTo(offset));
     for (let written = 0; written < bytes.length;) {
       const count = await this.#file.write(bytes.subarray(written)).catch((error) => {
-        throw new DiskError(codeOf(error), this.path, "write", reasonOf(error));
+        throw diskError(this.path, "write", error);
       });
       if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
       written += count;
@@ -133,7 +129,7 @@ class NativeFile implements DiskFile {
     try {
       await this.#file.syncData();
     } catch (error) {
-      throw syncError(this.path, "sync", error);
+      throw diskError(this.path, "sync", error);
     }
   }
 
@@ -258,7 +254,7 @@ async function syncDirectory(path: string): Promise<void> {
   try {
     await directory.sync();
   } catch (error) {
-    throw syncError(path, "sync directory", error);
+    throw diskError(path, "sync directory", error);
   } finally {
     directory.close();
   }
@@ -292,40 +288,10 @@ function openLock(path: string): Deno.FsFile {
   }
 }
 
-function isReadOnly(error: unknown): boolean {
-  return (error as { code?: unknown }).code === "EROFS";
-}
-
 function guard<T>(path: string, operation: string, run: () => T): T {
   try {
     return run();
   } catch (error) {
-    if (error instanceof DiskError) throw error;
-    throw new DiskError(codeOf(error), path, operation, reasonOf(error));
+    throw diskError(path, operation, error);
   }
-}
-
-/** After a failed sync it is unknown what is stored, so the code is never "full". */
-function syncError(path: string, operation: string, error: unknown): DiskError {
-  return new DiskError("io", path, operation, reasonOf(error));
-}
-
-function codeOf(error: unknown): DiskErrorCode {
-  if (error instanceof Deno.errors.NotFound) return "missing";
-  if (error instanceof Deno.errors.AlreadyExists) return "exists";
-  if (error instanceof Deno.errors.PermissionDenied) return "denied";
-  if (error instanceof Deno.errors.NotCapable) return "denied";
-  const code = (error as { code?: unknown }).code;
-  if (FULL_CODES.includes(code)) return "full";
-  return isReadOnly(error) ? "denied" : "io";
-}
-
-/** The message without the error number and the system call, which the runtime adds. */
-function reasonOf(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
-  // The binary has no permission for everything, which the runtime wants for these directories.
-  if (error instanceof Deno.errors.NotCapable && message.startsWith("Requires all access")) {
-    return "files in /dev, /proc and /sys cannot be used; choose another directory";
-  }
-  return message.replace(/ \(os error \d+\)(?:: .*)?$/s, "");
 }

@@ -1,44 +1,79 @@
-/**
- * File ownership. Files that root creates in the directory of another user are given to that user.
- * Otherwise a service that runs as that user could not read them.
- */
+/** Who owns a file and who can access it. */
 
-import { lchownSync } from "node:fs";
-import { dirname } from "node:path";
+import type * as nodeFs from "node:fs";
+import type * as nodePath from "node:path";
+import type { Permissions } from "../base/mod.ts";
 
-/**
- * Runs `create`. What it creates at `path` and above is given to the owner of the existing parent.
- */
-export function createFor<T>(path: string, create: () => T): T {
-  if (Deno.uid() !== 0) return create();
-  const missing: string[] = [];
-  let there = path;
-  for (; !exists(there) && there !== dirname(there); there = dirname(there)) missing.push(there);
-  const made = create();
-  const { uid, gid } = Deno.statSync(there);
-  if (uid !== null && uid !== 0) missing.forEach((name) => give(name, uid, gid ?? uid));
-  return made;
-}
+export type Ownership = {
+  /**
+   * Runs `create`. If root does that, what it creates at `path` and above is given to the owner of the
+   * existing parent. Otherwise a service that runs as that user could not read it.
+   */
+  createFor<T>(path: string, create: () => T): T;
+  permissions(path: string): Permissions;
+};
 
-/** Whether the file belongs to this process's user or, for root, to the owner of its directory. */
-export function isOwn(path: string, uid: number | null): boolean {
-  const own = Deno.uid();
-  return uid === null || uid === own || (own === 0 && Deno.statSync(dirname(path)).uid === uid);
-}
+/** File threads run the text of this function, so it must not use other names of this module. */
+export function ownership(
+  fs: Pick<typeof nodeFs, "lchownSync">,
+  { dirname }: Pick<typeof nodePath, "dirname">,
+): Ownership {
+  const SET_GROUP_ID = 0o2000;
+  const GROUP_AND_OTHERS = 0o077;
 
-function exists(path: string): boolean {
-  try {
-    Deno.lstatSync(path);
-    return true;
-  } catch {
-    return false;
+  function createFor<T>(path: string, create: () => T): T {
+    if (Deno.uid() !== 0) return create();
+    const missing: string[] = [];
+    let there = path;
+    for (; !exists(there) && there !== dirname(there); there = dirname(there)) missing.push(there);
+    const made = create();
+    const { uid, gid } = Deno.statSync(there);
+    if (uid !== null && uid !== 0) missing.forEach((name) => give(name, uid, gid ?? uid));
+    return made;
   }
-}
 
-function give(path: string, uid: number, gid: number): void {
-  try {
-    lchownSync(path, uid, gid);
-  } catch {
-    // Some containers and network file systems do not allow this. The file then belongs to root.
+  function permissions(path: string): Permissions {
+    const { mode: bits, uid, gid, isFile } = Deno.statSync(path);
+    // On systems without permissions and owners, there is nothing to complain about.
+    const mode = (bits ?? 0o600) & 0o777;
+    const own = Deno.uid();
+    const isOwn = uid === null || uid === own ||
+      (own === 0 && Deno.statSync(dirname(path)).uid === uid);
+    if (!isFile || (isOwn && (mode & GROUP_AND_OTHERS) === 0)) return { mode, isOwn };
+    const directory = Deno.statSync(dirname(Deno.realPathSync(path)));
+    return {
+      mode,
+      isOwn,
+      isProvided: (uid === 0 && own !== 0) || isOnReadOnlyMount(path),
+      hasVolumeGroup: ((directory.mode ?? 0) & SET_GROUP_ID) !== 0 && directory.gid === gid,
+    };
   }
+
+  function isOnReadOnlyMount(path: string): boolean {
+    try {
+      Deno.openSync(path, { write: true }).close();
+      return false;
+    } catch (error) {
+      return (error as { code?: unknown }).code === "EROFS";
+    }
+  }
+
+  function exists(path: string): boolean {
+    try {
+      Deno.lstatSync(path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  function give(path: string, uid: number, gid: number): void {
+    try {
+      fs.lchownSync(path, uid, gid);
+    } catch {
+      // Some containers and network file systems do not allow this. The file then belongs to root.
+    }
+  }
+
+  return { createFor, permissions };
 }

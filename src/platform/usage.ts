@@ -18,20 +18,28 @@ export const systemProcess: Process = {
     };
   },
   returnMemory: () => returnMemory(systemProcess),
-  spareFiles(enough) {
-    if (Deno.build.os === "windows") return enough; // it has no limit
-    const opened: Deno.FsFile[] = [];
-    try {
-      // Opens files to find the limit, because reading it requires all permissions.
-      while (opened.length < enough) opened.push(Deno.openSync("/dev/null"));
-    } catch {
-      // The limit is reached.
-    } finally {
-      opened.forEach((file) => file.close());
-    }
-    return opened.length;
-  },
+  spareFiles: (enough) => tryFiles(enough).count,
 };
+
+/** Whether it is certain that this process cannot open `count` more files. */
+export function lacksFiles(count: number): boolean {
+  const error = tryFiles(count).error as { readonly code?: unknown } | undefined;
+  return error?.code === "EMFILE" || error?.code === "ENFILE";
+}
+
+/** Opens files to find the limit, because reading it requires all permissions. */
+function tryFiles(enough: number): { readonly count: number; readonly error?: unknown } {
+  if (Deno.build.os === "windows") return { count: enough }; // it has no limit
+  const opened: Deno.FsFile[] = [];
+  try {
+    while (opened.length < enough) opened.push(Deno.openSync("/dev/null"));
+    return { count: enough };
+  } catch (error) {
+    return { count: opened.length, error };
+  } finally {
+    opened.forEach((file) => file.close());
+  }
+}
 
 function countOpenFiles(): number | undefined {
   try {

@@ -32,6 +32,7 @@ type Parts = {
   readonly node: Node;
   readonly api: ClientApi;
   readonly keyRing: KeyRing | undefined;
+  readonly halt: { isPermanent: boolean };
 };
 
 export class KevaNode {
@@ -73,6 +74,7 @@ export class KevaNode {
     const authorised = keys?.source() ?? ok([]);
     if (!authorised.ok) return err({ reason: authorised.error });
     const halted = Promise.withResolvers<string>();
+    const halt = { isPermanent: false };
     const threads = clientThreadsOf(options, halted.resolve);
     const reserved = limits.openFilesReserved +
       (threads?.count ?? 0) * (limits.openFilesPerThread + limits.acceptedAtOnce) +
@@ -111,7 +113,10 @@ export class KevaNode {
       },
       storage: config.storage,
       ...backup && { backup },
-      onHalt: halted.resolve,
+      onHalt: (reason, permanence) => {
+        halt.isPermanent = permanence?.isPermanent ?? false;
+        halted.resolve(reason);
+      },
     });
     if (!started.ok) return started;
     const node = started.value;
@@ -132,7 +137,7 @@ export class KevaNode {
       api.value.inProcess.close();
       api.value.http?.close();
     });
-    return ok(new KevaNode({ config, node, api: api.value, keyRing }, halted.promise));
+    return ok(new KevaNode({ config, node, api: api.value, keyRing, halt }, halted.promise));
   }
 
   /** A client that uses only this node, without a connection, and may do everything. */
@@ -154,6 +159,11 @@ export class KevaNode {
   /** Whether this node considers itself the leader. */
   get leads(): boolean {
     return this.#parts.node.status().role === "leader";
+  }
+
+  /** After `done`: whether starting again cannot help, for example because the node was removed. */
+  get isHaltPermanent(): boolean {
+    return this.#parts.halt.isPermanent;
   }
 
   /** The members, as far as this node knows them. Undefined while it serves no clients. */

@@ -1,7 +1,14 @@
 /** The contract of the Disk port. */
 
 import assert from "node:assert/strict";
-import { bytesEqual, type Disk, DiskError, type DiskErrorCode } from "../../src/base/mod.ts";
+import {
+  bytesEqual,
+  type Disk,
+  DiskError,
+  type DiskErrorCode,
+  OutsideFiles,
+} from "../../src/base/mod.ts";
+import { systemClock } from "../../src/platform/mod.ts";
 import { BulkWriter } from "../../src/storage/mod.ts";
 
 /** A disk and an empty folder on it. */
@@ -68,6 +75,44 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     writer.close();
     file.close();
     assert.ok(bytesEqual(disk.read(`${root}/a`, large.length), large));
+  });
+
+  test("OutsideFiles writes, lists, renames and removes the disk's files", async (disk, root) => {
+    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const file = await files.open(`${root}/b`, "create");
+    await file.append(bytes(1, 2));
+    await file.append(bytes(9, 3).subarray(1));
+    await file.sync();
+    await file.close();
+    await assert.rejects(file.size(), { code: "io" });
+    await assert.rejects(files.open(`${root}/b`, "create"), { code: "exists" });
+    await files.rename(`${root}/b`, `${root}/a`);
+    await files.syncDirectory(root);
+    assert.deepEqual(disk.read(`${root}/a`, 3), bytes(1, 2, 3));
+    assert.deepEqual(await files.permissions(`${root}/a`), { mode: 0o600, isOwn: true });
+    assert.deepEqual(await files.list(root), ["a"]);
+    assert.deepEqual(await files.list(`${root}/none`), []);
+    assert.equal(await files.exists(`${root}/a`), true);
+    await files.remove(`${root}/a`);
+    await files.remove(`${root}/a`);
+    assert.equal(await files.exists(`${root}/a`), false);
+  });
+
+  test("OutsideFiles reads whole files up to a bound, and parts", async (disk, root) => {
+    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const large = new Uint8Array(100_001).map((_, at) => at % 251);
+    const written = disk.open(`${root}/a`, "create");
+    written.writeAt(0, large);
+    written.close();
+    assert.ok(bytesEqual(await files.read(`${root}/a`, large.length), large));
+    await assert.rejects(files.read(`${root}/a`, large.length - 1), { code: "io" });
+    await assert.rejects(files.read(`${root}/b`, 1), { code: "missing" });
+    await assert.rejects(files.open(`${root}/b`, "read"), { code: "missing" });
+    const file = await files.open(`${root}/a`, "read");
+    assert.equal(await file.size(), large.length);
+    assert.deepEqual([...await file.readAt(99_999, 5)], [...large.subarray(99_999)]);
+    assert.deepEqual([...await file.readAt(1, 2)], [1, 2]);
+    await file.close();
   });
 
   test("truncate() cuts, and zeros what is written beyond again", (disk, root) => {

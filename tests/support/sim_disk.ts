@@ -7,6 +7,8 @@
  */
 
 import {
+  asBackground,
+  assert,
   type Disk,
   DiskError,
   type DiskErrorCode,
@@ -50,6 +52,8 @@ type NameChange = {
   readonly folder: string;
 };
 
+type Hang = { readonly path: string; readonly ended: Promise<void> };
+
 export class SimDisk implements Disk {
   readonly faults: DiskFaults = {
     capacityBytes: Infinity,
@@ -64,6 +68,15 @@ export class SimDisk implements Disk {
   onOperation: (() => void) | undefined;
   /** Reports a completed sync to its caller. The simulator replaces this to add delays. */
   schedule: (complete: () => void) => void = (complete) => complete();
+  readonly background = asBackground(this, async (path) => {
+    for (let hang; (hang = this.#hangAt(path)) !== undefined;) {
+      this.#hangingCalls++;
+      await hang.ended;
+      this.#hangingCalls--;
+    }
+  });
+  readonly #hangs = new Set<Hang>();
+  #hangingCalls = 0;
   #operationCount = 0;
   #syncCount = 0;
   readonly #syncsByPath = new Map<string, number>();
@@ -86,6 +99,24 @@ export class SimDisk implements Disk {
 
   syncsOf(path: string): number {
     return this.#syncsByPath.get(normal(path)) ?? 0;
+  }
+
+  /**
+   * The file or directory at `path` hangs until the returned function is called. Calls of `background`
+   * wait for that. Any other call fails an assertion, because it would block the event loop.
+   */
+  hang(path: string): () => void {
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const hang = { path: normal(path), ended };
+    this.#hangs.add(hang);
+    return () => {
+      this.#hangs.delete(hang);
+      resolve();
+    };
+  }
+
+  get hangingCalls(): number {
+    return this.#hangingCalls;
   }
 
   /** Delays all syncs until `releaseSyncs`. */
@@ -165,6 +196,7 @@ export class SimDisk implements Disk {
   }
 
   list(path: string): string[] {
+    this.#expectAnswer(path);
     const folder = normal(path);
     const node = this.#nodes.get(folder);
     if (node === undefined && folder !== "") return [];
@@ -176,6 +208,7 @@ export class SimDisk implements Disk {
   }
 
   exists(path: string): boolean {
+    this.#expectAnswer(path);
     return normal(path) === "" || this.#nodes.has(normal(path));
   }
 
@@ -201,6 +234,7 @@ export class SimDisk implements Disk {
   }
 
   remove(path: string): void {
+    this.#expectAnswer(path);
     if (!this.#nodes.has(normal(path))) return;
     this.#operation("remove", path);
     this.#change([[path, undefined]]);
@@ -244,6 +278,7 @@ export class SimDisk implements Disk {
   #handle(path: string, inode: SimInode): DiskFile {
     let open = true;
     const use = (operation: string): SimInode => {
+      this.#expectAnswer(path);
       if (!open) throw new DiskError("io", path, operation, "the file is closed");
       return inode;
     };
@@ -296,6 +331,7 @@ export class SimDisk implements Disk {
   }
 
   #operation(kind: string, path: string, more: { offset?: number; lengthBytes?: number } = {}) {
+    this.#expectAnswer(path);
     this.onOperation?.();
     const number = ++this.#operationCount;
     if (this.recording) this.operations.push({ number, kind, path, ...more });
@@ -306,7 +342,17 @@ export class SimDisk implements Disk {
     if (number >= this.faults.powerOffAt) throw new DiskError("io", path, operation, "power off");
   }
 
+  #hangAt(path: string): Hang | undefined {
+    if (this.#hangs.size === 0) return undefined;
+    return [...this.#hangs].find((hang) => `${normal(path)}/`.startsWith(`${hang.path}/`));
+  }
+
+  #expectAnswer(path: string): void {
+    assert(this.#hangAt(path) === undefined, "no blocking call is made to a file that hangs");
+  }
+
   #file(path: string, operation: string): SimInode {
+    this.#expectAnswer(path);
     const node = this.#nodes.get(normal(path));
     if (node instanceof SimInode) return node;
     const code: DiskErrorCode = node === undefined ? "missing" : "io";

@@ -168,7 +168,7 @@ export class Members {
     book.store();
     if (book.removal !== null) {
       this.#haltAt = Math.min(this.#haltAt, clock.now() + FAREWELL_MS);
-      if (clock.now() >= this.#haltAt) halt(book.removal);
+      if (clock.now() >= this.#haltAt) halt(book.removal, { isPermanent: true });
       return;
     }
     this.#reconciler.tick();

@@ -23,6 +23,6 @@ export type MemberParts = {
   readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
   /** Calls `act`, which changes Raft, and schedules a turn. */
   readonly input: (act: () => void) => void;
-  readonly halt: (reason: string) => void;
+  readonly halt: NodeOptions["onHalt"];
   readonly isStopped: () => boolean;
 };

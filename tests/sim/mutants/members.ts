@@ -46,7 +46,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "member-removed-node-continues",
     story: "A removed node does not end its process.",
     ...of("node/members/members.ts"),
-    find: "if (clock.now() >= this.#haltAt) halt(book.removal);",
+    find: "if (clock.now() >= this.#haltAt) halt(book.removal, { isPermanent: true });",
     replace: "",
   },
   {

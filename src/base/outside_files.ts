@@ -1,0 +1,152 @@
+/**
+ * The only way in which a running node reaches files outside of its data directory. They may be on a
+ * share that hangs, so no call blocks, and each one ends after a time limit.
+ *
+ * The system cannot cancel a call that hangs. Until it has ended, all further calls of the same object
+ * fail at once, so that they do not pile up. Each user has its own object, and keeps it.
+ */
+
+import {
+  type BackgroundDisk,
+  type BackgroundFile,
+  type Clock,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type Permissions,
+} from "./ports.ts";
+
+/** A call did not end in time. It may still take effect. */
+class HangError extends DiskError {
+  /** Resolves when the call that hangs has ended. */
+  readonly ended: Promise<void>;
+
+  constructor(path: string, operation: string, ended: Promise<void>) {
+    super("io", path, operation, "its file system does not answer");
+    this.ended = ended;
+  }
+}
+
+export type OutsidePorts = { readonly disk: Disk; readonly clock: Pick<Clock, "after"> };
+
+/** Long enough for a disk to spin up, or for a share to be mounted on demand. */
+const PATIENCE_MS = 15_000;
+/** Some file systems send all data only when a file is synced or closed. */
+const FLUSH_PATIENCE_FACTOR = 8;
+
+/** Its calls reject with DiskError, which is a {@link HangError} after the time limit. */
+export class OutsideFiles implements BackgroundDisk {
+  readonly #disk: BackgroundDisk;
+  readonly #clock: OutsidePorts["clock"];
+  readonly #patienceMs: number;
+  #hanging: Promise<void> | null = null;
+
+  constructor({ disk, clock }: OutsidePorts, patienceMs = PATIENCE_MS) {
+    this.#disk = disk.background ?? asBackground(disk);
+    this.#clock = clock;
+    this.#patienceMs = patienceMs;
+  }
+
+  read(path: string, sizeBytesMax: number): Promise<Uint8Array> {
+    return this.#call({ path, operation: "read" }, () => this.#disk.read(path, sizeBytesMax));
+  }
+
+  list(path: string): Promise<string[]> {
+    return this.#call({ path, operation: "list" }, () => this.#disk.list(path));
+  }
+
+  exists(path: string): Promise<boolean> {
+    return this.#call({ path, operation: "stat" }, () => this.#disk.exists(path));
+  }
+
+  permissions(path: string): Promise<Permissions> {
+    return this.#call({ path, operation: "stat" }, () => this.#disk.permissions(path));
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#call({ path: from, operation: "rename" }, () => this.#disk.rename(from, to));
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#call({ path, operation: "remove" }, () => this.#disk.remove(path));
+  }
+
+  syncDirectory(path: string): Promise<void> {
+    const call = { path, operation: "sync directory", isFlush: true };
+    return this.#call(call, () => this.#disk.syncDirectory(path));
+  }
+
+  async open(path: string, mode: "read" | "create"): Promise<BackgroundFile> {
+    let opening: Promise<BackgroundFile> | undefined;
+    try {
+      const open = () => opening = this.#disk.open(path, mode);
+      return this.#limited(path, await this.#call({ path, operation: "open" }, open));
+    } catch (error) {
+      opening?.then((late) => late.close()).catch(() => {});
+      throw error;
+    }
+  }
+
+  #limited(path: string, file: BackgroundFile): BackgroundFile {
+    return {
+      readAt: (offset, lengthBytes) =>
+        this.#call({ path, operation: "read" }, () => file.readAt(offset, lengthBytes)),
+      append: (bytes) => this.#call({ path, operation: "write" }, () => file.append(bytes)),
+      size: () => this.#call({ path, operation: "stat" }, () => file.size()),
+      sync: () => this.#call({ path, operation: "sync", isFlush: true }, () => file.sync()),
+      close: async () => {
+        if (this.#hanging !== null) this.#hanging.then(() => file.close()).catch(() => {});
+        else await this.#call({ path, operation: "close", isFlush: true }, () => file.close());
+      },
+    };
+  }
+
+  #call<T>({ path, operation, isFlush }: Call, run: () => Promise<T>): Promise<T> {
+    if (this.#hanging !== null) {
+      return Promise.reject(new HangError(path, operation, this.#hanging));
+    }
+    return new Promise((resolve, reject) => {
+      const answered = run().then(resolve, reject);
+      const patienceMs = this.#patienceMs * (isFlush ? FLUSH_PATIENCE_FACTOR : 1);
+      const timer = this.#clock.after(patienceMs, () => {
+        this.#hanging ??= answered.then(() => void (this.#hanging = null));
+        reject(new HangError(path, operation, this.#hanging));
+      });
+      void answered.then(() => timer.cancel());
+    });
+  }
+}
+
+type Call = { readonly path: string; readonly operation: string; readonly isFlush?: boolean };
+
+/** For disks that never block, such as those in memory. Each call first waits for `before`. */
+export function asBackground(
+  disk: Disk,
+  before: (path: string) => Promise<void> = () => Promise.resolve(),
+): BackgroundDisk {
+  return {
+    open: (path, mode) =>
+      before(path).then(() => fileAsBackground(disk.open(path, mode), () => before(path))),
+    read: (path, sizeBytesMax) => before(path).then(() => disk.read(path, sizeBytesMax)),
+    list: (path) => before(path).then(() => disk.list(path)),
+    exists: (path) => before(path).then(() => disk.exists(path)),
+    permissions: (path) => before(path).then(() => disk.permissions(path)),
+    rename: (from, to) => before(from).then(() => disk.rename(from, to)),
+    remove: (path) => before(path).then(() => disk.remove(path)),
+    syncDirectory: (path) => before(path).then(() => disk.syncDirectory(path)),
+  };
+}
+
+function fileAsBackground(file: DiskFile, before: () => Promise<void>): BackgroundFile {
+  return {
+    async readAt(offset, lengthBytes): Promise<Uint8Array> {
+      await before();
+      const buffer = new Uint8Array(lengthBytes);
+      return buffer.subarray(0, file.readAt(offset, buffer));
+    },
+    append: (bytes) => before().then(() => file.writeAt(file.size(), bytes)),
+    size: () => before().then(() => file.size()),
+    sync: () => before().then(() => file.sync()),
+    close: () => before().then(() => file.close()),
+  };
+}
