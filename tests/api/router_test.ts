@@ -51,6 +51,10 @@ Deno.test("Router.handle() returns 500 for an exception, and only logs its messa
       ["GET", "/livez", "none"],
       ["GET", "/v1/storage/key/a", "none"],
       ["PUT", "/v1/storage/key/a", "unknown"],
+      ["GET", "/v1/tokens", "none"],
+      ["POST", "/v1/tokens", "unknown"],
+      ["DELETE", "/v1/members", "unknown"],
+      ["POST", "/v1/upgrade/finish", "unknown"],
     ] as const
   ) {
     const answer = await router.handle(to(method, path));
@@ -58,7 +62,7 @@ Deno.test("Router.handle() returns 500 for an exception, and only logs its messa
     assert.match(answer.body as string, new RegExp(`"effect":"${effect}"`));
     assert.doesNotMatch(answer.body as string, /secret/);
   }
-  assert.equal(lines.length, 3);
+  assert.equal(lines.length, 7);
   assert.match(lines[0] as string, /secret/);
 });
 

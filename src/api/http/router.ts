@@ -151,13 +151,17 @@ export class Router {
     const reason = error instanceof Error ? error.message : String(error);
     this.#options.log.error("request failed", { method: route.method, path: route.path, reason });
     if (error instanceof AssertionError) throw error;
-    const effect = route.permission === "write" ? "unknown" : "none";
     return problemOf(route, {
       code: "internal",
-      effect,
+      effect: mayChange(route) ? "unknown" : "none",
       detail: "The log of the node has the reason.",
     });
   }
+}
+
+/** The method alone does not tell, because gRPC also reads with POST. */
+function mayChange({ method, permission }: Endpoint): boolean {
+  return permission === "write" || (permission === "admin" && method !== "GET");
 }
 
 function problemOf(route: Endpoint, error: HttpError): Response {
