@@ -59,7 +59,9 @@ export interface Replica {
   readonly hasJoined: boolean;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
-   * `Clock.now()`. Never rejects. The bytes in `command` are copied before this method returns.
+   * `Clock.now()`. Never rejects. The bytes in `command` must not change until the promise has
+   * settled, because a long command is copied over several turns. A value with `valueRoomBytes` may
+   * not be copied at all, and must never change.
    */
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /**
