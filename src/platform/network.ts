@@ -39,6 +39,8 @@ const NODE_NAMES: Readonly<Record<string, string>> = {
   EACCES: "PermissionDenied",
 };
 
+const ACCEPT_RETRY_MS = 500;
+
 export const network: Network = {
   listen,
   dial: (address, timeoutMs) =>
@@ -60,14 +62,10 @@ async function listen(
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     accept(new SocketConnection(socket, remoteOf(socket)));
   });
-  return {
-    address: await listenOn(server, address),
-    close: () => void server.close(),
-  };
+  return await listenOn(server, address);
 }
 
-/** Resolves with the address on which the server listens. */
-export async function listenOn(server: Server, address: ListenAddress): Promise<Address> {
+export async function listenOn(server: Server, address: ListenAddress): Promise<Listener> {
   await mapErrors(address, () =>
     new Promise<void>((resolve, reject) => {
       server.once("error", reject);
@@ -75,8 +73,30 @@ export async function listenOn(server: Server, address: ListenAddress): Promise<
       server.listen({ host, port, reusePort }, () => resolve());
     }));
   server.on("error", () => {}); // an error of one connection must not end the process
+  const retries = setInterval(() => retryAccept(server), ACCEPT_RETRY_MS);
   const bound = server.address() as { address: string; port: number };
-  return { host: bound.address, port: bound.port };
+  return {
+    address: { host: bound.address, port: bound.port },
+    close: () => {
+      clearInterval(retries);
+      server.close();
+    },
+  };
+}
+
+/** The part of a server's handle in the runtime that `retryAccept` needs. */
+type ListeningHandle = { onread?: () => void; readStart?(): number; readStop?(): number };
+
+/**
+ * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, this runtime reports nothing
+ * and never looks at the listening socket again. It does look at a socket that starts to read. Unlike
+ * listening anew, that keeps the port and the connections that wait, and needs no file descriptor.
+ */
+function retryAccept(server: Server): void {
+  const { _handle: handle } = server as Server & { _handle: ListeningHandle };
+  handle.onread ??= () => {}; // it refuses to start without one
+  handle.readStart?.();
+  handle.readStop?.();
 }
 
 async function dial(address: Address, timeoutMs: number): Promise<Connection> {

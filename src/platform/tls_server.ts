@@ -44,11 +44,12 @@ export async function listenTls(
   const server = createServer(options, (socket) => encrypted(socket, remoteOf(socket)));
   server.on("connection", (socket) => handshakes.add(socket));
   server.on("tlsClientError", () => {}); // the "close" event follows
+  const listener = await listenOn(server, address);
   return {
-    address: await listenOn(server, address),
+    address: listener.address,
     use: (next) => server.setSecureContext({ ...next, ...VERSION }),
     close: () => {
-      server.close();
+      listener.close();
       handshakes.close();
     },
   };
