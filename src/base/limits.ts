@@ -265,8 +265,14 @@ export const limits = {
   streamsPerConnectionMax: 512,
   streamsPerConnectionMin: 16,
   streamsMax: 8_192,
-  /** Streams of a connection whose windows allow more than 64 KiB. Further long bodies wait. */
-  longBodiesPerConnectionMax: 8,
+  /**
+   * Streams whose windows allow more than 64 KiB: as many as could fill this share of
+   * `bodyBytesInFlightMax`, and always a few on each connection. Further long bodies wait, unless
+   * half of those with a window have been silent for `bodyStallMs`.
+   */
+  longBodiesShare: 0.25,
+  longBodiesPerConnectionMin: 8,
+  bodyStallMs: 400,
   /** Responses over HTTP/2 that wait for their clients. More: the largest ones are reset. */
   unsentBytesMax: 128 * MIB,
   /** An encoded header block with its continuations. More: GOAWAY. */
@@ -288,8 +294,8 @@ export const limits = {
    */
   fileThreadsMax: 12,
   /**
-   * The runtime accepts so many connections before a thread can refuse one. If it runs out of file
-   * descriptors meanwhile, that listener never accepts again, so they are reserved for each thread.
+   * The runtime accepts so many connections before a thread can refuse one. Their file descriptors
+   * are reserved for each thread, because the log could find none meanwhile.
    */
   acceptedAtOnce: 128,
   /**

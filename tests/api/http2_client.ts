@@ -80,6 +80,14 @@ export class Http2Client {
     return answer;
   }
 
+  trailers(answer: Answer, fields: Answer["fields"], flags: number = Flag.endStream): Answer {
+    const { stream } = answer;
+    this.frames.begin({ type: FrameType.headers, flags: Flag.endHeaders | flags, stream });
+    for (const [name, value] of Object.entries(fields)) writeField(this.frames, name, value);
+    this.frames.end();
+    return answer;
+  }
+
   async ask(line: string, sent: Sent = {}): Promise<Answer> {
     const answer = this.begin(line, sent);
     await this.wait();

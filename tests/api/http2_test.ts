@@ -11,9 +11,12 @@ import {
   STREAM_ID_MAX,
   WINDOW_MAX,
 } from "../../src/api/http2/frames.ts";
-import { limits } from "../../src/base/mod.ts";
+import { httpLimits } from "../../src/api/http/limits.ts";
+import { Http2Request } from "../../src/api/http2/request.ts";
+import { Codec } from "../../src/api/threads/codec.ts";
+import { ByteReader, ByteWriter, concat, limits } from "../../src/base/mod.ts";
 import { until } from "../support/wait.ts";
-import { Http2Client, http2Test } from "./http2_client.ts";
+import { Http2Client, http2Test, writeRequest } from "./http2_client.ts";
 import { gate, Harness, item, request, statuses } from "./support.ts";
 
 const KEY = "/v1/storage/key/a";
@@ -59,20 +62,117 @@ http2Test("HTTP/2: refused requests leave the connection usable", {
       ["targetTooLong", { ":path": KEY.repeat(4) }],
       ["badTarget", { ":path": "/a b" }],
       ["headersTooLarge", { "x": "x".repeat(200) }],
-      ["malformedRequest", { "Upper": "case" }],
-      ["malformedRequest", { "transfer-encoding": "chunked" }],
-      ["malformedRequest", { ":status": "200" }],
-      ["malformedRequest", { "content-length": "2" }],
       ["expectationFailed", { "expect": "more" }],
       ["valueTooLarge", { "content-length": "999999999999" }],
       ["valueTooLarge", {}, "v".repeat(1_025)],
       ["valueTooLarge", {}, "v".repeat(40_000)],
     ] as const
-  ) assert.equal(JSON.parse((await client.ask(`PUT ${KEY}`, { headers, body })).body).code, code);
+  ) {
+    const answer = await client.ask(`PUT ${KEY}`, { headers, body });
+    assert.deepEqual([JSON.parse(answer.body).code, answer.isComplete], [code, true]);
+  }
   assert.equal(replica.commands.length, 0);
   await client.ask(`PUT ${KEY}`, { body: "v".repeat(1_024) });
   const { fields, body, isComplete } = await client.ask(`HEAD ${KEY}`);
   assert.deepEqual([fields["content-length"], body, isComplete], ["1024", "", true]);
+});
+
+http2Test(
+  "HTTP/2: a malformed request gets 400 and PROTOCOL_ERROR",
+  {},
+  async (client, { replica }) => {
+    const put = (headers: Record<string, string>, more = {}) =>
+      client.begin(`PUT ${KEY}`, { headers, body: "value", ...more });
+    const withTrailers = (fields: Record<string, string>, flags?: number) =>
+      client.trailers(put({}, { isOpen: true }), fields, flags);
+    const answers = [
+      put({ "Upper": "case" }),
+      put({ "transfer-encoding": "chunked" }),
+      put({ "te": "gzip" }),
+      put({ "x": " space" }),
+      put({ ":status": "200" }),
+      put({ ":path": "" }),
+      put({ ":path": "v1" }),
+      put({ ":scheme": "" }),
+      put({ ":scheme": "http://" }),
+      put({ ":authority": "user@n1" }),
+      put({ "content-length": "6" }),
+      put({ "content-length": "4" }, { isOpen: true }),
+      put({ "content-length": "1" }, { body: "" }),
+      withTrailers({ ":method": "GET" }),
+      withTrailers({ "Upper": "case" }),
+      withTrailers({ "connection": "close" }),
+      withTrailers({ "x": "y" }, 0),
+    ];
+    const head = client.begin(`HEAD ${KEY}`, { headers: { "content-length": "1" } });
+    await client.wait();
+    for (const { stream, fields, reset, isComplete } of [...answers, head]) {
+      assert.deepEqual(
+        [fields[":status"], reset, isComplete],
+        ["400", Code.protocol, false],
+        `${stream}`,
+      );
+    }
+    assert.ok(answers.every(({ body }) => JSON.parse(body).code === "malformedRequest"));
+    assert.equal(replica.commands.length, 0);
+    const valid = [withTrailers({ "x": "y" }), put({ "te": "Trailers" })];
+    const tunnel = client.begin("CONNECT", { isOpen: true });
+    await client.wait();
+    assert.deepEqual([...valid, tunnel].map(({ fields }) => fields[":status"]), [
+      "200",
+      "200",
+      "405",
+    ]);
+  },
+);
+
+http2Test("HTTP/2: an empty :authority names no host, unless Host does", {}, async (client) => {
+  const status = async (more = {}) =>
+    (await client.ask("GET /livez", { headers: { ":authority": "", ...more } })).fields[":status"];
+  assert.deepEqual(
+    [await status(), await status({ host: "n1" }), await status({ host: "other.example" })],
+    ["200", "200", "421"],
+  );
+});
+
+Deno.test("HTTP/2: cookies are joined with semicolons, also for the main thread", () => {
+  const fields = [["cookie", "a=1"], ["accept", "x"], ["cookie", "b=2"], ["accept", "y"]] as const;
+  const request = new Http2Request(fields, httpLimits(1, {}), {});
+  const writer = new ByteWriter();
+  new Codec().writeRequest(writer, request);
+  for (const one of [request, new Codec().readRequest(new ByteReader(concat(writer.pieces())))]) {
+    assert.deepEqual([one.header("cookie"), one.header("accept")], ["a=1; b=2", "x, y"]);
+  }
+});
+
+for (const [kind, stream] of [["used", 1], ["skipped", 3]] as const) {
+  http2Test(
+    `HTTP/2: GOAWAY after a request with a ${kind} number`,
+    {},
+    async (client, { replica }) => {
+      await client.ask("GET /livez");
+      writeRequest(client.frames, { stream: 5, line: "GET /livez" });
+      writeRequest(client.frames, { stream, line: `DELETE ${KEY}` });
+      await client.wait();
+      assert.deepEqual(client.goAways, [{ last: 5, code: Code.protocol }]);
+      assert.equal(replica.commands.length, 0);
+    },
+  );
+}
+
+http2Test("HTTP/2: trailers of a stream that was reset are ignored", {}, async (client) => {
+  const refused = await client.ask("PUT /nowhere", { isOpen: true });
+  await client.wait(limits.lingerTimeoutMs + 500);
+  assert.equal(refused.reset, Code.none);
+  client.trailers(refused, { "x": "y" });
+  assert.ok((await client.ask("GET /livez")).isComplete);
+});
+
+http2Test("HTTP/2: GOAWAY after a window for a stream with an even number", {}, async (client) => {
+  times(2, () => client.begin("GET /livez"));
+  client.frames.windowUpdate(2, 1);
+  await client.wait();
+  assert.deepEqual(client.goAways, [{ last: 3, code: Code.protocol }]);
 });
 
 http2Test(
@@ -98,28 +198,6 @@ http2Test(
     assert.ok((await client.ask("GET /livez")).isComplete);
     await client.wait(limits.bodyTimeoutMs + 500);
     assert.equal(answer.reset, Code.cancel);
-  },
-);
-
-http2Test(
-  "HTTP/2: long bodies get their windows in turn, and slow ones time out",
-  LARGE,
-  async (client) => {
-    const put = (length: number) =>
-      client.begin(`PUT ${KEY}`, { body: "v".repeat(length), isOpen: true });
-    const first = times(limits.longBodiesPerConnectionMax, () => put(65_535));
-    const [waiting, excessive] = [put(65_535), put(65_536)];
-    await client.wait();
-    assert.ok(first.every(({ granted }) => granted > LARGE.valueBytesMax));
-    assert.deepEqual([waiting.granted, excessive.reset], [0, Code.flowControl]);
-    await client.wait(limits.bodyTimeoutMs + 500);
-    assert.ok(first.every(({ fields }) => fields[":status"] === "408"));
-    client.frames.frame(
-      { type: FrameType.data, flags: Flag.endStream, stream: waiting.stream },
-      PING,
-    );
-    await client.wait();
-    assert.equal(waiting.fields[":status"], "200");
   },
 );
 

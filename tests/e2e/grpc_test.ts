@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { until } from "../support/wait.ts";
-import { clusterTest } from "./support/cluster.ts";
+import { clusterTest, freePorts } from "./support/cluster.ts";
 import { forNode } from "./support/node_program.ts";
-import { isInstalled, printed } from "./support/process.ts";
+import { isInstalled, printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
 const PYTHON = "/usr/bin/python3";
@@ -111,6 +111,37 @@ clusterTest("HTTP/2: curl and h2load", {
   ) {
     const report = await printed("h2load", { args: ["-c4", "-m100", `-n${count}`, ...more] });
     assert.match(report, new RegExp(`${count} succeeded, 0 failed`));
+  }
+});
+
+clusterTest("HTTP/2: many long writes at once, directly and through HAProxy", {
+  nodes: 1,
+  settings: "[limits]\nrequest_timeout_ms = 60000\n",
+  alsoWithThreads: true,
+  ignore: !await isInstalled("nghttp2-client", ["h2load", "--version"]) ||
+    !await isInstalled("haproxy", ["haproxy", "-v"]),
+}, async ({ cluster }) => {
+  await cluster.start();
+  const [{ endpoint }, cwd] = [cluster.node("n1"), cluster.directory];
+  const front = `127.0.0.1:${freePorts(1)}`;
+  Deno.writeTextFileSync(
+    `${cwd}/haproxy.cfg`,
+    `global\n maxconn 100\nlisten keva\n mode http\n timeout connect 60s\n timeout client 60s\n` +
+      ` timeout server 60s\n bind ${front}\n server n1 ${endpoint} proto h2\n`,
+  );
+  const write = async (host: string, count: number, bytes: number) => {
+    Deno.writeFileSync(`${cwd}/value`, new Uint8Array(bytes));
+    const url = `http://${host}/v1/storage/key/long`;
+    const args = [`-m${count}`, `-n${count}`, "-H:method:PUT", "-dvalue", url];
+    assert.match(await printed("h2load", { args, cwd }), new RegExp(`${count} 2xx`));
+  };
+  const proxy = new RunningProcess("haproxy", { args: ["-db", "-f", "haproxy.cfg"], cwd });
+  try {
+    await until("HAProxy", async () => (await cluster.keva(["status", "-e", front])).code === 0);
+    for (const count of [9, 90]) await write(front, count, 300_000);
+    await write(endpoint, 160, 1_000_000); // more than the memory for bodies
+  } finally {
+    await proxy.kill();
   }
 });
 

@@ -115,7 +115,11 @@ function optionsOf(request: Request): Reply<RequestOptions> {
   const timeout = request.header("grpc-timeout");
   if (timeout === null) return ok({});
   const [, count, unit = ""] = /^(\d{1,8})([HMSmun])$/.exec(timeout) ?? [];
-  if (count === undefined) return err(refusal("malformedRequest", "grpc-timeout is no duration."));
+  if (count === undefined) {
+    return err(
+      refusal("malformedRequest", "grpc-timeout must be a number and a unit, such as 5S."),
+    );
+  }
   return ok({ timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
 }
 

@@ -23,6 +23,7 @@ import {
   tokenEnd,
 } from "./ascii.ts";
 import type { Hosts } from "./hosts.ts";
+import { joinValues } from "./request.ts";
 
 export type HeadLimits = {
   readonly targetBytesMax: number;
@@ -134,7 +135,7 @@ export class HeadParser {
       if (!equalsIgnoreCase(bytes, nameStart, nameEnd, name)) continue;
       const valueStart = start + (this.#fields[at + 2] as number);
       const value = latin1Text(bytes, valueStart, start + (this.#fields[at + 3] as number));
-      found = found === null ? value : `${found}, ${value}`;
+      found = joinValues(name, found, value);
     }
     return found;
   }

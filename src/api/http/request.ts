@@ -30,3 +30,8 @@ export interface ArrivingRequest extends Request {
   /** Writes the length of the rest, then each name and value after its length. Lengths are u32. */
   writeHeaders(writer: ByteWriter): void;
 }
+
+/** Adds the value of a repeated header. Clients of HTTP/2 send each cookie as a header of its own. */
+export function joinValues(name: string, earlier: string | null, value: string): string {
+  return earlier === null ? value : `${earlier}${name === "cookie" ? ";" : ","} ${value}`;
+}

@@ -8,12 +8,15 @@ type Holder = { resetLargestResponse(): void };
 export type SharedBudget = {
   readonly threads: number;
   readonly streams: BigInt64Array;
+  readonly longBodies: BigInt64Array;
   readonly unsentBytes: BigInt64Array;
 };
 
 export class Http2Budget {
   /** Open streams. */
   readonly streams: Count;
+  /** Streams that have the window for a long body. */
+  readonly longBodies: Count;
   readonly #unsentBytesMax: number;
   readonly #unsent = new Map<Holder, number>();
   readonly #threads: number;
@@ -23,6 +26,7 @@ export class Http2Budget {
 
   constructor(unsentBytesMax: number, shared?: SharedBudget) {
     this.streams = new Count(shared?.streams);
+    this.longBodies = new Count(shared?.longBodies);
     this.#unsentBytes = new Count(shared?.unsentBytes);
     this.#threads = shared?.threads ?? 1;
     this.#unsentBytesMax = unsentBytesMax;

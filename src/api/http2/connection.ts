@@ -24,12 +24,14 @@ import {
   WINDOW_MAX,
 } from "./frames.ts";
 import { HpackDecoder } from "./hpack.ts";
+import type { Field } from "./hpack_tables.ts";
 import { Http2Request } from "./request.ts";
 import { Sender } from "./sender.ts";
 import { Stream, type StreamOwner } from "./stream.ts";
 import { Turns } from "./turns.ts";
+import { Uploads } from "./uploads.ts";
 
-/** The windows of the streams limit the memory, so this one only has to be large enough. */
+/** `Uploads` and `BodyMemory` limit the memory, so this window only has to be large enough. */
 const RECEIVE_WINDOW = 16 * 1024 * 1024;
 /** A client may answer each frame of a response with a ping and two window updates. */
 const CONTROL_FRAMES_PER_ANSWER = 3;
@@ -47,10 +49,7 @@ export class Http2Connection implements StreamOwner {
   readonly context: ServerContext;
   readonly sender: Sender;
   readonly handlers: Turns<Stream>;
-  readonly uploads = new Turns<Stream>(
-    limits.longBodiesPerConnectionMax,
-    (one) => one.allowLongBody(),
-  );
+  readonly uploads: Uploads;
   initialWindow = WINDOW_DEFAULT;
   readonly #connection: Connection;
   readonly #refused: Response | null;
@@ -79,6 +78,7 @@ export class Http2Connection implements StreamOwner {
     this.sender = new Sender(connection, context, () => this.close());
     // A rejection is a failed assertion. It is not handled, so that it ends the process.
     this.handlers = new Turns(limits.pipelinedRequestsMax, (stream) => void stream.handle());
+    this.uploads = new Uploads(context);
     this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
     this.#closeAt = refused === null ? Infinity : clock.now() + limits.lingerTimeoutMs;
   }
@@ -126,6 +126,7 @@ export class Http2Connection implements StreamOwner {
     }
     if (nowMs - this.#idleSince >= limits.idleTimeoutMs) return this.#finish();
     for (const stream of this.#streams.values()) stream.expire(nowMs);
+    this.uploads.review(nowMs);
     if (nowMs - this.#countedSince < 1_000) return;
     this.#countedSince = nowMs;
     this.#controlFrames = 0;
@@ -219,10 +220,7 @@ export class Http2Connection implements StreamOwner {
     const { stream: id, flags, payload } = frame;
     const fields = this.#hpack.decode(payload);
     if (!fields.ok) throw new ConnectionError(Code.compression, fields.error);
-    if (id <= this.#highestStream) {
-      this.#countControlFrame();
-      return this.#streams.get(id)?.receive(frame);
-    }
+    if (id <= this.#highestStream) return this.#takeTrailers(frame, fields.value);
     this.#highestStream = id;
     if (this.#phase === "finishing" || !this.#hasPlace()) {
       this.#countControlFrame();
@@ -236,6 +234,20 @@ export class Http2Connection implements StreamOwner {
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
     if (this.#phase === "open" && (draining || this.#refused !== null)) this.drain();
+  }
+
+  /**
+   * Trailers may have been on their way when their stream was reset. Any other block for a closed
+   * stream is a request with a used or skipped number (RFC 9113, section 5.1.1).
+   */
+  #takeTrailers({ stream: id, flags }: Frame, fields: readonly Field[]): void {
+    this.#countControlFrame();
+    const isLast = (flags & Flag.endStream) !== 0;
+    const stream = this.#streams.get(id);
+    if (stream !== undefined) return stream.receiveTrailers(fields, isLast);
+    if (isLast && !fields.some(([name]) => name.startsWith(":"))) return;
+    const reason = `a new stream needs a number above ${this.#highestStream}, not ${id}`;
+    throw new ConnectionError(Code.protocol, reason);
   }
 
   #hasPlace(): boolean {
@@ -254,7 +266,7 @@ export class Http2Connection implements StreamOwner {
       this.sender.frames.windowUpdate(0, this.#receivedBytes);
       this.#receivedBytes = 0;
     }
-    stream?.receive(frame);
+    stream?.receiveData(frame);
   }
 
   #takeSettings(payload: Uint8Array): void {
@@ -290,7 +302,7 @@ export class Http2Connection implements StreamOwner {
 
   /** Undefined if it is closed, which the client may not have known yet. */
   #streamOf({ stream }: Frame): Stream | undefined {
-    if (stream <= this.#highestStream) return this.#streams.get(stream);
+    if (stream % 2 === 1 && stream <= this.#highestStream) return this.#streams.get(stream);
     throw new ConnectionError(Code.protocol, `stream ${stream} was never opened`);
   }
 

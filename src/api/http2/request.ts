@@ -6,7 +6,7 @@
 import { type ByteWriter, type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
 import { isHost, isTarget } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { ArrivingRequest } from "../http/request.ts";
+import { type ArrivingRequest, joinValues } from "../http/request.ts";
 import type { RequestLimits } from "../http/request_reader.ts";
 import { quote } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
@@ -21,6 +21,7 @@ const HTTP1_ONLY = new Set([
 ]);
 const NAME = /^[-a-z0-9!#$%&'*+.^_`|~]+$/;
 const METHOD = /^[-\w!#$%&'*+.^`|~]{1,16}$/;
+const SCHEME = /^[a-z][-a-z0-9+.]*$/i;
 const WRONG_IN_VALUE = /[^\t -~\x80-\xff]|^[\t ]|[\t ]$/;
 /** What HTTP/1.1 needs for colon, space and line end. */
 const LINE_EXTRA_BYTES = 4;
@@ -46,7 +47,7 @@ export class Http2Request implements ArrivingRequest {
   ) {
     this.certified = connection.certified;
     this.isSecure = connection.alpn !== undefined;
-    this.error = refuseFields(fields, limits);
+    this.error = refuseFields(fields, limits, PSEUDO_HEADERS);
     if (this.error !== null) return;
     this.#fields = fields;
     this.error = this.#readTarget() ?? this.#refuseHost(limits) ?? this.#readLength(limits);
@@ -59,9 +60,9 @@ export class Http2Request implements ArrivingRequest {
   header(name: string): string | null {
     let found: string | null = null;
     for (const field of this.#fields) {
-      if (field[0] === name) found = found === null ? field[1] : `${found}, ${field[1]}`;
+      if (field[0] === name) found = joinValues(name, found, field[1]);
     }
-    return name === "host" ? this.header(":authority") ?? found : found;
+    return name === "host" ? this.header(":authority") || found : found;
   }
 
   writeHeaders(writer: ByteWriter): void {
@@ -74,14 +75,19 @@ export class Http2Request implements ArrivingRequest {
   }
 
   #readTarget(): HttpError | null {
-    const [method, path] = [this.header(":method") ?? "", this.header(":path")];
-    if (!METHOD.test(method) || path === null || this.header(":scheme") === null) {
+    const method = this.header(":method") ?? "";
+    // CONNECT has neither path nor scheme. The router refuses it.
+    const isConnect = method === "CONNECT";
+    const path = isConnect ? "/" : this.header(":path");
+    const hasScheme = isConnect || SCHEME.test(this.header(":scheme") ?? "");
+    if (!METHOD.test(method) || !path || !hasScheme) {
       return malformed("A request needs :method, :scheme and :path.");
     }
     this.method = method;
     const target = latin1Bytes(path);
     const isPath = path.startsWith("/") || (path === "*" && method === "OPTIONS");
-    if (!isPath || !isTarget(target, 0, target.length)) {
+    if (!isPath) return malformed(":path must begin with a slash.");
+    if (!isTarget(target, 0, target.length)) {
       return refusal(
         "badTarget",
         "A target is a path in visible ASCII without #; encode other bytes as %XX.",
@@ -93,10 +99,11 @@ export class Http2Request implements ArrivingRequest {
 
   #refuseHost({ hosts }: RequestLimits): HttpError | null {
     const name = this.header("host");
-    const host = latin1Bytes(name ?? "");
-    if (name === null || !isHost(host, 0, host.length)) {
-      return malformed(":authority is not a host and a port.");
-    }
+    // gRPC clients with a resolver of their own may name no host. The check protects against
+    // browsers, which always name one.
+    if (!name) return null;
+    const host = latin1Bytes(name);
+    if (!isHost(host, 0, host.length)) return malformed(":authority is not a host and a port.");
     if (hosts?.accepts(host, 0, host.length) !== false) return null;
     return refusal("hostUnknown", `The request asks for ${quote(name)}.`);
   }
@@ -115,8 +122,16 @@ export class Http2Request implements ArrivingRequest {
   }
 }
 
+export function refuseTrailers(fields: readonly Field[], limits: RequestLimits): HttpError | null {
+  return refuseFields(fields, limits, []);
+}
+
 /** Checks lengths before contents, because a short block can repeat a long field many times. */
-function refuseFields(fields: readonly Field[], limits: RequestLimits): HttpError | null {
+function refuseFields(
+  fields: readonly Field[],
+  limits: RequestLimits,
+  pseudoHeaders: readonly string[],
+): HttpError | null {
   const { targetBytesMax, headerBytesMax, headerFieldsMax } = limits;
   let pseudoSeen = 0, count = 0, bytes = 0;
   for (const { 0: name, 1: value } of fields) {
@@ -124,7 +139,7 @@ function refuseFields(fields: readonly Field[], limits: RequestLimits): HttpErro
     else if (value.length > targetBytesMax) {
       return refusal("targetTooLong", `A target has at most ${targetBytesMax} bytes.`);
     }
-    const pseudo = count === 0 ? PSEUDO_HEADERS.indexOf(name) : -1;
+    const pseudo = count === 0 ? pseudoHeaders.indexOf(name) : -1;
     if (pseudo < 0) count++;
     if (bytes > headerBytesMax || count > headerFieldsMax) {
       const detail =
@@ -134,7 +149,8 @@ function refuseFields(fields: readonly Field[], limits: RequestLimits): HttpErro
     if (pseudo >= 0) {
       if (pseudoSeen & 1 << pseudo) return malformed(`There is more than one ${name}.`);
       pseudoSeen |= 1 << pseudo;
-    } else if (!isAllowed(name, value)) {
+    }
+    if ((pseudo < 0 && !isAllowed(name, value)) || WRONG_IN_VALUE.test(value)) {
       return malformed(`The header ${quote(name)} is not valid in HTTP/2.`);
     }
   }
@@ -142,10 +158,10 @@ function refuseFields(fields: readonly Field[], limits: RequestLimits): HttpErro
 }
 
 function isAllowed(name: string, value: string): boolean {
-  if (name === "te") return value === "trailers";
-  return NAME.test(name) && !HTTP1_ONLY.has(name) && !WRONG_IN_VALUE.test(value);
+  if (name === "te") return value.toLowerCase() === "trailers";
+  return NAME.test(name) && !HTTP1_ONLY.has(name);
 }
 
-function malformed(detail: string): HttpError {
+export function malformed(detail: string): HttpError {
   return refusal("malformedRequest", detail);
 }

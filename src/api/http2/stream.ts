@@ -4,7 +4,9 @@
  * Invariants:
  * - a handler keeps its turn and the memory of its body until it has answered, even if the stream is
  *   reset. Otherwise a client could start any amount of work by resetting its streams;
- * - whenever the stream waits for the client, there is a deadline, which `expire` checks.
+ * - whenever the stream waits for the client, there is a deadline, which `expire` checks;
+ * - a malformed request reaches no handler. Its response says why, and ends with PROTOCOL_ERROR in
+ *   place of END_STREAM (RFC 9113, section 8.1.1).
  */
 
 import { AssertionError, EMPTY, latin1Bytes, NetworkError, withoutRest } from "../../base/mod.ts";
@@ -16,9 +18,11 @@ import { discard, type Response, type ResponseStream } from "../http/response.ts
 import { isKeyTarget } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
-import type { Http2Request } from "./request.ts";
+import type { Field } from "./hpack_tables.ts";
+import { type Http2Request, malformed, refuseTrailers } from "./request.ts";
 import type { Sender, Source } from "./sender.ts";
 import type { Turns } from "./turns.ts";
+import type { Uploads } from "./uploads.ts";
 
 /** What the streams of a connection share. */
 export interface StreamOwner {
@@ -26,8 +30,7 @@ export interface StreamOwner {
   readonly sender: Sender;
   /** For `handle`. */
   readonly handlers: Turns<Stream>;
-  /** For `allowLongBody`. */
-  readonly uploads: Turns<Stream>;
+  readonly uploads: Uploads;
   readonly initialWindow: number;
   closed(stream: Stream): void;
   resetLargestResponse(): void;
@@ -35,6 +38,8 @@ export interface StreamOwner {
 
 const CONTINUE: Response = { status: 100, headers: {}, body: null };
 const LONG_BYTES = 64 * 1024;
+const WRONG_LENGTH = malformed("The body differs from Content-Length.");
+const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
 
 export class Stream implements Source {
   readonly id: number;
@@ -47,11 +52,16 @@ export class Stream implements Source {
   readonly #request: Http2Request;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
   #isHandling = false;
+  #isMalformed = false;
   #receiveWindow = WINDOW_DEFAULT;
+  #receivedBytes = 0;
+  #silentSince = Infinity;
+  /** The received bytes at that time. */
+  #silentBytes = 0;
   #body: BodyBuffer | null = null;
   #response: Response | null = null;
   #waitingSince = Infinity;
-  /** The unsent bytes at that time. */
+  /** The bytes at that time: received of the request, or unsent of the response. */
   #waitingBytes = 0;
 
   constructor(id: number, request: Http2Request, owner: StreamOwner) {
@@ -83,15 +93,15 @@ export class Stream implements Source {
     } else if (this.#request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
   }
 
-  /** Takes DATA, or the trailers of the request, whose fields are ignored. */
-  receive({ type, flags, payload, length }: Frame): void {
-    if (this.#request.hasArrived) return this.reset(Code.streamClosed);
-    const isLast = this.#request.hasArrived = (flags & Flag.endStream) !== 0;
-    if (this.#phase === "lingering" && isLast) this.close();
-    if (this.#phase !== "body") return;
-    if (type === FrameType.headers) return isLast ? this.#complete() : this.reset(Code.protocol);
+  receiveData({ flags, payload, length }: Frame): void {
+    const isLast = (flags & Flag.endStream) !== 0;
+    if (!this.#takesMore(isLast)) return;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) return this.reset(Code.flowControl);
+    this.#receivedBytes += payload.length;
+    if (this.#receivedBytes > (this.#request.bodyLength ?? Infinity)) {
+      return this.#refuse(WRONG_LENGTH);
+    }
     const { context: { memory, limits }, uploads } = this.#owner;
     if (this.#body === null) {
       this.#body = new BodyBuffer(memory, limits.bodyBytesMax);
@@ -104,12 +114,36 @@ export class Stream implements Source {
     else if (this.#receiveWindow < WINDOW_DEFAULT / 2) uploads.enter(this);
   }
 
-  /** The window exceeds the longest body, so that a longer one is refused and does not hang. */
+  /** Their fields are checked, but have no meaning. */
+  receiveTrailers(fields: readonly Field[], isLast: boolean): void {
+    if (!this.#takesMore(isLast)) return;
+    const error = isLast ? refuseTrailers(fields, this.#owner.context.requests) : ENDLESS_TRAILERS;
+    if (error === null) this.#complete();
+    else this.#refuse(error);
+  }
+
+  /** Whether the content of a further frame of the request is needed. */
+  #takesMore(isLast: boolean): boolean {
+    if (this.#request.hasArrived) this.reset(Code.streamClosed);
+    else this.#request.hasArrived = isLast;
+    if (this.#phase === "lingering" && isLast) this.close();
+    return this.#phase === "body";
+  }
+
+  get silentSince(): number {
+    return this.#phase === "body" ? this.#silentSince : Infinity;
+  }
+
   allowLongBody(): void {
-    const { context: { limits, clock }, sender } = this.#owner;
     if (this.#phase !== "body") return;
+    this.#waitingSince = this.#silentSince = this.#owner.context.clock.now();
+    this.#openWindow();
+  }
+
+  /** The window exceeds the longest body, so that a longer one is refused and does not hang. */
+  #openWindow(): void {
+    const { context: { limits }, sender } = this.#owner;
     this.#receiveWindow += 2 * limits.bodyBytesMax;
-    this.#waitingSince = clock.now();
     sender.frames.windowUpdate(this.id, 2 * limits.bodyBytesMax);
   }
 
@@ -149,14 +183,23 @@ export class Stream implements Source {
       if (nowMs - this.#waitingSince >= limits.lingerTimeoutMs) this.reset(Code.none);
       return;
     }
-    const hasProgress = this.unsent.length > 0 &&
-      this.unsent.length <= this.#waitingBytes - LONG_BYTES;
-    if (hasProgress) [this.#waitingSince, this.#waitingBytes] = [nowMs, this.unsent.length];
+    this.#noteProgress(nowMs);
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
     counters.timeouts.add(1);
     if (this.#phase !== "body") return this.reset(Code.cancel);
     const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
     this.#fail(refusal("requestTimeout", detail));
+  }
+
+  /** A deadline applies to the next `LONG_BYTES`, because many streams may share a slow connection. */
+  #noteProgress(nowMs: number): void {
+    const bytes = this.#phase === "body" ? this.#receivedBytes : this.unsent.length;
+    if (bytes > 0 && Math.abs(bytes - this.#waitingBytes) >= LONG_BYTES) {
+      [this.#waitingSince, this.#waitingBytes] = [nowMs, bytes];
+    }
+    if (this.#receivedBytes > this.#silentBytes) {
+      [this.#silentSince, this.#silentBytes] = [nowMs, this.#receivedBytes];
+    }
   }
 
   reset(code: number): void {
@@ -179,7 +222,7 @@ export class Stream implements Source {
     const request = this.#request;
     request.body = this.#body?.take() ?? EMPTY;
     if ((request.bodyLength ?? request.body.length) !== request.body.length) {
-      return this.#refuse(refusal("malformedRequest", "The body differs from Content-Length."));
+      return this.#refuse(WRONG_LENGTH);
     }
     this.#phase = "serving";
     this.#waitingSince = Infinity;
@@ -188,6 +231,7 @@ export class Stream implements Source {
 
   #refuse(error: HttpError): void {
     this.#owner.context.counters.malformed.add(1);
+    this.#isMalformed = error.code === "malformedRequest";
     this.#fail(error);
   }
 
@@ -207,10 +251,10 @@ export class Stream implements Source {
     this.#waitingSince = Infinity;
     this.#response = response;
     this.#release();
-    this.endsWithData = (stream ?? longBody ?? trailers) === undefined;
+    this.endsWithData = (stream ?? longBody ?? trailers) === undefined && !this.#isMalformed;
     const isLast = this.#request.method === "HEAD" || (this.endsWithData && !body?.length);
-    this.#owner.sender.head(this.id, response, isLast);
-    if (isLast) return this.#finish();
+    this.#owner.sender.head(this.id, response, isLast && !this.#isMalformed);
+    if (isLast) return this.#isMalformed ? this.reset(Code.protocol) : this.#finish();
     if (this.#owner.context.draining) stream?.end();
     this.#send(typeof body === "string" ? latin1Bytes(body) : body ?? EMPTY);
   }
@@ -248,6 +292,7 @@ export class Stream implements Source {
   }
 
   #end(): void {
+    if (this.#isMalformed) return this.reset(Code.protocol);
     const { sender } = this.#owner;
     const trailers = this.#response?.trailers?.();
     if (trailers !== undefined) sender.trailers(this.id, trailers);
@@ -261,6 +306,7 @@ export class Stream implements Source {
   #finish(): void {
     if (this.#request.hasArrived) return this.close();
     this.#phase = "lingering";
+    this.#openWindow(); // or a proxy would hold back other requests behind this one
     this.#waitingSince = this.#owner.context.clock.now();
   }
 

@@ -2,7 +2,7 @@
 
 import { type ByteReader, type ByteWriter, EMPTY, latin1Text, u32At } from "../../base/mod.ts";
 import { equalsIgnoreCase } from "../http/ascii.ts";
-import type { ArrivingRequest, Request } from "../http/request.ts";
+import { type ArrivingRequest, joinValues, type Request } from "../http/request.ts";
 import type { Response, ResponseStream } from "../http/response.ts";
 
 type Fields = Response["headers"];
@@ -129,8 +129,7 @@ function headerIn(bytes: Uint8Array, name: string): string | null {
     const nameEnd = at + 4 + u32At(bytes, at);
     const end = nameEnd + 4 + u32At(bytes, nameEnd);
     if (equalsIgnoreCase(bytes, at + 4, nameEnd, name)) {
-      const value = latin1Text(bytes, nameEnd + 4, end);
-      found = found === null ? value : `${found}, ${value}`;
+      found = joinValues(name, found, latin1Text(bytes, nameEnd + 4, end));
     }
     at = end;
   }

@@ -85,7 +85,12 @@ function settingsOf(
       refused: Count.sharedMemory(),
       bodyBytes: Count.sharedMemory(),
       busyThreads: Count.sharedMemory(),
-      http2: { threads: count, streams: Count.sharedMemory(), unsentBytes: Count.sharedMemory() },
+      http2: {
+        threads: count,
+        streams: Count.sharedMemory(),
+        longBodies: Count.sharedMemory(),
+        unsentBytes: Count.sharedMemory(),
+      },
     },
   };
 }
