@@ -3,7 +3,7 @@
 import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
 import { checkImage, type KvState, loadImage } from "../kv/mod.ts";
 import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
-import { type BackupStore, StoreError } from "./store.ts";
+import { type BackupStore, LeftoverError, StoreError } from "./store.ts";
 
 type Contents = {
   readonly head: BackupReader["head"];
@@ -29,6 +29,8 @@ export type BackupFault = {
   readonly reason: string;
   /** Whether the backup can never be restored. Otherwise it could not be read or written now. */
   readonly isDamaged: boolean;
+  /** What could not be removed after the failure. `reason` ends with it. Absent: nothing. */
+  readonly left?: string;
 };
 
 /** An error says why the backup cannot be restored. */
@@ -113,8 +115,9 @@ export async function caught<T>(
   try {
     return await run();
   } catch (error) {
-    if (error instanceof StoreError) return err({ reason: error.message, isDamaged: false });
-    throw error;
+    if (!(error instanceof StoreError)) throw error;
+    const fault = { reason: error.message, isDamaged: false };
+    return err(error instanceof LeftoverError ? { ...fault, left: error.left } : fault);
   }
 }
 

@@ -21,6 +21,7 @@ export {
 } from "./file.ts";
 export { type BackupPlan, Keeper, type StoredBackup } from "./keeper.ts";
 export { backupName, SUFFIX } from "./name.ts";
-export { openStore, type Outside, splitLocation } from "./open.ts";
+export { openStore, splitLocation } from "./open.ts";
+export type { Outside } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
-export { type BackupStore, type StoredFile, StoreError } from "./store.ts";
+export { type BackupStore, CLEANUP_MS, type StoredFile, StoreError } from "./store.ts";

@@ -1,18 +1,16 @@
 /** Opens the place that a setting or an argument names. */
 
-import type { BackupLocation, Clock, Disk, Hash } from "../base/mod.ts";
+import {
+  type BackupLocation,
+  type Clock,
+  type Disk,
+  type Hash,
+  OutsideFiles,
+} from "../base/mod.ts";
 import { DirectoryStore } from "./directory_store.ts";
-import { s3Access, type S3Settings, type Variables } from "./s3_access.ts";
-import { S3Client, type WebFetch } from "./s3_client.ts";
+import { type Outside, s3Access, type S3Settings } from "./s3_access.ts";
 import { S3Store } from "./s3_store.ts";
 import type { BackupStore } from "./store.ts";
-
-/** What is needed to reach stores of others. */
-export type Outside = {
-  readonly web: WebFetch;
-  /** The variables that begin with `AWS_`. */
-  readonly variables: Variables;
-};
 
 export type OpenOptions = {
   readonly ports: { readonly clock: Clock; readonly disk: Disk; readonly hash: Hash };
@@ -22,13 +20,13 @@ export type OpenOptions = {
 
 export function openStore(
   location: BackupLocation,
-  { ports, settings, outside: { web, variables } }: OpenOptions,
+  { ports, settings, outside }: OpenOptions,
 ): BackupStore {
   if (location.kind === "path") return new DirectoryStore(ports.disk, location.path);
   const { bucket, key: prefix } = location;
-  const access = s3Access(settings, variables, ports.disk);
-  const client = new S3Client({ ...ports, bucket, access, web });
-  return new S3Store({ client, bucket, prefix });
+  const sources = { settings, outside, files: new OutsideFiles(ports) };
+  const { clock, hash } = ports;
+  return new S3Store({ bucket, prefix, clock, hash, access: () => s3Access(sources) });
 }
 
 /** The place and the name of one file. */

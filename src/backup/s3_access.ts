@@ -1,105 +1,273 @@
 /**
- * How to reach an S3-compatible store: endpoint, region and credentials, from the settings or from
- * the variables that programs for Amazon's store use.
+ * How to reach an S3-compatible store. Each value comes from the settings, else from the variables
+ * that programs for Amazon's store use, else from a profile in their files. All are checked alike.
  */
 
-import { type Disk, DiskError, err, ok, readableText, type Result, Secret } from "../base/mod.ts";
+import {
+  type Addressing,
+  ADDRESSINGS,
+  DiskError,
+  ENDPOINT_FORM,
+  type OutsideFiles,
+  parseEndpoint,
+  printableText,
+  readableText,
+  type Result,
+  Secret,
+} from "../base/mod.ts";
+import type { BucketPlace } from "./s3_address.ts";
+import { configProfile, credentialsProfile, type Section } from "./s3_profile.ts";
+import { StoreError } from "./store.ts";
 
 export type S3Settings = {
   readonly endpoint?: string | undefined;
   readonly region?: string | undefined;
+  readonly addressing?: Addressing | undefined;
   /** A file in the form of `~/.aws/credentials`. */
   readonly credentials?: string | undefined;
+};
+
+export type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
+
+/** What is needed to reach stores of others. */
+export type Outside = {
+  /** `fetch`, with the public certificate authorities. */
+  readonly web: WebFetch;
+  /** `fetch`, with only the authorities in this PEM text. Absent: `web` is used in any case. */
+  readonly webTrusting?: (authorities: string) => Result<WebFetch, string>;
+  /** The variables that begin with `AWS_`. */
+  readonly variables: Readonly<Record<string, string>>;
+  /** The directory that contains `.aws`. */
+  readonly home?: string | undefined;
+};
+
+export type AccessSources = {
+  readonly settings: S3Settings;
+  readonly outside: Outside;
+  readonly files: OutsideFiles;
 };
 
 export type Credentials = {
   readonly accessKeyId: string;
   readonly secretAccessKey: Secret;
   readonly sessionToken?: Secret;
+  /** Where they come from, for messages. */
+  readonly source: string;
 };
 
-export type S3Access = {
-  /** Absent: Amazon's store in the region. */
-  readonly endpoint?: string;
-  readonly region: string;
-  /** Read again for each backup, because some are replaced every few hours. */
-  credentials(): Result<Credentials, string>;
-};
+export type S3Access = BucketPlace & { readonly credentials: Credentials; readonly web: WebFetch };
 
-export type Variables = Readonly<Record<string, string>>;
+/** A value, and what to call its origin in an error. */
+type Given = { readonly text: string; readonly name: string };
+type Profile = { readonly path: string; readonly name: string; readonly values: Section };
 
 const REGION_STANDARD = "us-east-1";
-const FILE_BYTES_MAX = 64 * 1024;
+/** Enough for the certificates of all public authorities. */
+const FILE_BYTES_MAX = 1024 * 1024;
+const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
+/** Ways to get credentials that need other programs or services. */
+const UNSUPPORTED = ["role_arn", "sso_session", "sso_start_url", "credential_process"];
 
-export function s3Access(settings: S3Settings, variables: Variables, disk: Disk): S3Access {
-  const endpoint = settings.endpoint ?? variables["AWS_ENDPOINT_URL_S3"] ??
-    variables["AWS_ENDPOINT_URL"];
+/** Reads the files again for each call, because some credentials last only hours. */
+export async function s3Access(sources: AccessSources): Promise<S3Access> {
+  const { settings, outside: { variables } } = sources;
+  const config = await configOf(sources);
+  const first = (variableNames: readonly string[], ...profileNames: string[]) =>
+    [
+      ...variableNames.map((name) => ({ text: variables[name], name })),
+      ...profileNames.map((name) => inProfile(config, name)),
+    ].find((given): given is Given => given.text !== undefined);
+  const endpoint = settings.endpoint ?? endpointOf(
+    first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], "s3.endpoint_url", "endpoint_url"),
+  );
+  const region = settings.region === undefined
+    ? first(["AWS_REGION", "AWS_DEFAULT_REGION"], "region")
+    : { text: settings.region, name: "backup.region" };
   return {
-    ...endpoint !== undefined && { endpoint },
-    region: settings.region ?? variables["AWS_REGION"] ?? variables["AWS_DEFAULT_REGION"] ??
-      REGION_STANDARD,
-    credentials: () => credentials(settings, variables, disk),
+    endpoint,
+    region: regionOf(region, endpoint),
+    addressing: settings.addressing ??
+      addressingOf(first(["AWS_S3_ADDRESSING_STYLE"], "s3.addressing_style")),
+    credentials: await credentialsOf(sources, config),
+    web: await webOf(sources, first(["AWS_CA_BUNDLE"], "ca_bundle")),
   };
 }
 
-function credentials(
-  settings: S3Settings,
-  variables: Variables,
-  disk: Disk,
-): Result<Credentials, string> {
-  const profile = variables["AWS_PROFILE"] ?? "default";
-  if (settings.credentials !== undefined) return fromFile(disk, settings.credentials, profile);
-  const given = credentialsIn(variables, (name) => name.toUpperCase());
-  if (given !== null) return ok(given);
-  const path = variables["AWS_SHARED_CREDENTIALS_FILE"];
-  if (path !== undefined) return fromFile(disk, path, profile);
-  return err(
-    "there are no credentials for the store: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or " +
-      "name a file with backup.credentials",
-  );
+function inProfile(profile: Profile | undefined, name: string): Partial<Given> {
+  const text = profile?.values.get(name);
+  return text === undefined ? {} : { text, name: `${name} in ${placeOf(profile as Profile)}` };
 }
 
-function fromFile(disk: Disk, path: string, profile: string): Result<Credentials, string> {
-  const text = readText(disk, path);
-  if (!text.ok) {
-    return err(`the credentials for the store in ${path} cannot be used: ${text.error}`);
+function placeOf({ path, name }: Profile): string {
+  return printableText(`the profile ${name} of ${path}`);
+}
+
+function mustBe({ name, text }: Given, allowed: string): StoreError {
+  // What comes before the host of a URL may be a password.
+  const shown = printableText(text.replace(/[^/]*@/, "…@").slice(0, 64));
+  return new StoreError(`${name} must be ${allowed}, not "${shown}"`);
+}
+
+function endpointOf(given: Given | undefined): string | undefined {
+  if (given === undefined) return undefined;
+  const endpoint = parseEndpoint(given.text);
+  if (endpoint === null) throw mustBe(given, ENDPOINT_FORM);
+  return endpoint;
+}
+
+function regionOf(given: Given | undefined, endpoint: string | undefined): string {
+  if (given === undefined) return REGION_STANDARD;
+  // Without an endpoint it is part of the host, which gets the data.
+  const form = endpoint === undefined ? /^[a-z0-9-]{1,63}$/i : /^[\x21-\x7e]{1,64}$/;
+  if (!form.test(given.text)) throw mustBe(given, "the name of a region, as in eu-central-1");
+  return endpoint === undefined ? given.text.toLowerCase() : given.text;
+}
+
+function addressingOf(given: Given | undefined): Addressing {
+  if (given === undefined) return "auto";
+  const addressing = ADDRESSINGS.find((one) => one === given.text.toLowerCase());
+  if (addressing === undefined) throw mustBe(given, `one of ${ADDRESSINGS.join(", ")}`);
+  return addressing;
+}
+
+async function webOf(sources: AccessSources, bundle: Given | undefined): Promise<WebFetch> {
+  const { web, webTrusting } = sources.outside;
+  if (bundle === undefined || webTrusting === undefined) return web;
+  const path = expanded(sources, bundle.text);
+  const what = `the certificates in ${path} (${bundle.name})`;
+  const trusting = webTrusting(await readText(sources, { path, what }));
+  if (trusting.ok) return trusting.value;
+  throw new StoreError(`${printableText(what)} cannot be used: ${trusting.error}`);
+}
+
+async function configOf(sources: AccessSources): Promise<Profile | undefined> {
+  const { settings, outside: { variables } } = sources;
+  const endpoint = settings.endpoint ?? variables["AWS_ENDPOINT_URL_S3"] ??
+    variables["AWS_ENDPOINT_URL"];
+  const keys = settings.credentials ?? variables["AWS_ACCESS_KEY_ID"];
+  const named = variables["AWS_CONFIG_FILE"];
+  // The default profile is about another store then, and its region would be wrong for this one.
+  const isOther = endpoint !== undefined && keys !== undefined;
+  if (isOther && (named ?? variables["AWS_PROFILE"]) === undefined) return undefined;
+  const path = named === undefined ? inHome(sources, "config") : expanded(sources, named);
+  if (path === undefined) return undefined;
+  const what = `the profiles in ${path}`;
+  const text = await readText(sources, { path, what, isOptional: true });
+  const name = profileName(sources);
+  return { path, name, values: configProfile(text, name) };
+}
+
+async function credentialsOf(
+  sources: AccessSources,
+  config: Profile | undefined,
+): Promise<Credentials> {
+  const { settings, outside: { variables } } = sources;
+  if (settings.credentials !== undefined) {
+    const profile = await credentialsFile(sources, { path: settings.credentials });
+    return inFile(profile) ?? refuse(lacksKeys(profile));
   }
-  const found = credentialsIn(profileOf(text.value, profile), (name) => name);
-  return found === null
-    ? err(`${path} has no aws_access_key_id and aws_secret_access_key under [${profile}]`)
-    : ok(found);
-}
-
-function readText(disk: Disk, path: string): Result<string, string> {
-  try {
-    return readableText(disk.read(path, FILE_BYTES_MAX));
-  } catch (error) {
-    if (error instanceof DiskError) return err(error.reason);
-    throw error;
+  const inVariable = (name: string) => variables[name.toUpperCase()];
+  const given = credentialsIn(inVariable, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+  if (given !== undefined) return given;
+  const named = variables["AWS_SHARED_CREDENTIALS_FILE"];
+  const [half] = KEY_NAMES.filter(inVariable);
+  if (half !== undefined && named === undefined) {
+    const other = KEY_NAMES.find((name) => name !== half);
+    refuse(`${half.toUpperCase()} is set, but ${other?.toUpperCase()} is not: set both`);
   }
+  const path = named === undefined ? inHome(sources, "credentials") : expanded(sources, named);
+  const isOptional = named === undefined;
+  const shared = path === undefined ? path : await credentialsFile(sources, { path, isOptional });
+  return inFile(shared) ?? inFile(config) ?? refuse(whyNone(sources, shared, config));
 }
 
-/** The `name = value` lines under `[profile]`. Lines before the first heading count too. */
-function profileOf(text: string, profile: string): Variables {
-  const values: Record<string, string> = {};
-  let isWanted = true;
-  for (const line of text.split("\n")) {
-    const heading = /^\s*\[\s*(.+?)\s*\]/.exec(line)?.[1];
-    if (heading !== undefined) isWanted = heading === profile;
-    const [, name, value] = /^\s*(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (isWanted && name !== undefined && value) values[name.toLowerCase()] = value;
+function whyNone(
+  { outside: { variables } }: AccessSources,
+  shared?: Profile,
+  config?: Profile,
+): string {
+  for (const profile of [shared, config]) {
+    const way = UNSUPPORTED.find((name) => profile?.values.has(name));
+    if (profile === undefined || way === undefined) continue;
+    return `${placeOf(profile)} gets its credentials by ${way}, which Keva does not support: ` +
+      'set the variables that "aws configure export-credentials --format env" prints';
   }
-  return values;
+  const isNamed = variables["AWS_PROFILE"] ?? variables["AWS_SHARED_CREDENTIALS_FILE"];
+  if (shared !== undefined && (isNamed || shared.values.size > 0)) return lacksKeys(shared);
+  return "there are no credentials for the store: set AWS_ACCESS_KEY_ID and " +
+    "AWS_SECRET_ACCESS_KEY, write them into ~/.aws/credentials, or name a file with " +
+    "backup.credentials";
 }
 
-function credentialsIn(values: Variables, spelt: (name: string) => string): Credentials | null {
-  const accessKeyId = values[spelt("aws_access_key_id")];
-  const secret = values[spelt("aws_secret_access_key")];
-  if (accessKeyId === undefined || secret === undefined) return null;
-  const token = values[spelt("aws_session_token")];
+function lacksKeys({ path, name }: Profile): string {
+  return printableText(`${path} has no ${KEY_NAMES.join(" and ")} under [${name}]`);
+}
+
+function refuse(reason: string): never {
+  throw new StoreError(reason);
+}
+
+async function credentialsFile(sources: AccessSources, file: Omit<File, "what">): Promise<Profile> {
+  const what = `the credentials for the store in ${file.path}`;
+  const name = profileName(sources);
+  const values = credentialsProfile(await readText(sources, { ...file, what }), name);
+  return { path: file.path, name, values };
+}
+
+function inFile(profile: Profile | undefined): Credentials | undefined {
+  return profile && credentialsIn((name) => profile.values.get(name), placeOf(profile));
+}
+
+function credentialsIn(
+  valueOf: (name: string) => string | undefined,
+  source: string,
+): Credentials | undefined {
+  const [accessKeyId, secret] = KEY_NAMES.map(valueOf);
+  if (accessKeyId === undefined || secret === undefined) return undefined;
+  const token = valueOf("aws_session_token");
+  // Both are sent in headers.
+  if (/[^\x20-\x7e]/.test(accessKeyId + (token ?? ""))) {
+    refuse(`the key id or the session token has characters other than ASCII: check ${source}`);
+  }
   return {
     accessKeyId,
     secretAccessKey: new Secret(secret),
     ...token !== undefined && { sessionToken: new Secret(token) },
+    source,
   };
+}
+
+function profileName({ outside: { variables } }: AccessSources): string {
+  return variables["AWS_PROFILE"] ?? "default";
+}
+
+function inHome({ outside: { home } }: AccessSources, name: string): string | undefined {
+  return home === undefined ? undefined : `${home}/.aws/${name}`;
+}
+
+/** No shell has replaced `~` in the files of systemd and Docker, or in a profile. */
+function expanded({ outside: { home } }: AccessSources, path: string): string {
+  return home !== undefined && path.startsWith("~/") ? home + path.slice(1) : path;
+}
+
+type File = {
+  readonly path: string;
+  /** The subject of an error. */
+  readonly what: string;
+  /** Then it counts as empty if it is missing, or hidden as by `ProtectHome` of systemd. */
+  readonly isOptional?: boolean;
+};
+
+async function readText({ files }: AccessSources, file: File): Promise<string> {
+  const unusable = (reason: string) =>
+    refuse(`${printableText(file.what)} cannot be used: ${reason}`);
+  try {
+    const text = readableText(await files.read(file.path, FILE_BYTES_MAX));
+    return text.ok ? text.value : unusable(text.error);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    const isAbsent = error.code === "missing" || error.code === "denied" ||
+      /not a directory/i.test(error.reason); // the home of a service may be /dev/null
+    return file.isOptional && isAbsent ? "" : unusable(error.reason);
+  }
 }

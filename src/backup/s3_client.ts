@@ -3,20 +3,30 @@
  */
 
 import { AwsV4Signer } from "aws4fetch";
-import { type Clock, concat, type Hash, hex, printableText, sleep } from "../base/mod.ts";
-import type { Credentials, S3Access } from "./s3_access.ts";
+import {
+  type Clock,
+  concat,
+  EMPTY,
+  type Hash,
+  hex,
+  type Timer,
+  unlessAborted,
+} from "../base/mod.ts";
 import { timeText } from "./name.ts";
-import { StoreError } from "./store.ts";
-
-/** `fetch`, with the certificate authorities of the operating system or of the user. */
-export type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
+import type { Credentials, S3Access } from "./s3_access.ts";
+import { bucketUrl } from "./s3_address.ts";
+import { answerFailure, connectionFailure, S3Failure } from "./s3_failure.ts";
+import { documentOf, textOf } from "./s3_xml.ts";
+import { CLEANUP_MS } from "./store.ts";
 
 export type S3ClientOptions = {
   readonly bucket: string;
-  readonly access: S3Access;
-  readonly web: WebFetch;
+  /** Rejects with {@link StoreError}. */
+  readonly access: () => Promise<S3Access>;
   readonly clock: Clock;
   readonly hash: Hash;
+  /** Ends requests. Its reason is a {@link StoreError}. */
+  readonly signal: AbortSignal;
 };
 
 export type S3Request = {
@@ -30,6 +40,10 @@ export type S3Request = {
   readonly expected?: readonly string[];
   /** The longest possible answer. Absent: that of a list. */
   readonly bytesMax?: number;
+  /** Then the signal ends it only after {@link CLEANUP_MS}. */
+  readonly isForCleanup?: boolean;
+  /** Called after each failed attempt that the store may carry out nevertheless. */
+  readonly onDoubt?: () => void;
 };
 
 export type S3Response = {
@@ -43,97 +57,135 @@ export type S3Response = {
 const TIMEOUT_MS = 60_000;
 /** The pauses between attempts. Stores that are overloaded ask for longer and longer ones. */
 const PAUSES_MS = [500, 1_000, 2_000, 5_000, 10_000];
-const RETRIED_STATUS = [408, 429, 500, 502, 503, 504];
-const RETRIED_CODES = ["InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
 /** Enough for a list of 1,000 files. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 const ERROR_BYTES_MAX = 64 * 1024;
 /** The status of a part of a file. */
 const PARTIAL = 206;
 
-/** Why an attempt failed, and whether the next one may succeed. */
-class Failure extends StoreError {
-  constructor(message: string, readonly isPassing: boolean) {
-    super(message);
-  }
-}
-
+/** For one task, such as an upload: its address stays, even if a profile is changed meanwhile. */
 export class S3Client {
   /** The address of the store, for messages. */
   readonly host: string;
   readonly #options: S3ClientOptions;
+  readonly #access: S3Access;
   /** Of the bucket, without a slash at its end. */
   readonly #base: string;
+  #credentials: Credentials;
+  /** When the time for cleaning up ends. Known after the signal. */
+  #deadlineAt: number | undefined;
 
-  constructor(options: S3ClientOptions) {
+  private constructor(options: S3ClientOptions, access: S3Access) {
     this.#options = options;
-    this.#base = baseUrl(options);
+    this.#access = access;
+    this.#credentials = access.credentials;
+    this.#base = bucketUrl(options.bucket, access);
     this.host = new URL(this.#base).host;
   }
 
-  /** Throws {@link StoreError} if there are none. Does not ask the store. */
-  credentials(): Credentials {
-    const credentials = this.#options.access.credentials();
-    if (credentials.ok) return credentials.value;
-    throw new StoreError(credentials.error);
+  /** Rejects with {@link StoreError} if something is missing or wrong. Does not ask the store. */
+  static async open(options: S3ClientOptions): Promise<S3Client> {
+    return new S3Client(options, await unlessAborted(options.access(), options.signal));
   }
 
   /** Rejects with {@link StoreError}. */
   async send(request: S3Request): Promise<S3Response> {
-    const credentials = this.credentials();
-    for (const pauseMs of PAUSES_MS) {
-      try {
-        return await this.#attempt(request, credentials);
-      } catch (error) {
-        if (!(error instanceof Failure && error.isPassing)) throw error;
-      }
-      await sleep(this.#options.clock, pauseMs);
+    const { clock, signal } = this.#options;
+    if (!request.isForCleanup) return await this.#repeat(request, signal);
+    const ending = new AbortController();
+    let timer: Timer | undefined;
+    const limit = () => {
+      this.#deadlineAt ??= clock.now() + CLEANUP_MS;
+      const late = new S3Failure(`${this.host} did not answer in time`, { isInDoubt: true });
+      timer = clock.after(Math.max(0, this.#deadlineAt - clock.now()), () => ending.abort(late));
+    };
+    if (signal.aborted) limit();
+    signal.addEventListener("abort", limit);
+    try {
+      return await this.#repeat(request, ending.signal);
+    } finally {
+      signal.removeEventListener("abort", limit);
+      timer?.cancel();
     }
-    return await this.#attempt(request, credentials);
   }
 
-  async #attempt(request: S3Request, credentials: Credentials): Promise<S3Response> {
-    const { url, init } = await this.#signed(request, credentials);
+  async #repeat(request: S3Request, signal: AbortSignal): Promise<S3Response> {
+    for (let attempt = 0;; attempt++) {
+      try {
+        return await this.#attempt(request, signal);
+      } catch (error) {
+        if (!(error instanceof S3Failure)) throw error;
+        if (error.isInDoubt) request.onDoubt?.();
+        signal.throwIfAborted();
+        const pauseMs = PAUSES_MS[attempt];
+        if (pauseMs === undefined) throw error;
+        if (error.isPassing) await this.#pause(pauseMs, signal);
+        else if (!error.isAboutCredentials || !await this.#renewCredentials(signal)) throw error;
+      }
+    }
+  }
+
+  async #pause(delayMs: number, signal: AbortSignal): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = this.#options.clock.after(delayMs, resolve);
+    await unlessAborted(promise, signal).finally(() => timer.cancel());
+  }
+
+  /** Whether there are other ones now. An upload may take longer than they are valid. */
+  async #renewCredentials(signal: AbortSignal): Promise<boolean> {
+    const before = this.#credentials;
+    const { credentials: now } = await unlessAborted(this.#options.access(), signal);
+    this.#credentials = now;
+    return now.accessKeyId !== before.accessKeyId ||
+      now.secretAccessKey.reveal() !== before.secretAccessKey.reveal() ||
+      now.sessionToken?.reveal() !== before.sessionToken?.reveal();
+  }
+
+  async #attempt(request: S3Request, signal: AbortSignal): Promise<S3Response> {
+    const { url, init } = await this.#signed(request);
+    signal.throwIfAborted();
     const ending = new AbortController();
-    const timer = this.#options.clock.after(TIMEOUT_MS, () => ending.abort());
+    const end = () => ending.abort();
+    const timer = this.#options.clock.after(TIMEOUT_MS, end);
+    signal.addEventListener("abort", end);
     try {
-      const response = await this.#options.web(url, { ...init, signal: ending.signal });
+      const response = await this.#access.web(url, { ...init, signal: ending.signal });
       const body = await bytesOf(response, request.bytesMax ?? TEXT_BYTES_MAX);
       return this.#judged(request, response, body);
     } catch (error) {
-      if (error instanceof StoreError) throw error;
-      const reason = ending.signal.aborted
-        ? `no answer within ${TIMEOUT_MS / 1000} seconds`
-        : reasonOf(error);
-      throw new Failure(`${this.host} cannot be reached: ${reason}`, true);
+      if (error instanceof S3Failure) throw error;
+      const cause = ending.signal.aborted ? `no answer within ${TIMEOUT_MS / 1000} seconds` : error;
+      throw connectionFailure(this.host, cause);
     } finally {
+      signal.removeEventListener("abort", end);
       timer.cancel();
     }
   }
 
   async #signed(
     { method, key, query = {}, headers = {}, body }: S3Request,
-    { accessKeyId, secretAccessKey, sessionToken }: Credentials,
   ): Promise<{ readonly url: string; readonly init: RequestInit }> {
-    const { access, clock, hash } = this.#options;
+    const { clock, hash } = this.#options;
+    const { accessKeyId, secretAccessKey, sessionToken } = this.#credentials;
     const url = new URL(`${this.#base}/${key.split("/").map(encoded).join("/")}`);
     url.search = Object.entries(query).map((pair) => pair.map(encoded).join("=")).join("&");
-    // TLS already protects the content. Hashing it would only keep the node busy.
+    // TLS already protects the content. Hashing it twice would only keep the node busy.
     const isUnsigned = url.protocol === "https:" && body !== undefined;
+    // Buckets with Object Lock demand a checksum, and this is the one that all stores know.
+    const md5 = method === "PUT" ? hash.md5?.(body ?? EMPTY) : undefined;
     const signed = await new AwsV4Signer({
       method,
       url: url.href,
       headers: {
         ...headers,
-        "X-Amz-Content-Sha256": isUnsigned
-          ? "UNSIGNED-PAYLOAD"
-          : hex(hash.sha256(body ?? new Uint8Array(0))),
+        ...md5 && { "Content-MD5": md5.toBase64() },
+        "X-Amz-Content-Sha256": isUnsigned ? "UNSIGNED-PAYLOAD" : hex(hash.sha256(body ?? EMPTY)),
       },
       accessKeyId,
       secretAccessKey: secretAccessKey.reveal(),
       ...sessionToken && { sessionToken: sessionToken.reveal() },
       service: "s3",
-      region: access.region,
+      region: this.#access.region,
       datetime: timeText(clock.wallTime()),
     }).sign();
     return {
@@ -143,63 +195,26 @@ export class S3Client {
     };
   }
 
-  #judged(request: S3Request, response: Response, body: Uint8Array): S3Response {
-    const { status, headers } = response;
-    const text = status === PARTIAL
-      ? ""
-      : new TextDecoder().decode(body.subarray(0, ERROR_BYTES_MAX));
+  #judged(request: S3Request, { status, headers }: Response, body: Uint8Array): S3Response {
     // An answer that takes long begins with 200, and may be an error nevertheless.
-    const isError = status >= 300 || /^\s*(<\?xml[^>]*>\s*)?<Error>/.test(text);
-    if (!isError) return { headers, body, code: "" };
-    const code = element(text, "Code") ?? "";
+    const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
+    const error = mayBeError ? documentOf(body, "Error") : null;
+    if (status < 300 && error === null) return { headers, body, code: "" };
+    const code = textOf(error, "Code").trim();
     if (request.expected?.includes(code)) return { headers, body, code };
-    const isPassing = RETRIED_STATUS.includes(status) || RETRIED_CODES.includes(code);
-    throw new Failure(this.#explain({ status, code, text, headers }), isPassing);
+    const answer = {
+      status,
+      code,
+      message: textOf(error, "Message"),
+      region: headers.get("x-amz-bucket-region") ?? textOf(error, "Region"),
+    };
+    throw answerFailure(answer, {
+      host: this.host,
+      bucket: this.#options.bucket,
+      region: this.#access.region,
+      credentials: this.#credentials.source,
+    });
   }
-
-  #explain(answer: {
-    readonly status: number;
-    readonly code: string;
-    readonly text: string;
-    readonly headers: Headers;
-  }): string {
-    const { status, code, text, headers } = answer;
-    const { access, bucket } = this.#options;
-    const store = this.host;
-    switch (code) {
-      case "InvalidAccessKeyId":
-      case "SignatureDoesNotMatch":
-      case "InvalidToken":
-      case "ExpiredToken":
-        return `${store} refuses the credentials (${code}): check AWS_ACCESS_KEY_ID and ` +
-          "AWS_SECRET_ACCESS_KEY, or the file of backup.credentials";
-      case "AccessDenied":
-        return `${store} denies access to the bucket ${bucket}: the credentials need permission ` +
-          "to list, read, write and delete there";
-      case "NoSuchBucket":
-        return `${store} has no bucket ${bucket}: create it, or correct the name`;
-      case "RequestTimeTooSkewed":
-        return `${store} refuses the time of this machine: set its clock`;
-    }
-    const region = headers.get("x-amz-bucket-region") ?? element(text, "Region");
-    if (region && region !== access.region) {
-      return `the bucket ${bucket} is in the region ${printableText(region)}, not ` +
-        `${access.region}: set backup.region or AWS_REGION`;
-    }
-    const message = element(text, "Message");
-    if (code === "") {
-      return `${store} answers with ${status}, and not like an S3 store: check the endpoint`;
-    }
-    return `${store} answers with ${status} ${printableText(`${code}: ${message}`.slice(0, 300))}`;
-  }
-}
-
-/** Amazon's own store has a host for each bucket; other stores have the bucket in the path. */
-function baseUrl({ bucket, access: { endpoint, region } }: S3ClientOptions): string {
-  if (endpoint !== undefined) return `${endpoint.replace(/\/+$/, "")}/${bucket}`;
-  const host = `s3.${region}.amazonaws.com`;
-  // The certificate is not valid for bucket names with dots.
-  return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
 }
 
 /** As in signatures, which some stores compare with the URL as it was sent. */
@@ -214,17 +229,8 @@ async function bytesOf(response: Response, bytesMax: number): Promise<Uint8Array
   for await (const part of response.body ?? []) {
     parts.push(part);
     length += part.length;
-    if (length > bytesMax) throw new StoreError(`${response.url} sends more than was asked for`);
+    if (length <= bytesMax) continue;
+    throw new S3Failure(`${response.url} sends more than was asked for`, { isInDoubt: true });
   }
   return concat(parts);
-}
-
-function reasonOf(error: unknown): string {
-  const { message, cause } = error as { message?: string; cause?: { message?: string } };
-  return printableText(cause?.message ?? message ?? String(error));
-}
-
-/** The text of the first element with this name. The answers are simple enough for that. */
-export function element(xml: string, name: string): string | undefined {
-  return new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 }

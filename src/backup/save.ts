@@ -3,7 +3,7 @@
  * only after it was read back from where it is stored, with the same bytes.
  */
 
-import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
+import { type Hash, printableText, type Result } from "../base/mod.ts";
 import {
   type BackupFault,
   caught,
@@ -12,7 +12,7 @@ import {
   type LoadOptions,
   pathIn,
 } from "./file.ts";
-import type { BackupStore } from "./store.ts";
+import { type BackupStore, discarded, StoreError } from "./store.ts";
 
 export type NewBackup = {
   readonly name: string;
@@ -20,7 +20,10 @@ export type NewBackup = {
   readonly chunks: AsyncIterable<Uint8Array>;
 };
 
-/** Calls `pause` with the bytes that were read back. After any error, nothing is left of the backup. */
+/**
+ * Calls `pause` with the bytes that were read back. After a failure, nothing is left of the backup
+ * unless the fault says so. What `chunks` or `pause` throw is thrown only if nothing is left.
+ */
 export async function saveBackup(
   store: BackupStore,
   { name, chunks }: NewBackup,
@@ -33,27 +36,25 @@ export async function saveBackup(
     checking.catch(() => {}); // reported when it is waited for
     const written = new Sum(hash);
     const file = await store.write(name, written.of(copy.filledBy(chunks)));
-    let isAccepted = false;
     try {
       const checked = await checking;
-      if (!checked.ok) return checked;
+      if (!checked.ok) throw new StoreError(checked.error.reason);
       const stored = new Sum(hash);
       for await (const { length } of stored.of(file.read())) await pause(length);
-      if (!stored.equals(written)) return err(otherBytes(path));
+      if (!stored.equals(written)) throw otherBytes(path);
       await file.accept();
-      isAccepted = true;
-      return ok(checked.value);
-    } finally {
-      if (!isAccepted) await file.discard();
+      return checked;
+    } catch (error) {
+      throw await discarded(file, error);
     }
   });
 }
 
-function otherBytes(path: string): BackupFault {
+function otherBytes(path: string): StoreError {
   const name = printableText(path);
-  const reason =
-    `${name} is damaged: it has other bytes than were written; check the disk or the store`;
-  return { reason, isDamaged: true };
+  return new StoreError(
+    `${name} is damaged: it has other bytes than were written; check the disk or the store`,
+  );
 }
 
 /** The length and the checksum of all bytes that pass. */

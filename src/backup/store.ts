@@ -1,5 +1,8 @@
 /** Where backups are stored: a directory, or a bucket of an S3-compatible store. */
 
+/** Short enough for a node that stops, and for the 10 seconds that Docker waits. */
+export const CLEANUP_MS = 3_000;
+
 /** Every method rejects with {@link StoreError} only. */
 export interface BackupStore {
   /** As the user named it, for messages. */
@@ -8,11 +11,19 @@ export interface BackupStore {
   check(): Promise<void>;
   /** The names of all files in this place, without those below it. */
   list(): Promise<string[]>;
-  /** Stores a new file, which counts only after `accept`. It must not exist. */
+  /**
+   * Stores a new file, which counts only after `accept`. It must not exist. After a failure nothing
+   * is left of it, unless the error is a {@link LeftoverError}.
+   */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<NewFile>;
   read(name: string): StoredFile;
   /** No error when the file is missing. */
   remove(name: string): Promise<void>;
+  /**
+   * Makes running and later calls fail at once. What was written of a new file is still removed, for
+   * up to {@link CLEANUP_MS}. Absent: calls end only between two chunks.
+   */
+  interrupt?(): void;
 }
 
 /**
@@ -32,10 +43,32 @@ export interface NewFile {
   read(): AsyncIterable<Uint8Array>;
   /** Keeps the file under its name. */
   accept(): Promise<void>;
+  /** Also after `accept` has failed. The message of an error names what is left. */
   discard(): Promise<void>;
 }
 
 /** What went wrong and what to do, as a clause that names the place. */
 export class StoreError extends Error {
-  override readonly name = "StoreError";
+  override readonly name: string = "StoreError";
+}
+
+/** A failure after which not everything that was written could be removed. */
+export class LeftoverError extends StoreError {
+  override readonly name = "LeftoverError";
+
+  /** `left` is a clause that names what is left, or may be. */
+  constructor(cause: unknown, readonly left: string) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    super(`${reason.replace(/\.$/, "")}; ${left}`, { cause });
+  }
+}
+
+/** Removes a new file after `error`, and returns what to throw. */
+export async function discarded(file: Pick<NewFile, "discard">, error: unknown): Promise<unknown> {
+  try {
+    await file.discard();
+    return error;
+  } catch (failure) {
+    return failure instanceof StoreError ? new LeftoverError(error, failure.message) : failure;
+  }
 }

@@ -1,4 +1,4 @@
-/** Where backups are stored, as users write it: a path, or `s3://bucket/prefix`. */
+/** Where backups are stored, as users write it: a path, or `s3://bucket/prefix` and its store. */
 
 import { pathFault } from "./path.ts";
 import { err, ok, type Result } from "./result.ts";
@@ -35,4 +35,18 @@ export function parseBackupLocation(text: string): Result<BackupLocation, string
   return isPlain
     ? ok({ kind: "s3", bucket, key })
     : err(`has a prefix that is too long or has parts without a name: ${shown}`);
+}
+
+/** Where the name of the bucket is in a request: in the path, or in the host (`virtual`). */
+export const ADDRESSINGS = ["auto", "path", "virtual"] as const;
+export type Addressing = typeof ADDRESSINGS[number];
+
+export const ENDPOINT_FORM = "http:// or https:// with a host";
+
+/** The URL of a store without a slash at its end, or null if `text` is none. */
+export function parseEndpoint(text: string): string | null {
+  const url = URL.parse(text);
+  const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&
+    url.search === "" && url.hash === "";
+  return isPlain ? text.trim().replace(/\/+$/, "") : null;
 }

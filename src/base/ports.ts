@@ -54,6 +54,8 @@ export interface Hash {
   /** CRC-32 (IEEE) of `bytes`, continued from the earlier result `seed`. */
   crc32(bytes: Uint8Array, seed?: number): number;
   sha256(bytes: Uint8Array): Uint8Array;
+  /** The checksum of uploads to stores. Absent: they have none, which some buckets refuse. */
+  md5?(bytes: Uint8Array): Uint8Array;
   /**
    * A 32-bit hash for hash tables whose keys come from clients. It uses a secret of this process,
    * so that clients cannot construct colliding keys. Each process gives different results.

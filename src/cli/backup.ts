@@ -23,7 +23,7 @@ revision and time. It is there only once it was read back and checked, and repla
 
 s3://BUCKET/PREFIX is a directory in an S3-compatible store. Endpoint, region and credentials come from
 [backup] in keva.toml, else from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY.
+AWS_SECRET_ACCESS_KEY, else from the profile AWS_PROFILE in ~/.aws.
 
 Values are in the file as they are, so only its owner may read it. "keva restore" makes a new cluster
 from it.
@@ -143,7 +143,7 @@ async function print(context: Context, keva: KevaClient, signal: AbortSignal): P
 type Target = { readonly target: string; readonly signal: AbortSignal };
 
 async function save(context: Context, keva: KevaClient, { target, signal }: Target): Promise<void> {
-  const { store, name: given } = await placeFor(context, target);
+  const { store, name: given } = await placeFor(context, target, signal);
   const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal });
   const { cluster, clusterId: id, revision } = backup;

@@ -5,6 +5,14 @@
 import type { Context } from "./context.ts";
 import { CommandError, EXIT_FAILED } from "./error.ts";
 
+/** A failure after which the command could not remove all that it had written. */
+export class LeftBehindError extends CommandError {
+  /** `left` names what is left; `message` contains it. */
+  constructor(message: string, readonly left: string) {
+    super(message);
+  }
+}
+
 export class Interruption {
   readonly #controller = new AbortController();
   readonly #stops: readonly (() => void)[];
@@ -23,12 +31,15 @@ export class Interruption {
     return this.#controller.signal;
   }
 
-  /** Runs `work`. If a signal made it fail, `left` says what is left of it. */
+  /** Runs `work`. If a signal made it fail, `left` says what is left, unless its error does. */
   async during<T>(left: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      throw this.signal.aborted ? new CommandError(`interrupted; ${left}`) : error;
+      if (!this.signal.aborted) throw error;
+      throw new CommandError(
+        `interrupted; ${error instanceof LeftBehindError ? error.left : left}`,
+      );
     } finally {
       for (const stop of this.#stops) stop();
     }

@@ -26,6 +26,7 @@ import { type BackupSource, snapshotFrames } from "../storage/mod.ts";
 import type { Context } from "./context.ts";
 import { Counter } from "./counter.ts";
 import { CommandError, usageError } from "./error.ts";
+import { LeftBehindError } from "./interruption.ts";
 
 /** How late a command may notice a signal. */
 const TURN_MS = 200;
@@ -74,9 +75,10 @@ export type StoredBackup = {
 
 type Source = { readonly path: string; readonly chunks: StoredFile };
 
-async function open(context: Context, { argument, config }: StoredBackup): Promise<Source> {
+async function open(context: Context, { argument, config, signal }: StoredBackup): Promise<Source> {
   const { place, name } = splitLocation(backupLocation(argument));
   const store = await storeAt(context, place, config);
+  interruptBy(signal, store);
   return { path: pathIn(store, name), chunks: store.read(name) };
 }
 
@@ -125,12 +127,14 @@ export function backupOf(
 export async function placeFor(
   context: Context,
   target: string,
+  signal?: AbortSignal,
 ): Promise<{ readonly store: BackupStore; readonly name: string }> {
   const location = backupLocation(target);
   const { place, name } = target.endsWith(SUFFIX)
     ? splitLocation(location)
     : { place: location, name: "" };
   const store = await storeAt(context, place);
+  interruptBy(signal, store);
   // Sooner than after the whole backup was made.
   const names = await listFiles(store);
   if (!names.ok) throw new CommandError(names.error);
@@ -150,13 +154,21 @@ export async function saveStored(
   context: Context,
   { store, name, chunks, signal }: NewBackup,
 ): Promise<CheckedBackup> {
+  interruptBy(signal, store);
   const saved = await withCounter(
     context,
     signal,
     (options) => saveBackup(store, { name, chunks }, options),
   );
   if (saved.ok) return saved.value;
-  throw new CommandError(`${saved.error.reason}; nothing is left of the backup`);
+  const { reason, left } = saved.error;
+  if (left !== undefined) throw new LeftBehindError(reason, left);
+  throw new CommandError(`${reason}; nothing is left of the backup`);
+}
+
+function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
+  if (signal?.aborted) store.interrupt?.();
+  signal?.addEventListener("abort", () => store.interrupt?.());
 }
 
 /** Shows how much of a backup is read, and ends the work if `signal` does. */

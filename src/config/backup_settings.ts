@@ -1,6 +1,6 @@
 /** The types of the settings under `[backup]`, and of other long times. */
 
-import { err, ok, parseBackupLocation, type Result } from "../base/mod.ts";
+import { ENDPOINT_FORM, ok, parseBackupLocation, parseEndpoint } from "../base/mod.ts";
 import { optionalSetting, type SettingType } from "./fields.ts";
 import { fault, mustBe, type Type, withDefault } from "./value_types.ts";
 
@@ -49,21 +49,13 @@ export function keepSetting(standard: string): SettingType<string> {
 }
 
 export function urlSetting(absent: string): SettingType<string | undefined> {
-  const allowed = "http:// or https:// with a host";
   const type: Type<string> = {
     read: (given) => {
-      const url = typeof given === "string" ? parseUrl(given.trim()) : err(null);
-      return url.ok ? url : mustBe(allowed, given);
+      const url = typeof given === "string" ? parseEndpoint(given) : null;
+      return url === null ? mustBe(ENDPOINT_FORM, given) : ok(url);
     },
   };
-  return optionalSetting(type, absent, { unit: "URL", allowed });
-}
-
-function parseUrl(text: string): Result<string, null> {
-  const url = URL.parse(text);
-  const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&
-    url.search === "" && url.hash === "";
-  return isPlain ? ok(text.replace(/\/+$/, "")) : err(null);
+  return optionalSetting(type, absent, { unit: "URL", allowed: ENDPOINT_FORM });
 }
 
 /** Null if `text` is no time. */

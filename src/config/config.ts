@@ -237,7 +237,7 @@ function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
 }
 
 function backupConfig({ backup }: RawConfig): BackupConfig {
-  const { to, every, keep, endpoint, region, credentials } = backup;
+  const { to, every, keep, endpoint, region, addressing, credentials } = backup;
   const location = parseBackupLocation(to ?? "");
   const [everyMs, kept] = [durationMs(every), keepOf(keep)];
   assert(everyMs !== null && kept !== null, "settings are checked when they are read");
@@ -248,6 +248,7 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
     store: {
       ...endpoint !== undefined && { endpoint },
       ...region !== undefined && { region },
+      ...addressing !== "auto" && { addressing },
       ...credentials !== undefined && { credentials },
     },
   };

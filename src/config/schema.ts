@@ -3,7 +3,7 @@
  * `keva.toml.example` with this file.
  */
 
-import { limits } from "../base/mod.ts";
+import { ADDRESSINGS, limits } from "../base/mod.ts";
 import {
   delaySetting,
   intervalSetting,
@@ -110,6 +110,7 @@ const tables = {
     keep: keepSetting("48h, 30d"),
     endpoint: urlSetting("Amazon's store, or $AWS_ENDPOINT_URL"),
     region: optionalName("$AWS_REGION, or us-east-1"),
+    addressing: choiceSetting(ADDRESSINGS, "auto"),
     credentials: pathSetting("none, for $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"),
   }),
   limits: table({

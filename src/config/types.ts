@@ -1,6 +1,6 @@
 /** The checked configuration. */
 
-import type { BackupLocation } from "../base/mod.ts";
+import type { Addressing, BackupLocation } from "../base/mod.ts";
 import type { PublicKey } from "../keys/mod.ts";
 import type { Keep } from "./backup_settings.ts";
 
@@ -84,6 +84,7 @@ export type BackupConfig = {
   readonly store: {
     readonly endpoint?: string;
     readonly region?: string;
+    readonly addressing?: Addressing;
     /** A file. */
     readonly credentials?: string;
   };

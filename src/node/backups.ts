@@ -7,7 +7,7 @@
  * cases two nodes make one, which does no harm.
  */
 
-import { type BackupPlan, Keeper, StoreError } from "../backup/mod.ts";
+import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../backup/mod.ts";
 import { type Clock, hex, limits, type Log, type Result } from "../base/mod.ts";
 import type { Command, Outcome } from "../kv/mod.ts";
 import { memberIds, type NodeId, type Raft } from "../raft/mod.ts";
@@ -50,6 +50,8 @@ const BEGIN_MS_MAX = 30_000;
 const RETRY_MS_MIN = 30_000;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
+/** A little more than the store gets, so that the log can say what is left there. */
+const CLOSE_PATIENCE_MS = CLEANUP_MS + 250;
 
 type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
 type Job = NonNullable<BackupStatus["job"]>;
@@ -63,6 +65,8 @@ export class Backups {
   readonly #maker: BackupMaker;
   readonly #pace: Pace;
   #closed = false;
+  #closing: Promise<void> | undefined;
+  #making: Promise<void> | undefined;
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
@@ -108,15 +112,24 @@ export class Backups {
 
   tick(): void {
     const now = this.#clock.now();
-    if (this.#isLooking || now < this.#lookAt) return;
+    if (this.#closed || this.#isLooking || now < this.#lookAt) return;
     this.#lookAt = now + LOOK_INTERVAL_MS;
     this.#isLooking = true;
     void this.#look().finally(() => this.#isLooking = false);
   }
 
-  /** A backup that is being made ends at its next step. */
-  close(): void {
+  /** Ends a backup that is being made, and waits briefly until its parts are removed. */
+  close(): Promise<void> {
     this.#closed = true;
+    this.#options.plan.store.interrupt?.();
+    return this.#closing ??= new Promise((resolve) => {
+      if (!this.#job?.isRunning) return resolve();
+      const timer = this.#clock.after(CLOSE_PATIENCE_MS, resolve);
+      void this.#making?.finally(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
   }
 
   async #look(): Promise<void> {
@@ -244,9 +257,9 @@ export class Backups {
   // --- As the chosen node -----------------------------------------------------------------------
 
   #begin(id: string): void {
-    if (this.#job?.id === id || this.#job?.isRunning) return;
+    if (this.#closed || this.#job?.id === id || this.#job?.isRunning) return;
     this.#job = { id, isRunning: true };
-    void this.#make(id);
+    this.#making = this.#make(id);
   }
 
   async #make(id: string): Promise<void> {

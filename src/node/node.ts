@@ -512,6 +512,7 @@ export class Node implements Replica {
   async stop(patienceMs: number): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;
+    void this.#backups?.close(); // early, because aborting an upload takes time
     await this.#finishRequests(() => void this.#raft.transfer(), patienceMs);
     await this.#close();
   }
@@ -545,9 +546,10 @@ export class Node implements Replica {
     this.#reads.failAll(failures.stopping(this.#raft.leader));
     this.#cluster.close();
     this.#snapshots.close();
-    this.#backups?.close();
+    const backups = this.#backups?.close();
     this.#links.close();
     await this.#book.close();
+    await backups;
     await this.#directory.release();
   }
 

@@ -30,6 +30,7 @@ export function nativeHash(): Hash {
     crc32: (bytes, seed = 0) =>
       bytes.length <= SHORT_BYTES ? shortCrc32(bytes, seed) : crc32(bytes, seed),
     sha256: (bytes) => new Uint8Array(createHash("sha256").update(bytes).digest()),
+    md5: (bytes) => new Uint8Array(createHash("md5").update(bytes).digest()),
     keyed: (bytes) => halfSipHash(key, bytes),
     equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
   };

@@ -97,7 +97,7 @@ export function privateKeyOnly(pem: string): string {
   return key === undefined ? "" : pemText(key);
 }
 
-function certificatesIn(pem: string): Result<X509Certificate[], string> {
+export function certificatesIn(pem: string): Result<X509Certificate[], string> {
   const blocks = parsePem(pem);
   if (!blocks.ok) return blocks;
   const certificates = blocks.value.filter(isCertificate);

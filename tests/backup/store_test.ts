@@ -1,38 +1,13 @@
 /** Directories and buckets as places for backups. */
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { openStore } from "../../src/backup/mod.ts";
 import type { BackupStore } from "../../src/backup/mod.ts";
-import { parseBackupLocation } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { failure, ObjectStore } from "../support/object_store.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
-
-const MIB = 1024 * 1024;
-const ENDPOINT = "http://store.test:9000/";
-
-type Given = {
-  readonly where?: string;
-  readonly variables?: Record<string, string>;
-  readonly settings?: { endpoint?: string; region?: string; credentials?: string };
-  readonly disk?: MemoryDisk;
-  readonly clock?: VirtualClock;
-};
-
-function bucket(objects: ObjectStore, given: Given = {}): BackupStore {
-  const location = parseBackupLocation(given.where ?? "s3://shop/a b/+ü(1)");
-  assert.ok(location.ok);
-  const clock = given.clock ?? systemClock();
-  const disk = given.disk ?? new MemoryDisk(clock);
-  const variables = given.variables ?? objects.variables(ENDPOINT);
-  return openStore(location.value, {
-    ports: { clock, disk, hash: nativeHash() },
-    settings: given.settings ?? {},
-    outside: { web: objects.fetch, variables },
-  });
-}
+import { bucket, content, ENDPOINT, type Given, MIB, summary, timed } from "./places.ts";
 
 function directory(): BackupStore {
   const clock = systemClock();
@@ -43,25 +18,6 @@ function directory(): BackupStore {
     settings: {},
     outside: { web: () => assert.fail("a directory needs no store"), variables: {} },
   });
-}
-
-/** Each chunk has bytes of its own, and none of them is as long as a part of an upload. */
-async function* content(sizeBytes: number, chunkBytes = 300_001): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < sizeBytes; at += chunkBytes) {
-    const length = Math.min(chunkBytes, sizeBytes - at);
-    yield await Promise.resolve(new Uint8Array(length).fill(1 + at / chunkBytes));
-  }
-}
-
-/** The length and the SHA-256 of all bytes. */
-async function summary(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  const hash = createHash("sha256");
-  let length = 0;
-  for await (const chunk of chunks) {
-    hash.update(chunk);
-    length += chunk.length;
-  }
-  return `${length} ${hash.digest("hex")}`;
 }
 
 const PLACES: [string, () => BackupStore][] = [
@@ -102,33 +58,6 @@ for (const [place, open] of PLACES) {
     await assert.rejects(store.write("f", broken()), RangeError);
     assert.deepEqual(await store.list(), []);
   });
-}
-
-Deno.test("an upload that fails is abandoned, so that the store keeps no parts", async () => {
-  const objects = new ObjectStore("shop");
-  objects.fault = ({ url }) => url.includes("partNumber=2") ? failure(400, "Odd") : undefined;
-  await assert.rejects(
-    bucket(objects).write("f", content(20 * MIB)),
-    { message: "store.test:9000 answers with 400 Odd: said Odd" },
-  );
-  assert.equal(objects.uploads.size, 0);
-});
-
-/** Advances time until `work` ends, and returns its error and the time. */
-async function timed(
-  clock: VirtualClock,
-  work: Promise<unknown>,
-): Promise<{ readonly error?: string; readonly atMs: number }> {
-  let ended: { readonly error?: string; readonly atMs: number } | undefined;
-  void work.then(() => ended = { atMs: clock.now() }, ({ message }) => {
-    ended = { error: message, atMs: clock.now() };
-  });
-  // Signatures are made in other threads, so virtual time has to wait for them.
-  while (ended === undefined) {
-    await clock.advance(500);
-    await new Promise((resolve) => setTimeout(resolve, 1));
-  }
-  return ended;
 }
 
 Deno.test("requests are repeated with pauses while the store is overloaded or does not answer", async () => {
@@ -203,6 +132,14 @@ Deno.test("a store says in one sentence what is wrong, without the secret key", 
       new Response(null, { status: 301, headers: { "x-amz-bucket-region": "eu-west-9" } }),
       /shop is in the region eu-west-9, not us-east-1: set backup\.region/,
     ],
+    [failure(403, "SecondLevelDomainForbidden"), /wants the bucket in the host name: set backup/],
+    [
+      new Response(
+        '\n <e:Error xmlns:e="urn:e"><e:Code>Odd</e:Code><e:Message><![CDATA[<a>]]> &amp; b</e:Message></e:Error>',
+      ),
+      /answers with 200 Odd: <a> & b$/,
+    ],
+    [new Response("<ListBucketResult><Contents><Key>f</Key>"), /does not answer like an S3/],
     [new Response("<html>hello"), /does not answer like an S3 store/],
     [new Response("no", { status: 404 }), /answers with 404, and not like an S3 store/],
     [new Response(new Uint8Array(5 * MIB)), /sends more than was asked for/],
@@ -227,40 +164,41 @@ Deno.test("a store that sends other parts than those that were asked for is noti
   await assert.rejects(summary(store.read("f")), /sends another part/);
 });
 
-Deno.test("credentials come from the file of the settings, else from variables, else their file", async () => {
+/** A store that answers each request for a list with the next page. Returns the names and queries. */
+async function listed(...pages: string[]): Promise<{ names: string[]; queries: string[] }> {
   const objects = new ObjectStore("shop");
-  const { id, secret } = objects.credentials;
-  const disk = new MemoryDisk(systemClock());
-  const text = `\ufeff# keys\r\n[other]\r\naws_access_key_id = x\r\n\r\n[default]\r\n` +
-    `AWS_ACCESS_KEY_ID=${id}\r\naws_secret_access_key = ${secret} \r\n`;
-  const file = disk.open("/keys", "create");
-  file.writeAt(0, new TextEncoder().encode(text));
-  const endpoint = { AWS_ENDPOINT_URL_S3: ENDPOINT, AWS_ENDPOINT_URL: "http://wrong" };
-  const wrong = { AWS_ACCESS_KEY_ID: "x", AWS_SECRET_ACCESS_KEY: "y" };
-  const inFile = { ...endpoint, AWS_SHARED_CREDENTIALS_FILE: "/keys" };
-  const settings = { credentials: "/keys" };
-  assert.deepEqual(await bucket(objects, { disk, variables: inFile }).list(), []);
-  const preferred = { disk, settings, variables: { ...endpoint, ...wrong } };
-  assert.deepEqual(await bucket(objects, preferred).list(), []);
-  await assert.rejects(
-    bucket(objects, { disk, variables: { ...inFile, AWS_PROFILE: "other" } }).list(),
-    /\/keys has no aws_access_key_id and aws_secret_access_key under \[other\]/,
+  const queries: string[] = [];
+  objects.fault = ({ url }) => {
+    queries.push(url.replace(/.*prefix=&?/, ""));
+    const page = pages.length > 1 ? pages.shift() : pages[0];
+    return new Response(`<ListBucketResult xmlns="urn:s3">${page}</ListBucketResult>`);
+  };
+  return { names: await bucket(objects, { where: "s3://shop" }).list(), queries };
+}
+
+const file = (key: string) => `<Contents><Key>${key}</Key></Contents>`;
+const token = (text: string) => `<NextContinuationToken>${text}</NextContinuationToken>`;
+const truncated = (is: boolean) => `<IsTruncated>${is}</IsTruncated>`;
+
+Deno.test("a list ends at an empty token, and goes on as long as the store has more", async () => {
+  for (const end of [token(""), "<NextContinuationToken/>", token("x") + truncated(false)]) {
+    assert.deepEqual(await listed(file("a") + end), { names: ["a"], queries: [""] });
+  }
+  assert.deepEqual(
+    await listed(file("a") + token("1&amp;2"), file("b") + truncated(true) + token(""), file("c")),
+    { names: ["a", "b", "c"], queries: ["", "continuation-token=1%262", "start-after=b"] },
   );
+  await assert.rejects(listed(file("a") + token("same")), /does not continue its list/);
+  await assert.rejects(listed(file("a") + truncated(true)), /does not continue its list/);
 });
 
-Deno.test("without an endpoint, a bucket is at Amazon's store in its region", async () => {
-  const urls: string[] = [];
-  const objects = new ObjectStore();
-  objects.fault = ({ url }) => {
-    urls.push(url.replace(/\?.*/, ""));
-    return new Response("<ListBucketResult>");
-  };
-  const { AWS_ENDPOINT_URL: _, ...variables } = objects.variables("");
-  const settings = { region: "eu-central-1" };
-  await bucket(objects, { variables, settings }).list();
-  await bucket(objects, { variables, where: "s3://shop.example" }).list();
-  assert.deepEqual(urls, [
-    "https://shop.s3.eu-central-1.amazonaws.com/",
-    "https://s3.us-east-1.amazonaws.com/shop.example/",
+Deno.test("names in a list are decoded as XML, and as a URL if the store says so", async () => {
+  const names = async (page: string) => (await listed(page)).names;
+  assert.deepEqual(await names(file("a&amp;b&#xFC;+%41") + `<!-- ${file("c")} -->`), ["a&bü+%41"]);
+  assert.deepEqual(await names(`${file("a+b%2B%01")}<EncodingType>url</EncodingType>`), [
+    "a b+\x01",
   ]);
+  const store = bucket(new ObjectStore("shop"));
+  await store.write("a&b <c>+.snap", content(1));
+  await assert.rejects(store.write("a&b <c>+.snap", content(2)), /exists already/);
 });

@@ -1,53 +1,76 @@
 /** Stores for backups by HTTPS, with the authorities of the user or the public ones. */
 
 import assert from "node:assert/strict";
-import { openStore } from "../../src/backup/mod.ts";
+import { type BackupStore, openStore } from "../../src/backup/mod.ts";
+import { utf8 } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
-import { nativeHash, outside, systemClock } from "../../src/platform/mod.ts";
-import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
+import { nativeHash, outside } from "../../src/platform/mod.ts";
+import { content, MIB } from "../backup/places.ts";
+import { Authority, LOCAL_NAMES, type Pair } from "../support/certificates.ts";
 import { ObjectStore } from "../support/object_store.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 
-/** The HTTP client of `web` stays open, because a program uses it until it ends. */
-Deno.test({
-  name: "outside() trusts the authorities in AWS_CA_BUNDLE, else only public ones",
-  sanitizeResources: false,
-  fn: async () => {
-    const authority = await Authority.make("CN=store authority");
-    const pair = await authority.issue({ subject: "CN=store", names: LOCAL_NAMES });
-    const objects = new ObjectStore("shop");
-    const server = Deno.serve({
-      hostname: "127.0.0.1",
-      port: 0,
-      cert: pair.certificate,
-      key: pair.privateKey,
-      onListen: () => {},
-    }, (request) => objects.handle(request));
-    const bundle = await Deno.makeTempFile();
-    await Deno.writeTextFile(bundle, authority.certificate);
-    const before = Deno.env.get("AWS_CA_BUNDLE");
-    const endpoint = `https://localhost:${server.addr.port}`;
-    const variables = objects.variables(endpoint);
-    try {
-      Deno.env.set("AWS_CA_BUNDLE", bundle);
-      const { web } = outside();
-      const clock = systemClock();
-      const store = openStore({ kind: "s3", bucket: "shop", key: "a" }, {
-        ports: { clock, disk: new MemoryDisk(clock), hash: nativeHash() },
-        settings: {},
-        outside: { web, variables },
-      });
-      const chunks = (async function* () {
-        yield await Promise.resolve(new Uint8Array(6 * 1024 * 1024).fill(7));
-      })();
-      await (await store.write("f", chunks)).accept();
-      assert.deepEqual(await store.list(), ["f"]);
-      Deno.env.delete("AWS_CA_BUNDLE");
-      await assert.rejects(outside().web(endpoint, {}), /certificate/);
-    } finally {
-      if (before === undefined) Deno.env.delete("AWS_CA_BUNDLE");
-      else Deno.env.set("AWS_CA_BUNDLE", before);
-      await Deno.remove(bundle);
-      await server.shutdown();
-    }
-  },
+type Given = {
+  /** Absent: the store does not use TLS. */
+  readonly pair?: Pair;
+  /** The content of `AWS_CA_BUNDLE`. Null: its file is missing. */
+  readonly bundle?: string | null;
+};
+
+/** Its clock stands still, so a request that is to be repeated never ends. */
+async function withStore({ pair, bundle }: Given, run: (store: BackupStore) => Promise<unknown>) {
+  const objects = new ObjectStore("shop");
+  const tls = pair && { cert: pair.certificate, key: pair.privateKey };
+  const address = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
+  const server = Deno.serve({ ...address, ...tls }, (request) => objects.handle(request));
+  const clock = new VirtualClock();
+  const disk = new MemoryDisk(clock);
+  if (bundle) disk.open("/ca.pem", "create").writeAt(0, utf8(bundle));
+  const variables = {
+    ...objects.variables(`https://127.0.0.1:${server.addr.port}`),
+    ...bundle !== undefined && { AWS_CA_BUNDLE: "/ca.pem" },
+  };
+  try {
+    await run(openStore({ kind: "s3", bucket: "shop", key: "a" }, {
+      ports: { clock, disk, hash: nativeHash() },
+      settings: {},
+      outside: { ...outside(), variables, home: undefined },
+    }));
+  } finally {
+    await server.shutdown();
+  }
+}
+
+const authority = await Authority.make("CN=store authority");
+const wish = { subject: "CN=store", names: LOCAL_NAMES };
+const pair = await authority.issue(wish);
+/** HTTP clients stay open, because a program uses them until it ends. */
+const OPTIONS = { sanitizeResources: false };
+
+Deno.test("a store is trusted by AWS_CA_BUNDLE, also as Windows saves it", OPTIONS, async () => {
+  const bundle = `\ufeff${authority.certificate.replaceAll("\n", "\r\n")}`;
+  await withStore({ pair, bundle }, async (store) => {
+    await store.write("f", content(6 * MIB));
+    assert.deepEqual(await store.list(), ["f"]);
+  });
+});
+
+Deno.test("what is wrong with TLS is said at once, with its cure", OPTIONS, async () => {
+  const bundle = authority.certificate;
+  const namesake = await Authority.make("CN=store authority");
+  const marked = await authority.issue({ ...wish, isAuthority: true });
+  const elsewhere = await authority.issue({ ...wish, names: [{ type: "dns", value: "a.test" }] });
+  const cases: [Given, RegExp][] = [
+    [{ pair }, /is not from a trusted authority: set AWS_CA_BUNDLE/],
+    [{ pair, bundle: namesake.certificate }, /is not from a trusted authority/],
+    [{ pair: marked, bundle: marked.certificate }, /is marked as an authority .*CA:FALSE/],
+    [{ pair: elsewhere, bundle }, /does not have this host in its subjectAltName/],
+    [{ pair: await authority.issue({ ...wish, days: -1 }), bundle }, /is not valid at this time/],
+    [{ pair, bundle: null }, /the certificates in \/ca\.pem \(AWS_CA_BUNDLE\) cannot be used/],
+    [{ pair, bundle: pair.privateKey }, /contains no certificate in PEM format, but a PRIVATE KEY/],
+    [{}, /does not use TLS: check whether the endpoint needs http:/],
+  ];
+  for (const [given, says] of cases) {
+    await withStore(given, (store) => assert.rejects(store.list(), says));
+  }
 });

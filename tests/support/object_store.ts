@@ -1,6 +1,6 @@
 /**
  * An S3-compatible store in memory. It checks signatures with its own code, as Amazon documents them,
- * and splits lists into short pages.
+ * demands checksums like a bucket with Object Lock, and splits lists into short pages.
  */
 
 import { createHash, createHmac } from "node:crypto";
@@ -16,7 +16,7 @@ const PART_BYTES_MIN = 5 * 1024 * 1024;
 export class ObjectStore {
   readonly buckets = new Map<string, Map<string, Uint8Array>>();
   readonly uploads = new Map<string, Upload>();
-  readonly credentials: Credentials = { id: "KEY-ID", secret: "the/secret+key" };
+  credentials: Credentials = { id: "KEY-ID", secret: "the/secret+key" };
   /** May answer instead of the store. */
   fault: (request: Request) => Response | Promise<Response | undefined> | undefined = () =>
     undefined;
@@ -44,13 +44,22 @@ export class ObjectStore {
   };
 
   async handle(request: Request): Promise<Response> {
+    this.requests.push(`${request.method} ${new URL(request.url).pathname}`);
+    return await this.fault(request) ?? await this.serve(request);
+  }
+
+  /** Without `fault`. */
+  async serve(request: Request): Promise<Response> {
     const url = new URL(request.url);
-    this.requests.push(`${request.method} ${url.pathname}`);
-    const faulty = await this.fault(request);
-    if (faulty !== undefined) return faulty;
     const body = new Uint8Array(await request.arrayBuffer());
     const refused = this.#refusal(request, url, body);
     if (refused !== null) return failure(403, refused);
+    if (request.method === "PUT") {
+      const given = request.headers.get("content-md5");
+      if (given === null) return failure(400, "InvalidRequest");
+      const md5 = createHash("md5").update(body).digest("base64");
+      if (given !== md5) return failure(400, "BadDigest");
+    }
     const [, bucket = "", ...path] = url.pathname.split("/").map(decodeURIComponent);
     const objects = this.buckets.get(bucket);
     if (objects === undefined) return failure(404, "NoSuchBucket");
@@ -117,16 +126,18 @@ export class ObjectStore {
 
   #list(objects: ReadonlyMap<string, Uint8Array>, query: URLSearchParams): Response {
     const prefix = query.get("prefix") ?? "";
-    const after = query.get("continuation-token") ?? "";
+    const after = decodeURIComponent(query.get("continuation-token") ?? "");
     const keys = [...objects.keys()].sort().filter((key) =>
       key.startsWith(prefix) && !key.slice(prefix.length).includes("/") && key > after
     );
     const page = keys.slice(0, LIST_MAX);
     const more = keys.length > LIST_MAX
-      ? `<NextContinuationToken>${page.at(-1)}</NextContinuationToken>`
+      ? `<NextContinuationToken>${strict(page.at(-1) ?? "")}</NextContinuationToken>`
       : "";
-    const contents = page.map((key) => `<Contents><Key>${key}</Key></Contents>`).join("");
-    return xml(`<ListBucketResult>${more}${contents}</ListBucketResult>`);
+    const contents = page.map((key) => `<Contents><Key>${strict(key)}</Key></Contents>`).join("");
+    return xml(
+      `<ListBucketResult><EncodingType>url</EncodingType>${more}${contents}</ListBucketResult>`,
+    );
   }
 
   /** The code of the error if the signature is wrong. */

@@ -1,0 +1,38 @@
+/** The URL of a bucket, at Amazon's store or at another one. */
+
+import type { Addressing } from "../base/mod.ts";
+
+export type BucketPlace = {
+  /** Absent: Amazon's store in the region. */
+  readonly endpoint?: string | undefined;
+  readonly region: string;
+  readonly addressing: Addressing;
+};
+
+/** Amazon's partitions that have a domain of their own, by the beginning of their regions. */
+const DOMAINS: readonly (readonly [regions: string, domain: string])[] = [
+  ["cn-", "amazonaws.com.cn"],
+  ["eusc-", "amazonaws.eu"],
+  ["us-iso-", "c2s.ic.gov"],
+  ["us-isob-", "sc2s.sgov.gov"],
+  ["eu-isoe-", "cloud.adc-e.uk"],
+  ["us-isof-", "csp.hci.ic.gov"],
+];
+const HOST_LABELS = /^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/;
+const IP_ADDRESS = /^[\d.]+$|^\[/;
+
+/** Without a slash at its end. The bucket is in the path wherever it cannot be part of the host. */
+export function bucketUrl(bucket: string, { endpoint, region, addressing }: BucketPlace): string {
+  const domain = DOMAINS.find(([regions]) => region.startsWith(regions))?.[1] ?? "amazonaws.com";
+  const { protocol, host, hostname, pathname } = new URL(
+    endpoint ?? `https://s3.${region}.${domain}`,
+  );
+  // Amazon's certificates are not valid for bucket names with dots.
+  const isWanted = addressing === "auto"
+    ? endpoint === undefined && !bucket.includes(".")
+    : addressing === "virtual";
+  const path = pathname.replace(/\/+$/, "");
+  return isWanted && HOST_LABELS.test(bucket) && !IP_ADDRESS.test(hostname)
+    ? `${protocol}//${bucket}.${host}${path}`
+    : `${protocol}//${host}${path}/${bucket}`;
+}

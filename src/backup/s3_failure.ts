@@ -1,0 +1,138 @@
+/** Why a request to a store has failed, what the user can do, and whether to send it again. */
+
+import { printableText } from "../base/mod.ts";
+import { StoreError } from "./store.ts";
+
+type Traits = {
+  readonly code?: string;
+  readonly isPassing?: boolean;
+  readonly isInDoubt?: boolean;
+};
+
+export class S3Failure extends StoreError {
+  /** Of the store. Empty if it has not given one. */
+  readonly code: string;
+  /** The next attempt may succeed. */
+  readonly isPassing: boolean;
+  /** The store may have carried out the request, or may still do so. */
+  readonly isInDoubt: boolean;
+
+  constructor(message: string, { code = "", isPassing = false, isInDoubt = false }: Traits = {}) {
+    super(message);
+    this.code = code;
+    this.isPassing = isPassing;
+    this.isInDoubt = isInDoubt;
+  }
+
+  get isAboutCredentials(): boolean {
+    return CREDENTIAL_CODES.includes(this.code);
+  }
+}
+
+const RETRIED_STATUS = [408, 429, 500, 502, 503, 504];
+/** `BadDigest`: the content was damaged on its way. */
+const RETRIED_CODES = [
+  "BadDigest",
+  "InternalError",
+  "RequestTimeout",
+  "ServiceUnavailable",
+  "SlowDown",
+];
+const CREDENTIAL_CODES = [
+  "InvalidAccessKeyId",
+  "SignatureDoesNotMatch",
+  "InvalidToken",
+  "ExpiredToken",
+];
+
+export type Answer = {
+  readonly status: number;
+  readonly code: string;
+  readonly message: string;
+  /** Of the bucket, if the store names it. */
+  readonly region: string;
+};
+
+export type Asked = {
+  readonly host: string;
+  readonly bucket: string;
+  readonly region: string;
+  /** Where they come from. */
+  readonly credentials: string;
+};
+
+export function answerFailure(answer: Answer, asked: Asked): S3Failure {
+  const { status, code } = answer;
+  const isRefusal = (status >= 300 && status < 500) || code === "SlowDown";
+  return new S3Failure(explained(answer, asked), {
+    code,
+    isPassing: RETRIED_STATUS.includes(status) || RETRIED_CODES.includes(code),
+    isInDoubt: !isRefusal,
+  });
+}
+
+function explained({ status, code, message, region }: Answer, asked: Asked): string {
+  const { host, bucket, credentials } = asked;
+  if (CREDENTIAL_CODES.includes(code)) {
+    return `${host} refuses the credentials (${code}): check ${credentials}`;
+  }
+  switch (code) {
+    case "AccessDenied":
+      return `${host} denies access to the bucket ${bucket}: the credentials need permission ` +
+        "to list, read, write and delete there";
+    case "NoSuchBucket":
+      return `${host} has no bucket ${bucket}: create it, or correct the name`;
+    case "RequestTimeTooSkewed":
+      return `${host} refuses the time of this machine: set its clock`;
+    case "PathStyleDomainForbidden":
+    case "SecondLevelDomainForbidden":
+      return `${host} wants the bucket in the host name: set backup.addressing or ` +
+        'AWS_S3_ADDRESSING_STYLE to "virtual"';
+  }
+  if (region !== "" && region !== asked.region) {
+    return `the bucket ${bucket} is in the region ${printableText(region)}, not ` +
+      `${asked.region}: set backup.region or AWS_REGION`;
+  }
+  if (code === "") {
+    return `${host} answers with ${status}, and not like an S3 store: check the endpoint`;
+  }
+  return `${host} answers with ${status} ${printableText(`${code}: ${message}`.slice(0, 300))}`;
+}
+
+/** What the runtime says about a certificate that it refuses, and what that means. */
+const CERTIFICATE_FAULTS: readonly (readonly [says: RegExp, means: string])[] = [
+  [
+    /CaUsedAsEndEntity/,
+    "is marked as an authority (CA:TRUE), which that of a server must not be: make it again " +
+    'with "openssl req -x509 … -addext basicConstraints=critical,CA:FALSE", and name it in ' +
+    "AWS_CA_BUNDLE",
+  ],
+  [
+    /UnknownIssuer|BadSignature/,
+    "is not from a trusted authority: set AWS_CA_BUNDLE to a file with its authority, or with " +
+    "the certificate itself if it is self-signed",
+  ],
+  [
+    /NotValidForName|not valid for name/,
+    "does not have this host in its subjectAltName: use a name that it has, or make it again",
+  ],
+  [/expired|not ?valid ?yet/i, "is not valid at this time: renew it, or set this machine's clock"],
+  [/UnsupportedCertVersion/, "is of version 1: make it again with a subjectAltName"],
+];
+
+/** For what `fetch` throws. */
+export function connectionFailure(host: string, error: unknown): S3Failure {
+  const { message, cause } = error as { message?: string; cause?: { message?: string } };
+  const said = cause?.message ?? message ?? String(error);
+  const reason = printableText(said.replace(/^error sending request .*?\): /, ""));
+  const [, fault] = /invalid peer certificate: (.*)/.exec(reason) ?? [];
+  if (fault !== undefined) {
+    const means = CERTIFICATE_FAULTS.find(([says]) => says.test(fault))?.[1];
+    return new S3Failure(`the certificate of ${host} ${means ?? `is refused: ${fault}`}`);
+  }
+  if (/\(Connect\).*InvalidContentType/.test(reason)) {
+    return new S3Failure(`${host} does not use TLS: check whether the endpoint needs http://`);
+  }
+  const traits = { isPassing: true, isInDoubt: !reason.includes("(Connect)") };
+  return new S3Failure(`${host} cannot be reached: ${reason}`, traits);
+}

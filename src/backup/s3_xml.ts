@@ -1,0 +1,33 @@
+/** The XML in the answers of S3-compatible stores. */
+
+import { parseXml, XmlElement } from "@rgrove/parse-xml";
+
+/** Null unless `body` is a complete document whose outermost element is called `name`. */
+export function documentOf(body: Uint8Array, name: string): XmlElement | null {
+  try {
+    // Stores send spaces first, to keep the connection open while they work.
+    const { root } = parseXml(new TextDecoder().decode(body).trimStart());
+    return root !== null && isCalled(root, name) ? root : null;
+  } catch {
+    return null;
+  }
+}
+
+export function childrenOf(parent: XmlElement | null, name: string): XmlElement[] {
+  const elements = parent?.children.filter((child) => child instanceof XmlElement) ?? [];
+  return elements.filter((element) => isCalled(element, name));
+}
+
+/** The text of the first child with this name. Empty if there is none. */
+export function textOf(parent: XmlElement | null, name: string): string {
+  return childrenOf(parent, name)[0]?.text ?? "";
+}
+
+export function escaped(text: string): string {
+  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
+}
+
+/** With or without the prefix of a namespace. */
+function isCalled({ name }: XmlElement, wanted: string): boolean {
+  return name === wanted || name.endsWith(`:${wanted}`);
+}
