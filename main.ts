@@ -4,6 +4,7 @@ import manifest from "./deno.json" with { type: "json" };
 import { type Context, reportCrash, run } from "./src/cli/mod.ts";
 import {
   giveUpChildren,
+  gunzip,
   isThread,
   outside,
   realPorts,
@@ -43,6 +44,7 @@ async function runCommand(): Promise<void> {
     fetch,
     tlsFetch,
     outside: outside(),
+    gunzip,
     startNode: async (options) =>
       (await server()).KevaNode.start({ ...options, threads: threadsRunning(import.meta.url) }),
   };

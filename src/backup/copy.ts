@@ -16,15 +16,18 @@ export type RestorableBackup = BackupSource & {
   readonly digest: string;
 };
 
-/**
- * The digest at the end of a backup. Undefined if the file is a pipe, or has no valid end. Whether it
- * is that of the data is not known yet.
- */
-export async function digestIn(
-  file: StoredFile,
-  hash: Hash,
-): Promise<Result<string | undefined, BackupFault>> {
-  return await caught(async () => ok(digestAtEnd(await file.end(TRAILER_BYTES), hash)));
+export type BackupEnd = {
+  /** Undefined if the file has no valid end. Whether it is that of the data is not known yet. */
+  readonly digest: string | undefined;
+  /** Then the file can be read only once. */
+  readonly mayBePipe: boolean;
+};
+
+export async function endOf(file: StoredFile, hash: Hash): Promise<Result<BackupEnd, BackupFault>> {
+  return await caught(async () => {
+    const end = await file.end(TRAILER_BYTES);
+    return ok({ digest: digestAtEnd(end, hash), mayBePipe: end.length === 0 });
+  });
 }
 
 export type CopyOptions = LoadOptions & {

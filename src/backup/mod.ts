@@ -8,9 +8,10 @@
  * May import: base, kv, storage.
  */
 
-export { BackupCopy, digestIn, type RestorableBackup } from "./copy.ts";
+export { BackupCopy, endOf, type RestorableBackup } from "./copy.ts";
 export {
   type BackupFault,
+  checkBackup,
   type CheckedBackup,
   checkStore,
   listFiles,
@@ -24,4 +25,6 @@ export { backupName, SUFFIX } from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";
 export type { Outside } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
+export { Spool } from "./spool.ts";
 export { type BackupStore, CLEANUP_MS, type StoredFile, StoreError } from "./store.ts";
+export { type Gunzip, unpacked } from "./unpack.ts";

@@ -14,7 +14,7 @@ import { Interruption } from "./interruption.ts";
 import { formatItem } from "./item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "./key.ts";
 import { clientCommand, timeoutOption } from "./options.ts";
-import { loadStored, placeFor, saveStored } from "./stored_backup.ts";
+import { backupTitle, loadStored, placeFor, saveStored } from "./stored_backup.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -40,8 +40,9 @@ const VERIFY_EPILOGUE = `
 Does what a node does when it starts from the file: runs all checks, loads all data, and compares the
 digest. The exit code is 1 when the file cannot be restored.
 
-Example:
-  keva backup verify shop.snap`;
+Examples:
+  keva backup verify shop.snap
+  ssh store "cat shop.snap.gz" | keva backup verify -`;
 
 const PRINT_EPILOGUE = `
 The lines are those of "keva export", so "keva import" stores them. Nothing is printed before the whole
@@ -51,6 +52,7 @@ Examples:
   keva backup print shop.snap
   keva backup print shop.snap app/ | keva import`;
 
+const FILE_ARGUMENT = "the backup, also with gzip; - for standard input";
 const PRINTED_CHARACTERS = 64 * 1024;
 
 export function backupCommand(context: Context) {
@@ -90,11 +92,13 @@ function verifyCommand(context: Context) {
   return new Command("verify")
     .summary("check that a backup can be restored")
     .description("Checks that a backup can be restored, by loading it.")
-    .argument("<file>", "the backup")
+    .argument("<file>", FILE_ARGUMENT)
     .addHelpText("after", VERIFY_EPILOGUE)
     .action(async (path) => {
       const loaded = await loadStored(context, { argument: path });
-      context.stdout.write(`${printableText(path)} can be restored: ${contentOf(loaded)}\n`);
+      context.stdout.write(
+        `${printableText(backupTitle(path))} can be restored: ${contentOf(loaded)}\n`,
+      );
     });
 }
 
@@ -102,7 +106,7 @@ function printCommand(context: Context) {
   return new Command("print")
     .summary("write items of a backup as lines of JSON")
     .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
-    .argument("<file>", "the backup")
+    .argument("<file>", FILE_ARGUMENT)
     .argument("[prefix]", "what the keys begin with; all keys without it", "")
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))

@@ -11,7 +11,7 @@ import type {
   TlsNetwork,
   TlsTrust,
 } from "../base/mod.ts";
-import type { Outside } from "../backup/mod.ts";
+import type { Gunzip, Outside } from "../backup/mod.ts";
 import type { Fetch } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { MemberList, Ports as NodePorts, StartError } from "../node/mod.ts";
@@ -97,6 +97,7 @@ export type Context = {
   tlsFetch(trust: TlsTrust): Result<Fetch, string>;
   /** Stores of others, for backups. */
   readonly outside: Outside;
+  readonly gunzip: Gunzip;
   readonly stdin: Input;
   readonly stdout: Output;
   readonly stderr: Output;

@@ -86,6 +86,8 @@ class Importing {
    */
   readonly #keys = new Map<string, Promise<void>>();
   #started = 0;
+  /** Writes that have failed, but may have happened. */
+  #doubtful = 0;
   #failure: { readonly number: number; readonly message: string } | null = null;
 
   constructor(
@@ -151,6 +153,7 @@ class Importing {
       this.#counter.add();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
+      if (error.effect === "unknown") this.#doubtful++;
       this.#failed(number, `${place}: ${explainError(error, false).text}`);
     }
   }
@@ -164,6 +167,12 @@ class Importing {
 
   #explained(message: string): CommandError {
     const { items } = this.#counter;
+    if (this.#doubtful > 0) {
+      return new CommandError(
+        `${message}\nstored ${countOf(items)}, and maybe ${this.#doubtful} more; run it again, ` +
+          "which stores these items again",
+      );
+    }
     if (items === 0) return new CommandError(`${message}\nnothing was stored`);
     return new CommandError(
       `${message}\nstored ${countOf(items)} before that; correct the error and run it again, ` +

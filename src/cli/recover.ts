@@ -12,7 +12,7 @@ import { countOf, sizeText } from "./counter.ts";
 import { CommandError, usageError } from "./error.ts";
 import { givenPath } from "./given_path.ts";
 import { Interruption } from "./interruption.ts";
-import { backupOf, type NewBackup, placeFor, saveStored, withCounter } from "./stored_backup.ts";
+import { backupOf, type NewBackup, placeFor, restoring, saveStored } from "./stored_backup.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
@@ -135,22 +135,21 @@ async function toDirectory(
   { directory, cluster, node, signal }: SingleNode,
 ): Promise<void> {
   const { ports, stdout } = context;
-  const restored = await withCounter(context, signal, ({ pause }) =>
+  const restored = await restoring(context, signal, (hooks) =>
     restoreNode({
       ports,
       self: node,
       clusterName: cluster,
       members: [{ id: node }],
       directory,
-      pause,
+      ...hooks,
     }, backupOf(context, recovered)));
-  if (!restored.ok) throw new CommandError(restored.error.reason);
   const path = printableText(directory);
   stdout.write(
     `Recovered ${
-      countOf(restored.value.size)
+      countOf(restored.size)
     } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +
-      `Its revisions continue after ${restored.value.revision}.\n` +
+      `Its revisions continue after ${restored.revision}.\n` +
       `Remove the other nodes from keva.toml, then start ${node} with --working-directory ${path}\n`,
   );
 }

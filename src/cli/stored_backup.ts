@@ -1,9 +1,11 @@
 /** Backups in files and in stores that arguments name, for `keva backup` and `keva restore`. */
 
 import {
+  type BackupFault,
   type BackupStore,
+  checkBackup,
   type CheckedBackup,
-  digestIn,
+  endOf,
   listFiles,
   loadBackup,
   type LoadedBackup,
@@ -12,20 +14,28 @@ import {
   type RestorableBackup,
   saveBackup,
   splitLocation,
+  Spool,
   type StoredFile,
   SUFFIX,
+  unpacked,
 } from "../backup/mod.ts";
 import {
   type BackupLocation,
   type Clock,
+  EMPTY,
+  listText,
   parseBackupLocation,
   printableText,
+  type Result,
+  unlessAborted,
 } from "../base/mod.ts";
 import type { BackupConfig } from "../config/mod.ts";
-import { type BackupSource, snapshotFrames } from "../storage/mod.ts";
+import type { RestoreOptions, StartError } from "../node/mod.ts";
+import { checkUnused, describeStorageError, snapshotFrames } from "../storage/mod.ts";
 import type { Context } from "./context.ts";
 import { Counter } from "./counter.ts";
-import { CommandError, usageError } from "./error.ts";
+import { CommandError, explainError, usageError } from "./error.ts";
+import { openInput } from "./input.ts";
 import { LeftBehindError } from "./interruption.ts";
 
 /** How late a command may notice a signal. */
@@ -75,39 +85,90 @@ export type StoredBackup = {
 
 type Source = { readonly path: string; readonly chunks: StoredFile };
 
+/** What messages call the backup. */
+export function backupTitle(argument: string): string {
+  return argument === "-" ? "standard input" : argument;
+}
+
 async function open(context: Context, { argument, config, signal }: StoredBackup): Promise<Source> {
+  if (argument === "-") return { path: backupTitle(argument), chunks: piped(context, signal) };
   const { place, name } = splitLocation(backupLocation(argument));
   const store = await storeAt(context, place, config);
   interruptBy(signal, store);
   return { path: pathIn(store, name), chunks: store.read(name) };
 }
 
+function piped(context: Context, signal = new AbortController().signal): StoredFile {
+  const missing = "standard input is a terminal; name a backup, or pipe one in";
+  const chunks = openInput(context, { file: "-", missing }).chunks[Symbol.asyncIterator]();
+  return {
+    end: () => Promise.resolve(EMPTY),
+    [Symbol.asyncIterator]: () => ({ next: () => unlessAborted(chunks.next(), signal) }),
+  };
+}
+
 /** Throws a {@link CommandError} that says why the backup cannot be restored. */
 export async function loadStored(context: Context, stored: StoredBackup): Promise<LoadedBackup> {
-  return await load(context, await open(context, stored), stored.signal);
+  const source = unpacked(await open(context, stored), context.gunzip);
+  return valueOf(
+    await withCounter(context, stored.signal, (options) => loadBackup(source, options)),
+  );
 }
 
-async function load(
-  context: Context,
-  source: BackupSource,
-  signal: AbortSignal | undefined,
-): Promise<LoadedBackup> {
-  const loaded = await withCounter(context, signal, (options) => loadBackup(source, options));
-  if (loaded.ok) return loaded.value;
-  throw new CommandError(loaded.error.reason);
-}
-
-/** Throws a {@link CommandError} that says why the backup cannot be restored. */
+/**
+ * For the new data directory `directory`. Throws a {@link CommandError} that says why the backup
+ * cannot be restored.
+ */
 export async function restorable(
   context: Context,
-  stored: StoredBackup,
+  stored: StoredBackup & { readonly directory: string },
 ): Promise<RestorableBackup> {
-  const source = await open(context, stored);
-  const digest = await digestIn(source.chunks, context.ports.hash);
-  if (!digest.ok) throw new CommandError(digest.error.reason);
-  if (digest.value !== undefined) return { ...source, digest: digest.value };
-  // Pipes must be read first. If the end is damaged, this finds out where the damage begins.
-  return backupOf(context, await load(context, source, stored.signal));
+  const { ports, gunzip } = context;
+  const { path, chunks } = await open(context, stored);
+  const { digest, mayBePipe } = valueOf(await endOf(chunks, ports.hash));
+  if (digest !== undefined) return { path, chunks, digest };
+  // The digest is needed first, so the data is read twice. If the end is damaged, the first pass
+  // finds where the damage begins.
+  const unused = checkUnused({ disk: ports.disk, path: stored.directory });
+  if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
+  const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
+  try {
+    const first = unpacked({ path, chunks: spool?.filledBy(chunks) ?? chunks }, gunzip);
+    const checked = valueOf(
+      await withCounter(context, stored.signal, (options) => checkBackup(first, options)),
+    );
+    const again = spool ?? (await open(context, stored)).chunks;
+    return { ...unpacked({ path, chunks: again }, gunzip), digest: checked.digest };
+  } catch (error) {
+    spool?.close();
+    throw error;
+  }
+}
+
+/** Throws the fault as a {@link CommandError}. */
+function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
+  if (result.ok) return result.value;
+  const { reason, left } = result.error;
+  throw left === undefined ? new CommandError(reason) : new LeftBehindError(reason, left);
+}
+
+/** Runs a restore with a counter. Its errors name the files that it could not remove. */
+export async function restoring<T>(
+  context: Context,
+  signal: AbortSignal,
+  restore: (
+    options: Required<Pick<RestoreOptions, "pause" | "onLeft">>,
+  ) => Promise<Result<T, StartError>>,
+): Promise<T> {
+  const files: string[] = [];
+  const onLeft = (path: string) => void files.push(path);
+  try {
+    return valueOf(await withCounter(context, signal, ({ pause }) => restore({ pause, onLeft })));
+  } catch (error) {
+    if (files.length === 0) throw error;
+    const left = `${listText(files)} could not be removed; do that before you try again`;
+    throw new LeftBehindError(`${explainError(error, false).text}\n${left}`, left);
+  }
 }
 
 /** A loaded state as a backup. */
@@ -160,10 +221,8 @@ export async function saveStored(
     signal,
     (options) => saveBackup(store, { name, chunks }, options),
   );
-  if (saved.ok) return saved.value;
-  const { reason, left } = saved.error;
-  if (left !== undefined) throw new LeftBehindError(reason, left);
-  throw new CommandError(`${reason}; nothing is left of the backup`);
+  if (saved.ok || saved.error.left !== undefined) return valueOf(saved);
+  throw new CommandError(`${saved.error.reason}; nothing is left of the backup`);
 }
 
 function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
@@ -172,7 +231,7 @@ function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void 
 }
 
 /** Shows how much of a backup is read, and ends the work if `signal` does. */
-export async function withCounter<T>(
+async function withCounter<T>(
   context: Context,
   signal: AbortSignal | undefined,
   read: (options: Parameters<typeof loadBackup>[1]) => Promise<T>,

@@ -20,6 +20,8 @@ export type RestoreOptions = {
   readonly directory: string;
   /** Called after each block. If it throws, what was written is removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
+  /** Called after a failure with each file that could not be removed. */
+  readonly onLeft?: (path: string) => void;
 };
 
 export type RestoredNode = {
@@ -43,7 +45,7 @@ export async function restoreNode(
   options: RestoreOptions,
   backup: RestorableBackup,
 ): Promise<Result<RestoredNode, StartError>> {
-  const { ports, self, clusterName, members, directory, pause } = options;
+  const { ports, self, clusterName, members, directory, pause, onLeft = () => {} } = options;
   const { hash } = ports;
   return await readBackup(backup, async (reader) => {
     const { index, term } = reader.head.ref.position;
@@ -56,7 +58,8 @@ export async function restoreNode(
     const place = { ...ports, path: directory, cluster, era, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
     const image = new BackupCopy(reader, { backup, revision, hash, pause });
-    const restored = await restoreDataDirectory(place, { ref, level: reader.head.level, image });
+    const state = { ref, level: reader.head.level, image, onLeft };
+    const restored = await restoreDataDirectory(place, state);
     if (restored.ok) return ok({ size: image.size, revision });
     const { error } = restored;
     return "isDamaged" in error ? err(error) : refused(describeStorageError(error));

@@ -3,7 +3,7 @@
  * last, as in `initialise.ts`.
  */
 
-import { err, type Result } from "../base/mod.ts";
+import { err, ok, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { clusterOf, identityPath } from "./identity.ts";
@@ -13,6 +13,8 @@ import { segmentName, TEMPORARY } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import type { SnapshotWriter } from "./types.ts";
+
+type Place = Pick<NewDirectory, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
@@ -24,37 +26,45 @@ export type RestoredState<E> = {
     /** Read at the end. */
     readonly digest: string;
   };
+  /** Called after a failure with each file that could not be removed. */
+  readonly onLeft?: (path: string) => void;
 };
 
 /**
- * Refuses a directory with data. After any other failure, nothing is left in it, also if `image`
- * throws.
+ * Refuses a directory with data. After any other failure, what was written is removed, also if
+ * `image` throws.
  */
 export async function restoreDataDirectory<E>(
   options: NewDirectory,
   state: RestoredState<E>,
 ): Promise<Result<void, StorageError | E>> {
-  const { path } = options;
   const lock = lockDirectory(options);
   if (!lock.ok) return lock;
   try {
-    const used = attempt(() => isUsed(options));
-    if (!used.ok) return used;
-    if (used.value) return err(storageError("used", path, "there is data already"));
+    const unused = checkUnused(options);
+    if (!unused.ok) return unused;
     let isRestored = false;
     try {
       const restored = await restore(options, state);
       isRestored = restored.ok;
       return restored;
     } finally {
-      if (!isRestored) removeRestored(options, state.ref);
+      if (!isRestored) removeRestored(options, state);
     }
   } finally {
     lock.value.release();
   }
 }
 
-export function isUsed({ disk, path }: NewDirectory): boolean {
+export function checkUnused(place: Place): Result<void, StorageError> {
+  const used = attempt(() => isUsed(place));
+  if (!used.ok) return used;
+  return used.value
+    ? err(storageError("used", place.path, "there is data already"))
+    : ok(undefined);
+}
+
+export function isUsed({ disk, path }: Place): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
     disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMPORARY));
 }
@@ -100,13 +110,18 @@ async function copy<E>(
   }
 }
 
-function removeRestored({ disk, path }: NewDirectory, ref: SnapshotRef): void {
+function removeRestored(
+  { disk, path }: NewDirectory,
+  { ref, onLeft }: RestoredState<unknown>,
+): void {
   const files = [
     identityPath(path),
     `${path}/wal/${segmentName(1)}`,
     `${path}/snapshots/${snapshotName(ref.position)}`,
   ];
   for (const file of files.flatMap((file) => [file, file + TEMPORARY])) {
-    attempt(() => disk.remove(file));
+    if (attempt(() => disk.remove(file)).ok) continue;
+    const exists = attempt(() => disk.exists(file));
+    if (!exists.ok || exists.value) onLeft?.(file);
   }
 }

@@ -15,6 +15,7 @@ import { type Context, run } from "../../src/cli/mod.ts";
 import {
   createLog,
   ed25519,
+  gunzip,
   nativeHash,
   systemClock,
   systemProcess,
@@ -82,6 +83,7 @@ export function world(options: WorldOptions = {}): World {
     fetch: options.cluster?.fetch ?? (() => assert.fail("nothing was to be fetched")),
     tlsFetch: () => assert.fail("nobody was to be trusted"),
     outside: { web: () => assert.fail("nothing was to be stored outside"), variables: {} },
+    gunzip,
     stdin: input(options.stdin ?? new Uint8Array(0)),
     stdout: stdout.output,
     stderr: stderr.output,

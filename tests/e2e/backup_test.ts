@@ -88,6 +88,10 @@ clusterTest("a backup under writes is restored to three new nodes, byte for byte
   const check = "Check and read";
   assert.match((await admin.type(here(page.next(check), name))).stdout, /can be restored/);
   assert.equal((await admin.type(here(page.next(check), name))).stdout, expected);
+  const piped = async () => (await admin.type(here(page.next("Pipes and compression")))).stdout;
+  await piped();
+  assert.match(await piped(), /can be restored/);
+  assert.equal(await piped(), linesAt(all(), Infinity));
   await storeOutside(admin, linesAt(all(), Infinity));
   await cluster.close();
 

@@ -1,0 +1,110 @@
+/** Backups as people keep them: gzip is decompressed, and other formats are named. */
+
+import { concat, DecodeError, latin1Text, printableText } from "../base/mod.ts";
+import type { BackupSource } from "../storage/mod.ts";
+import { StoreError } from "./store.ts";
+
+type Chunks = AsyncIterable<Uint8Array>;
+
+/** Throws what `chunks` throws, or {@link DecodeError} if the data is damaged. */
+export type Gunzip = (chunks: Chunks) => Chunks;
+
+type Format = {
+  /** The first bytes of a file, in hexadecimal. */
+  readonly start: RegExp;
+  readonly is: string;
+  /** Followed by the name of the file, it writes the content to standard output. */
+  readonly command: string;
+};
+
+const GZIP = /^1f8b/;
+const FORMATS: readonly Format[] = [
+  // pzstd begins with a frame that is to be skipped.
+  { start: /^(28b52ffd|502a4d18)/, is: "compressed with zstd", command: "zstd -dc" },
+  { start: /^fd377a585a00/, is: "compressed with xz", command: "xz -dc" },
+  { start: /^5d0000/, is: "compressed with lzma", command: "xz -dc" },
+  { start: /^425a68/, is: "compressed with bzip2", command: "bzip2 -dc" },
+  { start: /^(04224d18|02214c18)/, is: "compressed with lz4", command: "lz4 -dc" },
+  { start: /^4c5a4950/, is: "compressed with lzip", command: "lzip -dc" },
+  { start: /^894c5a4f/, is: "compressed with lzop", command: "lzop -dc" },
+  { start: /^1f9d/, is: "compressed with compress", command: "gzip -dc" },
+  { start: GZIP, is: "compressed with gzip", command: "gzip -dc" },
+  { start: /^504b0304/, is: "a zip archive", command: "unzip -p" },
+  { start: /^377abcaf271c/, is: "a 7z archive", command: "7z e -so" },
+  { start: /^.{514}7573746172/, is: "a tar archive", command: "tar -xOf" },
+];
+/** Enough for the header of tar. */
+const START_BYTES = 262;
+/** A value may look like any of the formats, so this is checked first. */
+const BACKUP_START = "KEVA";
+
+/** Its chunks reject with {@link StoreError} if the file is in a format that Keva cannot read. */
+export function unpacked({ path, chunks }: BackupSource, gunzip: Gunzip): BackupSource {
+  const name = printableText(path);
+  const choose = (start: Uint8Array, all: Chunks): Chunks => {
+    if (GZIP.test(start.toHex())) return decompressed(gunzip(all), name);
+    refuseForeign(start, { name, isInGzip: false });
+    return all;
+  };
+  return { path, chunks: byStart(chunks, choose) };
+}
+
+async function* decompressed(
+  content: Chunks,
+  name: string,
+): AsyncGenerator<Uint8Array, void, void> {
+  try {
+    yield* byStart(content, (start, all) => {
+      refuseForeign(start, { name, isInGzip: true });
+      return all;
+    });
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    throw new StoreError(
+      `${name} is damaged or incomplete: gzip says "${error.message}"; use another backup`,
+    );
+  }
+}
+
+function refuseForeign(
+  start: Uint8Array,
+  { name, isInGzip }: { readonly name: string; readonly isInGzip: boolean },
+): void {
+  if (latin1Text(start).startsWith(BACKUP_START)) return;
+  const format = FORMATS.find((format) => format.start.test(start.toHex()));
+  if (format === undefined) return;
+  const is = isInGzip ? `${format.is} inside of gzip` : format.is;
+  const command = isInGzip ? `gzip -dc FILE | ${format.command} -` : `${format.command} FILE`;
+  throw new StoreError(
+    `${name} is ${is}, which Keva does not unpack: pipe it in, as in ` +
+      `"${command} | keva backup verify -"`,
+  );
+}
+
+/** The chunks that `choose` returns. It gets the first bytes, and all chunks including those. */
+async function* byStart(
+  chunks: Chunks,
+  choose: (start: Uint8Array, all: Chunks) => Chunks,
+): AsyncGenerator<Uint8Array, void, void> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  try {
+    let first: Uint8Array = new Uint8Array(0);
+    while (first.length < START_BYTES) {
+      const next = await iterator.next();
+      if (next.done === true) break;
+      first = concat([first, next.value]);
+    }
+    yield* choose(first.subarray(0, START_BYTES), joined(first, iterator));
+  } finally {
+    // Not waited for: gzip reads ahead, and the next chunk of a pipe may never come.
+    iterator.return?.().catch(() => {});
+  }
+}
+
+async function* joined(
+  first: Uint8Array,
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, void> {
+  yield first;
+  for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
+}

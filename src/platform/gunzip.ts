@@ -1,0 +1,28 @@
+/** Decompresses gzip. */
+
+import { pipeline, Readable } from "node:stream";
+import { createGunzip } from "node:zlib";
+import { DecodeError } from "../base/mod.ts";
+
+const CHUNK_BYTES = 256 * 1024;
+
+/**
+ * Only as much is decompressed as is read; `DecompressionStream` would expand each chunk at once.
+ * Throws what `chunks` throws, or {@link DecodeError} if the data is damaged.
+ */
+export async function* gunzip(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, void> {
+  const input = Readable.from(copies(chunks), { highWaterMark: 1 });
+  try {
+    yield* pipeline(input, createGunzip({ chunkSize: CHUNK_BYTES }), () => {});
+  } catch (error) {
+    const { code, message } = error as { code?: unknown; message: string };
+    throw String(code).startsWith("Z_") ? new DecodeError(message) : error;
+  }
+}
+
+/** Streams read ahead, and the source may use its buffer again. */
+async function* copies(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+  for await (const chunk of chunks) yield new Uint8Array(chunk);
+}
