@@ -320,4 +320,8 @@ export const limits = {
   requestTimeoutMsMax: 60_000,
   /** How long a readiness probe waits for its read round. */
   readyTimeoutMs: 1_000,
+  /** One sync of the log. Longer: the node reports that its disk does not answer, and is not ready. */
+  diskStallMs: 2_000,
+  /** A sync proves for so long that the disk works. Questions within this time cause no further probe. */
+  diskProofMs: 50,
 } as const;

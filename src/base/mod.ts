@@ -1,8 +1,8 @@
 /**
  * Layer 0: the basics that every other folder uses.
  *
- * Duty: assertions, results, byte codecs, bounded queues, limits, histograms, and the ports
- * (interfaces) to time, randomness, disk and network.
+ * Duty: assertions, results, byte codecs, bounded queues, limits, histograms, the rules about the
+ * health of members, and the ports (interfaces) to time, randomness, disk and network.
  * Invariants: no state, no I/O, no time, no randomness.
  * May import: nothing.
  */
@@ -13,6 +13,7 @@ export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";
 export * from "./half_sip_hash.ts";
+export * from "./health.ts";
 export * from "./levels.ts";
 export * from "./limits.ts";
 export * from "./meters.ts";

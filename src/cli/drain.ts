@@ -10,8 +10,9 @@ The node hands leadership over, finishes the running requests and refuses new on
 continue at other nodes. Then it can be stopped, for an upgrade or maintenance, without a failed
 request. A restart returns it to service.
 
-If writes would stop without the node, because another one is down or lags behind, the exit code is
-1 and the node goes on as before. --timeout includes the time for the other nodes to catch up.
+If writes would stop without the node, because another one is down, cut off, without a working disk
+or behind, the exit code is 1 and the node goes on as before. --timeout includes the time for the
+other nodes to catch up.
 
 Examples:
   keva drain host3 && ssh host3 systemctl restart keva

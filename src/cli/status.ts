@@ -2,19 +2,20 @@
 
 import { printableText } from "../base/mod.ts";
 import type { ClusterStatus, MemberStatus } from "../client/mod.ts";
+import { Assessment } from "./assessment.ts";
 import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
-import { CommandError } from "./error.ts";
+import { CommandError, isUnread } from "./error.ts";
 import { clientCommand, jsonOption, timeoutOption } from "./options.ts";
 import { table } from "./table.ts";
-import { toleranceText } from "./tolerance.ts";
-import { upgradeState } from "./upgrade_state.ts";
+import { upgradeState, versionOf } from "./upgrade_state.ts";
 
 const EPILOGUE = `
-The exit code is 1 if a node is unreachable, if there is no leader or if a disk is full. LAG is
-the number of committed entries that a node has not applied yet. FSYNC is the duration of disk
-syncs, and DELAY the delay of the event loop, both as the 99th percentile of the last one to two
-minutes. "keva upgrade --help" explains the level.
+The exit code is 1 if there is no leader, or if a node is unreachable, lacks a link with another one,
+has a disk that is full or does not answer, or serves no clients although it is not drained, joining
+or leaving. LAG is the number of committed entries that a node has not applied yet. FSYNC is the
+duration of disk syncs, and DELAY the delay of the event loop, both as the 99th percentile of the
+last one to two minutes. "keva upgrade --help" explains the level.
 
 Examples:
   keva status
@@ -33,14 +34,21 @@ export function statusCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const status = await client.status();
-      context.stdout.write(options.json ? `${JSON.stringify(status)}\n` : describe(status));
-      const { healthy, advice } = assess(status);
-      if (!healthy) throw new CommandError(advice);
-      if (!options.json) context.stdout.write(`\n${advice}\n`);
+      const assessment = new Assessment(status);
+      const { problems, leader } = assessment;
+      const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
+      const isSummed = problems.length === 0 && !options.json;
+      try {
+        context.stdout.write(isSummed ? `${text}\n${summary(status, leader?.id)}\n` : text);
+      } catch (error) {
+        // The exit code must tell about the cluster also in `keva status | head -1`.
+        if (!isUnread(error)) throw error;
+      }
+      if (problems.length > 0) throw new CommandError(problems.join("\n"));
     });
 }
 
-function describe(status: ClusterStatus): string {
+function describe(status: ClusterStatus, assessment: Assessment): string {
   const heading = [
     [
       ...[
@@ -59,10 +67,10 @@ function describe(status: ClusterStatus): string {
     ],
   ];
   const rows = status.members.map((member) => {
-    const { version, role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } =
-      member.status ?? {};
+    const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
     const [fsync, delay] = [milliseconds(fsyncP99Ms), milliseconds(loopDelayP99Ms)];
     const shownRole = member.isVoter === false ? member.role : role;
+    const version = versionOf(member);
     const cells = [version, shownRole, term, commit, applied, member.lag, fsync, delay, leader];
     const reachable = member.reachable ? "yes" : "no";
     return [
@@ -74,12 +82,12 @@ function describe(status: ClusterStatus): string {
   });
   const safe = [...heading, ...rows].map((row) => row.map(printableText));
   // Without a leader, a node may not know the level yet.
-  const isLed = status.members.some((member) => member.status?.role === "leader");
+  const isLed = assessment.leader !== undefined;
   const { level, nextStep } = isLed ? upgradeState(status.members) : {};
   const notes = [
     ...wrongDataNotes(status.members),
-    ...isLed ? memberNotes(status.members) : [],
-    ...drainNotes(status.members),
+    ...assessment.notes,
+    ...seedNotes(status.members),
     ...clockNotes(status.members),
     ...backupNotes(status.members),
     ...nextStep === undefined ? [] : [nextStep],
@@ -94,112 +102,17 @@ function milliseconds(value: unknown): string | undefined {
   return typeof value === "number" ? `${value.toFixed(1)} ms` : undefined;
 }
 
-type Assessment = { readonly healthy: boolean; readonly advice: string };
-
-/** One sentence about the most important problem. */
-function assess({ members }: ClusterStatus): Assessment {
-  const unreachable = members.filter((member) => !member.reachable);
-  const leader = members.find((member) => member.status?.role === "leader");
-  const voters = votersOf(members);
-  const majority = Math.floor(voters.length / 2) + 1;
-  const up = voters.filter(({ reachable }) => reachable).length;
-  if (leader === undefined) {
-    return { healthy: false, advice: noLeaderAdvice(members, unreachable, majority) };
-  }
-  const wrong = members.find(({ status }) => status?.wrongData?.isReplaced === false);
-  if (wrong !== undefined) {
-    const name = printableText(wrong.id);
-    const advice =
-      `the data of ${name} is wrong, so it serves no clients until it has that of the ` +
-      `leader; ${WRONG_DATA_RUNBOOK}`;
-    return { healthy: false, advice };
-  }
-  const disputed = members.find(({ status }) => status?.disputedAt !== undefined);
-  if (disputed !== undefined) {
-    const advice = `nodes had different data at entry ${disputed.status?.disputedAt}, and no ` +
-      `majority had the same; ${WRONG_DATA_RUNBOOK}`;
-    return { healthy: false, advice };
-  }
-  const full = members.find((member) => member.status?.diskFull);
-  if (full !== undefined) {
-    const name = printableText(full.id);
-    const advice = `the disk of ${name} is full: free or add space; reads still work`;
-    return { healthy: false, advice };
-  }
-  if (unreachable.length > 0) {
-    const margin = up - majority;
-    const rest = margin > 0
-      ? `writes work as long as ${majority} of ${voters.length} nodes are up`
-      : `writes still work, but would stop if one more node failed`;
-    return { healthy: false, advice: `${names(unreachable)} cannot be reached; ${rest}` };
-  }
-  const all = members.length === 1 ? "The only node" : `All ${members.length} nodes`;
-  const verb = members.length === 1 ? "is up" : `are up and ${printableText(leader.id)} leads`;
-  return { healthy: true, advice: `${all} ${verb}.` };
+function summary({ members }: ClusterStatus, leader = ""): string {
+  return members.length === 1
+    ? "The only node is up."
+    : `All ${members.length} nodes are up and ${printableText(leader)} leads.`;
 }
 
-function noLeaderAdvice(
-  members: readonly MemberStatus[],
-  unreachable: readonly MemberStatus[],
-  majority: number,
-): string {
-  const start = `there is no leader, so neither writes nor linearizable reads work: `;
-  const troubled = members.find((member) => member.status?.trouble !== undefined);
-  if (troubled !== undefined) return start + printableText(troubled.status?.trouble ?? "");
-  return unreachable.length === 0
-    ? `${start}an election should end within seconds; if it does not, check the logs of the nodes`
-    : `${start}${majority} nodes must be up and reach each other; start ${names(unreachable)} or ` +
-      `check the network`;
-}
-
-function names(members: readonly MemberStatus[]): string {
-  return members.map(({ id, peerAddress }) => printableText(`${id} (${peerAddress})`)).join(", ");
-}
-
-/** Older versions have only voters, and do not say so. */
-function votersOf(members: readonly MemberStatus[]): MemberStatus[] {
-  return members.filter(({ isVoter }) => isVoter !== false);
-}
-
-/** Under load, every node is behind by some entries. */
-const LAG_ENTRIES_MIN = 1_000;
-
-/** How many failures the cluster survives, and what to do about each member that needs it. */
-function memberNotes(members: readonly MemberStatus[]): string[] {
-  const voters = votersOf(members);
-  const down = voters.filter(({ reachable }) => !reachable).length;
-  const left = Math.max(0, Math.floor((voters.length - 1) / 2) - down);
-  const now = down === 0 ? "" : ` With ${down} down, ${left || "no"} more may fail.`;
-  const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
-  const mayGrow = down === 0 && !isChanging && (voters.length === 1 || voters.length % 2 === 0);
-  const next = mayGrow ? ' "keva member invite NAME" adds a node.' : "";
-  const notes = members.flatMap((member) => memberNote(member) ?? []);
-  return [toleranceText(voters.length) + now + next, ...notes.map(printableText)];
-}
-
-function memberNote({ id, role, reachable, lag }: MemberStatus): string | undefined {
-  if (role === "leaving") {
-    return `${id} is being removed; this needs a majority of the other voters with all data.`;
-  }
-  if (role === "joining") {
-    return reachable
-      ? `${id} is ${lag} entries behind, and becomes a voter when it has all data.`
-      : `${id} has joined, but does not answer. Start it, or run "keva member remove ${id}".`;
-  }
-  if (!reachable) {
-    return `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${id}".`;
-  }
-  if ((lag ?? 0) < LAG_ENTRIES_MIN) return undefined;
-  return `${id} is ${lag} entries behind. If that does not shrink, check its disk and network.`;
-}
-
-function drainNotes(members: readonly MemberStatus[]): string[] {
-  return members.filter(({ status }) => status?.drained === true).map(({ id }) =>
-    `${printableText(id)} is drained: it serves no clients until it restarts.`
+function seedNotes(members: readonly MemberStatus[]): string[] {
+  return members.flatMap(({ id, status }) =>
+    (status?.seedProblems ?? []).map((problem) => printableText(`At ${id}, ${problem}.`))
   );
 }
-
-const WRONG_DATA_RUNBOOK = 'see "A node has wrong data" in docs/runbooks.md';
 
 function wrongDataNotes(members: readonly MemberStatus[]): string[] {
   return members.flatMap(({ id, status }) => {

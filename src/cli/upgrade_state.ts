@@ -24,6 +24,12 @@ export function upgradeState(members: readonly MemberStatus[]): UpgradeState {
   return { level, nextStep };
 }
 
+/** Undefined for a member that has not answered. Two releases call themselves 0.1.0. */
+export function versionOf({ status }: MemberStatus): string | undefined {
+  if (status?.version !== "0.1.0") return status?.version;
+  return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;
+}
+
 /** Of versions that do not report their level. */
 const LEVEL_MIN = 1;
 

@@ -5,7 +5,8 @@
  * permission to inspect the cluster uses only the given endpoints.
  */
 
-import { parseEndpoint, type Scheme } from "./endpoint.ts";
+import { leaderAmong, servesClients } from "../base/mod.ts";
+import { type Endpoint, parseEndpoint, type Scheme } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
 import type { Member, Nodes } from "./nodes.ts";
 import type { Transport } from "./transport.ts";
@@ -56,13 +57,16 @@ export class Discovery {
       const request = { method: "GET", target, timeoutMs: STATUS_TIMEOUT_MS, signal } as const;
       const { endpoint, body } = await this.#transport.send(request);
       const { answeredBy, members } = JSON.parse(new TextDecoder().decode(body)) as ClusterStatus;
-      const own = { id: answeredBy, endpoint };
-      const others = members.filter(({ id }) => id !== answeredBy);
-      const answering = await Promise.all(
-        others.map((member) => this.#probe(member, endpoint.scheme)),
-      );
-      const found = [own, ...answering.filter((member) => member !== null)];
-      if (!signal.aborted) this.#nodes.setMembers(found, leaderOf(members));
+      const leader = leaderAmong(members);
+      const found = await Promise.all(members.map(async (member): Promise<Member[]> => {
+        const { id } = member;
+        const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
+        // The node that answered may be the one that is cut off, so silence says little then.
+        const isUnknown = member.status === undefined && leader?.status === undefined;
+        const isServing = isUnknown || servesClients(member, leader);
+        return at === null ? [] : [{ id, endpoint: at, isServing }];
+      }));
+      if (!signal.aborted) this.#nodes.setMembers(found.flat(), leader?.id ?? null);
     } catch (error) {
       // Without the permission, every further search would fail too. Other failures may pass.
       if (error instanceof KevaError && (error.status === 401 || error.status === 403)) {
@@ -72,7 +76,7 @@ export class Discovery {
   }
 
   /** Null if the member does not answer. `scheme`: TLS is configured for all nodes or for none. */
-  async #probe({ id, clientAddress }: MemberStatus, scheme: Scheme): Promise<Member | null> {
+  async #probe({ clientAddress }: MemberStatus, scheme: Scheme): Promise<Endpoint | null> {
     const endpoint = parseEndpoint(clientAddress, scheme);
     if (!endpoint.ok) return null;
     const answer = await this.#transport.sendTo(endpoint.value, {
@@ -81,10 +85,6 @@ export class Discovery {
       timeoutMs: PROBE_TIMEOUT_MS,
       signal: this.#ending.signal,
     });
-    return answer instanceof KevaError ? null : { id, endpoint: endpoint.value };
+    return answer instanceof KevaError ? null : endpoint.value;
   }
-}
-
-function leaderOf(members: readonly MemberStatus[]): string | null {
-  return members.find(({ status }) => status?.role === "leader")?.id ?? null;
 }

@@ -8,7 +8,12 @@
 import { type Endpoint, textOf } from "./endpoint.ts";
 
 /** A member of the cluster, and the endpoint at which it answered. */
-export type Member = { readonly id: string; readonly endpoint: Endpoint };
+export type Member = {
+  readonly id: string;
+  readonly endpoint: Endpoint;
+  /** False: it is tried after the others, because it is drained, cut off or otherwise unfit. */
+  readonly isServing: boolean;
+};
 
 /** For this time after a failure, a node is tried after all others. */
 const AVOIDED_MS = 3_000;
@@ -72,12 +77,14 @@ export class Nodes {
   }
 
   #ordered(kind: "read" | "write"): Endpoint[] {
-    const leaders = this.#members.filter(({ id }) => id === this.#leader);
-    const others = this.#members.filter(({ id }) => id !== this.#leader);
+    const serving = this.#members.filter(({ isServing }) => isServing);
+    const unfit = this.#members.filter(({ isServing }) => !isServing);
+    const leaders = serving.filter(({ id }) => id === this.#leader);
+    const others = serving.filter(({ id }) => id !== this.#leader);
     const first = kind === "read" ? this.#turn++ : 0;
     const turned = others.map((_, i) => others[(first + i) % others.length] as Member);
     const all = kind === "write" ? [...leaders, ...turned] : [...turned, ...leaders];
-    return all.map(({ endpoint }) => endpoint);
+    return [...all, ...unfit].map(({ endpoint }) => endpoint);
   }
 
   #isAvoided(endpoint: Endpoint): boolean {

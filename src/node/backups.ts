@@ -14,6 +14,7 @@ import { memberIds, type NodeId, type Raft } from "../raft/mod.ts";
 import type { Applier } from "./applier.ts";
 import { BackupMaker } from "./backup_maker.ts";
 import type { ClusterTime } from "./cluster_time.ts";
+import { lackOf } from "./cluster_view.ts";
 import {
   isNewer,
   readLastBackup,
@@ -206,9 +207,9 @@ export class Backups {
   /** Prefers followers, then the node that made the last one, so that its directory has them all. */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { node: { self }, raft } = this.#options;
-    const able = nodes.filter(({ id, backup, applied, diskFull, drained }) =>
-      id === self ||
-      (backup !== undefined && !diskFull && !drained && applied + LAG_MAX >= raft.status.commit)
+    const able = nodes.filter((status) =>
+      status.id === self ||
+      (status.backup !== undefined && lackOf(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
     const last = this.#last?.by;

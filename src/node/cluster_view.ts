@@ -1,19 +1,37 @@
 /**
- * Asks other members for their status over the links between nodes, with a time limit.
+ * Asks members for their status over the links between nodes, with a time limit.
  */
 
-import { type Clock, fromUtf8, type Timer, utf8 } from "../base/mod.ts";
+import {
+  type Clock,
+  fromUtf8,
+  limits,
+  problemOf,
+  type ReportedMember,
+  sleep,
+  type Timer,
+  utf8,
+} from "../base/mod.ts";
 import type { Index, NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "./types.ts";
 
 export type ClusterViewOptions = {
   readonly clock: Clock;
+  readonly self: NodeId;
+  /** The answer of this node to a question. */
+  readonly status: () => NodeStatus;
   /** Sends the request. Returns false if it was certainly not sent. */
   readonly ask: (to: NodeId, id: number) => boolean;
   readonly timeoutMs: number;
 };
 
 type Question = { readonly to: NodeId; readonly timer: Timer; answer(status?: NodeStatus): void };
+
+/** The pause between two questions about a disk. It doubles, because most syncs are quick. */
+const PAUSE_MS_MIN = 2;
+const PAUSE_MS_MAX = 100;
+/** By then, a disk has either answered or counts as stalled. */
+const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
 
 export class ClusterView {
   readonly #options: ClusterViewOptions;
@@ -24,7 +42,24 @@ export class ClusterView {
     this.#options = options;
   }
 
-  /** The status of `member`, or undefined if it did not answer in time. Never rejects. */
+  /**
+   * The status of any member, also of this one. Asks until its disk has synced something or counts as
+   * stalled, but not after `deadlineAt`.
+   */
+  async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
+    const { clock, self, status: own } = this.#options;
+    const askedAt = clock.now();
+    const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
+    for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+      const status = member === self ? own() : await this.ask(member);
+      if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
+      if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
+      if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
+      await sleep(clock, pauseMs);
+    }
+  }
+
+  /** The status of another member, or undefined if it did not answer in time. Never rejects. */
   ask(member: NodeId): Promise<NodeStatus | undefined> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
@@ -66,12 +101,23 @@ export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
   }
 }
 
-/** Why a member cannot be relied on to have the entries up to `commit` and to store more, or null. */
-export function lackOf(status: NodeStatus | undefined, commit: Index): string | null {
-  if (status === undefined) return "cannot be reached";
-  if (status.drained === true) return "is drained";
-  if (status.wrongData?.isReplaced === false) return "has wrong data";
-  if (status.diskFull) return "has a full disk";
+/**
+ * Why a member cannot be relied on to have the entries up to `commit` and to store more, or null.
+ * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that the
+ * member has not noticed yet.
+ */
+export function lackOf(
+  status: NodeStatus | undefined,
+  commit: Index,
+  leader?: ReportedMember,
+): string | null {
+  // First, because whatever else is wrong with it, the operator is about to stop it.
+  if (status?.drained === true) return "is drained";
+  const followed = status?.leader ? { id: status.leader } : undefined;
+  const problem = problemOf({ id: status?.id ?? "", status }, leader ?? followed);
+  if (status === undefined || problem !== null) return problem?.text ?? null;
+  if (status.leader === null) return "knows no leader";
+  if (status.isDiskUnproven === true) return "has a disk that has not answered yet";
   const missing = commit - status.applied;
   return missing > 0 ? `is ${missing} entries behind` : null;
 }

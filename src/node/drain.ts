@@ -2,12 +2,22 @@
  * Takes this node out of service while it runs, so that it can be stopped without failed requests
  * and without stopping the writes of the cluster.
  *
- * The node first asks the others whether enough of them have all data. Then it refuses new requests,
+ * The node first asks the others whether enough of them are healthy and have all data. Then it refuses new requests,
  * finishes the open ones and hands leadership over. It still votes and stores entries, and leads only
  * while no other node can. A restart returns it to service.
  */
 
-import { type Clock, err, ok, type Random, type Result, sleep } from "../base/mod.ts";
+import {
+  type Clock,
+  err,
+  lackLink,
+  leaderAmong,
+  listText,
+  ok,
+  type Random,
+  type Result,
+  sleep,
+} from "../base/mod.ts";
 import { type Index, majority, type NodeId, type Raft } from "../raft/mod.ts";
 import { lackOf } from "./cluster_view.ts";
 import type { Failure, NodeStatus } from "./types.ts";
@@ -22,7 +32,7 @@ export type DrainOptions = {
   /** The last entry that this node knows to be committed. On a full disk, its log may end before. */
   readonly committed: () => Index;
   /** Undefined without an answer in time. */
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  readonly check: (member: NodeId, deadlineAt: number) => Promise<NodeStatus | undefined>;
   /** Hands leadership over, and finishes the open requests for at most `patienceMs`. */
   readonly finish: (patienceMs: number) => Promise<void>;
   /** `isDrained` has changed. */
@@ -30,7 +40,11 @@ export type DrainOptions = {
   readonly isStopped: () => boolean;
 };
 
-type Other = { readonly id: NodeId; readonly lack: string | null };
+type Other = {
+  readonly id: NodeId;
+  readonly status: NodeStatus | undefined;
+  readonly lack: string | null;
+};
 
 const RETRY_MS = 100;
 /** The part of the time that is not spent on waiting for the other nodes. */
@@ -41,8 +55,8 @@ export class Drain {
   #isDrained = false;
   #isDeciding = false;
   #running: Promise<Result<readonly NodeId[], string>> | null = null;
-  /** The other nodes that were drained when this one asked. They may be stopped at any moment. */
-  #leavingToo: readonly NodeId[] = [];
+  /** The other voters, as they were when this node asked last. */
+  #others: readonly Other[] = [];
 
   constructor(options: DrainOptions) {
     this.#options = options;
@@ -86,7 +100,13 @@ export class Drain {
   handOver(): void {
     const { raft } = this.#options;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
-    raft.transfer(new Set([...behind.map(([id]) => id), ...this.#leavingToo]));
+    // Drained nodes may be stopped at any moment. Other problems may have passed since the drain.
+    const unfit = this.#others.filter(({ status }) =>
+      this.#running === null
+        ? status?.drained === true
+        : status !== undefined && lackOf(status, 0) !== null
+    );
+    raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
   }
 
   async #drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
@@ -114,10 +134,9 @@ export class Drain {
     while (true) {
       this.#isDeciding = true;
       const askedAt = clock.now();
-      const others = await this.#look(commit);
-      const complete = others.filter(({ lack }) => lack === null).map(({ id }) => id);
-      const isMajority = complete.length >= majority(raft.membership.voters.length);
-      if (isMajority && !raft.isFounding) return ok(complete);
+      const others = this.#others = await this.#look(commit, deadlineAt);
+      const complete = others.filter(({ lack }) => lack === null);
+      if (this.#canElect(complete) && !raft.isFounding) return ok(complete.map(({ id }) => id));
       const now = clock.now();
       const nextEndsAt = now + 2 * RETRY_MS + (now - askedAt);
       if (nextEndsAt > deadlineAt || isStopped()) return err(this.#whyNeeded(others));
@@ -127,13 +146,21 @@ export class Drain {
     }
   }
 
+  /** Whether one of `nodes` has links with enough of the others to lead. */
+  #canElect(nodes: readonly Other[]): boolean {
+    const needed = majority(this.#options.raft.membership.voters.length);
+    return nodes.some((one) => nodes.filter((other) => !lackLink(one, other)).length >= needed);
+  }
+
   /** What each other voter lacks of the entries up to `commit`, or of the ability to store more. */
-  async #look(commit: Index): Promise<Other[]> {
-    const { raft, self, ask } = this.#options;
+  async #look(commit: Index, deadlineAt: number): Promise<Other[]> {
+    const { raft, self, check } = this.#options;
     const ids = raft.membership.voters.map(({ id }) => id).filter((id) => id !== self);
-    const found = await Promise.all(ids.map(async (id) => ({ id, status: await ask(id) })));
-    this.#leavingToo = found.flatMap(({ id, status }) => status?.drained === true ? [id] : []);
-    return found.map(({ id, status }) => ({ id, lack: lackOf(status, commit) }));
+    const found = await Promise.all(
+      ids.map(async (id) => ({ id, status: await check(id, deadlineAt) })),
+    );
+    const leader = leaderAmong(found);
+    return found.map(({ id, status }) => ({ id, status, lack: lackOf(status, commit, leader) }));
   }
 
   #whyNeeded(others: readonly Other[]): string {
@@ -142,6 +169,10 @@ export class Drain {
     const lacks = others.flatMap(({ id, lack }) => lack === null ? [] : [`${id} ${lack}`]);
     const voters = raft.membership.voters.length;
     const left = others.length - lacks.length;
+    if (left >= majority(voters)) {
+      const names = listText(others.flatMap(({ id, lack }) => lack === null ? [id] : []));
+      return `without ${self} there could be no leader, because links between ${names} are down`;
+    }
     return `without ${self}, ${left} of ${voters} nodes would be up with all data, and writes need ` +
       `${majority(voters)}${lacks.length === 0 ? "" : `: ${lacks.join(", ")}`}`;
   }

@@ -3,7 +3,7 @@
  * results. It also measures the delay of the event loop and logs changes of role.
  */
 
-import { Histogram, RecentHistogram } from "../base/mod.ts";
+import { Histogram, limits, RecentHistogram } from "../base/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import type { NodeId, Raft, Role } from "../raft/mod.ts";
 import type { DataDirectory } from "../storage/mod.ts";
@@ -17,7 +17,8 @@ import type { Members } from "./members/members.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Reads } from "./reads.ts";
 import type { Snapshots } from "./snapshots.ts";
-import type { BackupStatus, NodeMetrics, NodeStatus } from "./types.ts";
+import { failures } from "./submission.ts";
+import type { BackupStatus, Failure, NodeMetrics, NodeStatus } from "./types.ts";
 import type { Writes } from "./writes.ts";
 
 export type MetricsCollectorOptions = {
@@ -37,11 +38,14 @@ export type MetricsCollectorOptions = {
   readonly drain: Drain;
   readonly digests: Digests;
   readonly isDiskFull: () => boolean;
+  readonly outage: () => Failure | null;
   readonly backup: () => BackupStatus | undefined;
 };
 
 /** Recent percentiles cover the last one to two periods of this length. */
 const PERIOD_MS = 60_000;
+/** Every other outage is a problem of the node. */
+const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
 
 export class NodeMetricsCollector {
   readonly #options: MetricsCollectorOptions;
@@ -114,13 +118,28 @@ export class NodeMetricsCollector {
     });
   }
 
+  /**
+   * The status for somebody who relies on this node. An idle node would not notice that its disk hangs,
+   * so the question starts a probe.
+   */
+  probedStatus(): NodeStatus {
+    const { wal } = this.#options.directory;
+    const { state, syncedAgoMs } = wal.status();
+    if (state !== "open") return this.status();
+    if (syncedAgoMs >= limits.diskProofMs) wal.probe();
+    return { ...this.status(), syncedAgoMs: Math.floor(syncedAgoMs) };
+  }
+
   status(): NodeStatus {
     const { node, raft, applier: { kv }, level, members, time, drain, digests, isDiskFull } =
       this.#options;
     const { book, links, writes, reads } = this.#options;
     const backup = this.#options.backup();
+    const outage = this.#options.outage();
+    const { pendingSyncMs } = this.#options.directory.wal.status();
+    const { unheard } = raft;
     const { clock, disk } = node.ports;
-    const { trouble } = members;
+    const { trouble, seedProblems } = members;
     const { wrongData, disputedAt } = digests;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
@@ -143,14 +162,18 @@ export class NodeMetricsCollector {
       uptimeMs: Math.round(clock.now() - this.#startedAt),
       diskFreeBytes: disk.freeBytes(node.directory),
       diskFull: isDiskFull(),
+      ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
       ...(book.storedRevision > 0 && { bookRevision: book.storedRevision }),
       ...(members.isLeaving && writes.count + reads.count === 0 && { hasLeft: true }),
-      ...(role === "leader" && { linked: members.ids.filter((id) => links.isConnected(id)) }),
+      linked: members.ids.filter((id) => links.isConnected(id)),
+      ...(unheard.length > 0 && { unheard }),
+      ...(outage !== null && { outage: { reason: outage.reason, isPlanned: isPlanned(outage) } }),
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
       ...(trouble !== null && { trouble }),
+      ...(seedProblems.length > 0 && { seedProblems }),
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),
       ...(loopDelayP99Ms !== undefined && { loopDelayP99Ms }),
       ...(backup !== undefined && { backup }),
@@ -194,4 +217,8 @@ export class NodeMetricsCollector {
       process: node.ports.process.usage(),
     };
   }
+}
+
+function isPlanned(outage: Failure): boolean {
+  return PLANNED.some(({ reason }) => reason === outage.reason);
 }

@@ -168,6 +168,8 @@ export class Node implements Replica {
     });
     this.#cluster = new ClusterView({
       clock,
+      self: options.self,
+      status: () => this.#collector.probedStatus(),
       ask: (to, id) => links.send(to, { kind: "statusRequest", id }),
       timeoutMs: Math.min(500, options.timing.electionTimeoutMs),
     });
@@ -212,7 +214,7 @@ export class Node implements Replica {
       level,
       state: () => this.state,
       clusterTimeMs: () => this.#time.status.clusterTimeMs ?? this.state.timeMs,
-      ask: (member) => this.#statusOf(member),
+      ask: (member) => this.#cluster.check(member),
       linearize: (deadlineAt) => this.linearize(deadlineAt),
       execute: (command, deadlineAt) => this.execute(command, deadlineAt),
       input: (act) => this.#input(act),
@@ -231,7 +233,7 @@ export class Node implements Replica {
         return isWrong ? Promise.resolve(ok()) : this.#catchUp(deadlineAt);
       },
       committed: () => Math.max(this.#raft.commit, this.#applier.applied),
-      ask: (member) => this.#cluster.ask(member),
+      check: (member, deadlineAt) => this.#cluster.check(member, deadlineAt),
       finish: (patienceMs) => this.#finishRequests(() => this.#drain.handOver(), patienceMs),
       onChange: () => {
         options.ports.log.info(this.#drain.isDrained ? "drained" : "in service again");
@@ -256,6 +258,7 @@ export class Node implements Replica {
       drain: this.#drain,
       digests: this.#digests,
       isDiskFull: () => this.#fullDisk.isFull,
+      outage: () => this.outage,
       backup: () => this.#backups?.status,
     });
     this.#expirer = new Expirer({
@@ -275,7 +278,7 @@ export class Node implements Replica {
       time: this.#time,
       snapshots: this.#snapshots,
       status: () => this.status(),
-      ask: (member) => this.#cluster.ask(member),
+      ask: (member) => this.#cluster.check(member),
       linearize: (deadlineAt) => this.linearize(deadlineAt),
       execute: (command, deadlineAt) => this.execute(command, deadlineAt),
     });
@@ -394,6 +397,10 @@ export class Node implements Replica {
     return this.#collector.status();
   }
 
+  async checkedStatus(): Promise<NodeStatus> {
+    return await this.#cluster.check(this.id) ?? this.status();
+  }
+
   metrics(): NodeMetrics {
     return this.#collector.metrics();
   }
@@ -402,15 +409,11 @@ export class Node implements Replica {
     const members = await Promise.all(
       this.#members.list.members.map(async ({ version: _, ...member }) => {
         const votes = { isVoter: isVoter(this.membership, member.id) };
-        const status = await this.#statusOf(member.id);
+        const status = await this.#cluster.check(member.id);
         return { ...member, ...votes, reachable: status !== undefined, ...(status && { status }) };
       }),
     );
     return { cluster: this.#options.clusterName, answeredBy: this.id, members };
-  }
-
-  #statusOf(member: NodeId): Promise<NodeStatus | undefined> {
-    return member === this.id ? Promise.resolve(this.status()) : this.#cluster.ask(member);
   }
 
   // --- Events from other nodes and from storage; see start.ts ------------------------------------
@@ -432,7 +435,7 @@ export class Node implements Replica {
         this.#links.send(from, {
           kind: "statusReply",
           id: message.id,
-          status: encodeStatus(this.status()),
+          status: encodeStatus(this.#collector.probedStatus()),
         });
         return;
       case "statusReply":

@@ -19,7 +19,6 @@ import {
 import type { BackupPlan } from "../backup/mod.ts";
 import type { Authorised } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { Seed } from "./members/seeds.ts";
 
 export type Ports = {
   readonly clock: Clock;
@@ -32,6 +31,9 @@ export type Ports = {
 };
 
 export type NodeMember = { readonly id: NodeId; readonly location: Location };
+
+/** A host that begins with an underscore is the name of SRV records. */
+export type Seed = { readonly host: string; readonly port?: number };
 
 export type NodeOptions = {
   readonly ports: Ports;

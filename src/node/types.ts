@@ -105,6 +105,8 @@ export interface Replica {
   readonly memberOperations: MemberOperations;
   /** The status of this node. Cheap. */
   status(): NodeStatus;
+  /** The same when it is known whether the disk answers, which takes up to `limits.diskStallMs`. */
+  checkedStatus(): Promise<NodeStatus>;
   /** The counters and measurements of this node since its start. */
   metrics(): NodeMetrics;
   /**
@@ -178,6 +180,12 @@ export type NodeStatus = {
   readonly uptimeMs: number;
   readonly diskFreeBytes: number;
   readonly diskFull: boolean;
+  /** How long it has been waiting for its disk, if that is longer than `limits.diskStallMs`. */
+  readonly diskStalledMs?: number;
+  /** In answers to questions: the time since its last sync. Absent on a full disk. */
+  readonly syncedAgoMs?: number;
+  /** Added by the node that asked: it could not wait until the disk had answered or counted as stalled. */
+  readonly isDiskUnproven?: boolean;
   /**
    * Cluster time, by which items expire, as far as this node knows it. Older versions do not report
    * it.
@@ -193,8 +201,12 @@ export type NodeStatus = {
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
-  /** Of the leader: the members with which it has links. */
+  /** The members with which it has links in both directions. Older versions: only of the leader. */
   readonly linked?: readonly NodeId[];
+  /** Of the leader: the members that have not answered it for an election timeout, if there are any. */
+  readonly unheard?: readonly NodeId[];
+  /** Why it serves no clients. `isPlanned`: it is drained, joins or leaves. */
+  readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
   /**
    * The last time that a majority had other data than this node. It serves no clients until its data
    * was replaced. Absent: never since the start.
@@ -204,6 +216,8 @@ export type NodeStatus = {
   readonly disputedAt?: number;
   /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
   readonly trouble?: string;
+  /** One sentence for each seed that leads to no member, if there are any. */
+  readonly seedProblems?: readonly string[];
   /**
    * 99th percentile, over the last one to two minutes, of the time to sync a frame to disk. Absent
    * without measurements, and in older versions.

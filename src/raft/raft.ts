@@ -374,6 +374,13 @@ export class Raft {
     return matched;
   }
 
+  /** On the leader, the followers from which nothing has arrived for an election timeout. */
+  get unheard(): NodeId[] {
+    const { leadership, options: { electionTicks } } = this.#core;
+    const all = [...leadership?.progress ?? []];
+    return all.filter(([, progress]) => !progress.isHeard(electionTicks)).map(([id]) => id);
+  }
+
   // --- Internals --------------------------------------------------------------------------------
 
   /** Moves to the term of the message if it is higher. False when the message must be ignored. */

@@ -3,7 +3,6 @@
 import { assert, type Clock, err, ok, printableText, type Result } from "../base/mod.ts";
 import type { Backup, NodeMetrics, NodeStatus, Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
-import { withLag } from "./cluster_view.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
 import type { KeyRing, KeysView } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
@@ -29,13 +28,13 @@ export type AdministrationOptions = {
   readonly tokens?: Tokens | undefined;
   /** Absent: the routes for the policy must not be called. */
   readonly policies?: Policies | undefined;
+  readonly clusterView: () => Promise<ClusterView>;
   /** When a request that begins now times out, on the scale of Clock.now(). */
   readonly deadline: (options?: RequestOptions) => number;
 };
 
 export class Administration {
   readonly #options: AdministrationOptions;
-  #clusterView: Promise<ClusterView> | null = null;
 
   constructor(options: AdministrationOptions) {
     this.#options = options;
@@ -49,17 +48,10 @@ export class Administration {
     return this.#inspect(caller, () => this.#options.replica.metrics());
   }
 
-  /**
-   * Requests that arrive while the members are being asked get the same answer, to save messages.
-   */
   async clusterStatus(caller: Caller): Answer<ClusterView> {
-    const { access, replica } = this.#options;
+    const { access, clusterView } = this.#options;
     const refused = access.refuse(caller, "inspect");
-    if (refused !== null) return err(refused);
-    this.#clusterView ??= replica.clusterStatus().then(withLag).finally(() => {
-      this.#clusterView = null;
-    });
-    return ok(await this.#clusterView);
+    return refused === null ? ok(await clusterView()) : err(refused);
   }
 
   /** The state after all writes that were acknowledged before the call. It must be closed. */

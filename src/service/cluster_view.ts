@@ -1,8 +1,16 @@
-import type { ClusterStatus } from "../node/mod.ts";
+/** The status of all members, as the service passes it on. */
+
+import type { ClusterStatus, Replica } from "../node/mod.ts";
 import type { ClusterView } from "./types.ts";
 
+/** Calls that arrive while the members are being asked get the same answer, to save messages. */
+export function sharedClusterView(replica: Replica): () => Promise<ClusterView> {
+  let running: Promise<ClusterView> | null = null;
+  return () => running ??= replica.clusterStatus().then(withLag).finally(() => running = null);
+}
+
 /** Adds how far each member is behind the highest commit index that any member reports. */
-export function withLag(status: ClusterStatus): ClusterView {
+function withLag(status: ClusterStatus): ClusterView {
   const commits = status.members.map((member) => member.status?.commit ?? 0);
   const commit = Math.max(0, ...commits);
   const members = status.members.map((member) => ({

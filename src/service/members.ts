@@ -4,22 +4,25 @@ import {
   type Clock,
   err,
   isNodeName,
+  leaderAmong,
   limits,
   NODE_NAME,
   ok,
   parseLocation,
   type Result,
+  servesClients,
 } from "../base/mod.ts";
 import { type MemberEvent, memberEvents } from "../members/mod.ts";
 import type { Invited, MemberAnswer, MemberList, Removed, Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
-import type { RequestOptions } from "./types.ts";
+import type { ClusterView, RequestOptions } from "./types.ts";
 
 export type MemberServiceOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly access: Access;
+  readonly clusterView: () => Promise<ClusterView>;
   readonly deadline: (options?: RequestOptions) => number;
 };
 
@@ -49,16 +52,35 @@ export class MemberService {
     return this.#options.replica.id;
   }
 
-  /** The members that serve clients. Every known caller may ask, because it needs them to connect. */
-  servers(caller: Caller): Result<Server[], ServiceError> {
-    const { access, replica } = this.#options;
+  /**
+   * The members that serve clients now. Every known caller may ask, because it needs them to connect.
+   * A node that is about to stop still answers, because some clients ask only one node, and keep their
+   * old list after an error.
+   */
+  async servers(caller: Caller): Answer<Server[]> {
+    const { access, replica, clusterView } = this.#options;
     const known = access.readable(caller, "read");
     if (!known.ok) return known;
-    if (replica.outage !== null) return err(readFailure(replica.outage));
-    const { members, leader } = replica.memberList();
+    const { outage } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { members } = await clusterView();
+    const leader = leaderAmong(members);
+    const voters = members.filter(({ isVoter }) => isVoter);
+    if (
+      leader === undefined &&
+      2 * voters.filter(({ reachable }) => reachable).length <= voters.length
+    ) {
+      return err(
+        refusal("noLeader", "This node reaches neither a leader nor a majority; ask another one."),
+      );
+    }
+    // Clients cannot write without the leader, and may reach it although this node does not.
+    const serving = members.filter((member) =>
+      (member.role === "voter" || member.role === "spare") &&
+      (servesClients(member, leader) || (member === leader && !member.reachable))
+    );
     return ok(
-      members.filter(({ role }) => role === "voter" || role === "spare")
-        .map(({ id, clientAddress }) => ({ id, clientAddress, isLeader: id === leader })),
+      serving.map(({ id, clientAddress }) => ({ id, clientAddress, isLeader: id === leader?.id })),
     );
   }
 

@@ -10,12 +10,14 @@ import {
   err,
   limits,
   ok,
+  problemOf,
   type Result,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import type { Command, FirstOutcome, Mutation } from "../kv/mod.ts";
 import { type Access, type Caller, type Credentials, openAccess } from "./access.ts";
 import { Administration, type AdministrationOptions } from "./administration.ts";
+import { sharedClusterView } from "./cluster_view.ts";
 import { checksOf, conditionFailed } from "./conditions.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
 import { KeyWatch } from "./key_watch.ts";
@@ -63,7 +65,7 @@ import {
 
 type KeyMutation = Extract<Mutation, { key: Uint8Array }>;
 
-export type ServiceOptions = Omit<AdministrationOptions, "access" | "deadline"> & {
+export type ServiceOptions = Omit<AdministrationOptions, "access" | "deadline" | "clusterView"> & {
   readonly clock: Clock;
   readonly valueBytesMax?: number;
   /** For requests without a timeout of their own. */
@@ -95,6 +97,7 @@ export class Service {
     const parts = {
       ...options,
       access: this.#access,
+      clusterView: sharedClusterView(options.replica),
       deadline: (options = {}) => this.#deadline(options),
     };
     this.admin = new Administration(parts);
@@ -318,7 +321,7 @@ export class Service {
   }
 
   /**
-   * Whether this node can serve linearizable reads. Probes that arrive meanwhile get the same
+   * Whether this node can serve linearizable reads, and its disk answers. Probes that arrive meanwhile get the same
    * answer, so that frequent probes cause no load.
    */
   ready(): Answer<void> {
@@ -345,10 +348,19 @@ export class Service {
   async #probe(): Answer<void> {
     const failed = await linearize(this.#replica, this.#clock.now() + limits.readyTimeoutMs);
     if (failed !== null) return err(failed);
+    const status = await this.#replica.checkedStatus();
+    const { id, trouble, leader } = status;
     // A cluster that is still being bootstrapped serves requests, but stops if any node fails.
-    const { trouble, leader } = this.#replica.status();
-    if (trouble === undefined) return ok();
-    return err(readFailure({ code: "noLeader", effect: "none", reason: trouble, leader }));
+    if (trouble !== undefined) {
+      return err(readFailure({ code: "noLeader", effect: "none", reason: trouble, leader }));
+    }
+    // The read has shown that there is a link with the leader.
+    const problem = problemOf({ id, status }, undefined);
+    if (problem?.kind === "diskStalled") {
+      return err(refusal("timeout", `This node ${problem.text}.`));
+    }
+    const outage = this.#outage();
+    return outage === null ? ok() : err(outage);
   }
 
   /**

@@ -101,6 +101,8 @@ export interface Wal {
   append(write: LogWrite): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;
+  /** Writes to the disk and syncs it if the log is idle, so that `status` shows a disk that hangs. */
+  probe(): void;
   status(): WalStatus;
   readonly meters: WalMeters;
 }
@@ -118,8 +120,10 @@ export type WalStatus = {
   readonly frames: number;
   readonly bytes: number;
   readonly syncs: number;
-  /** How long the current sync has been running; 0 if there is none. */
+  /** How long the log has been waiting for the disk, with one frame or probe; 0 if it is idle. */
   readonly pendingSyncMs: number;
+  /** The time since a frame or probe was synced, or since the start. */
+  readonly syncedAgoMs: number;
   readonly queuedWrites: number;
   /** Number of segments on disk, and their total size. */
   readonly segments: number;

@@ -100,7 +100,10 @@ export class SegmentedWal implements Wal {
   #retiring: Promise<void> = Promise.resolve();
   readonly #count = { frames: 0, bytes: 0, syncs: 0 };
   readonly meters = { syncMs: Histogram.ofLatency(), frameEntries: Histogram.ofBatches() };
-  #syncSince: number | undefined;
+  #isProbeDue = false;
+  /** Covers the syncs of new segments and of the reserve too. */
+  #waitingSince: number | undefined;
+  #syncedAt: number;
 
   constructor(options: WalOptions, start: WalStart) {
     assert(start.segments.length > 0, "a log has a segment");
@@ -115,6 +118,7 @@ export class SegmentedWal implements Wal {
     this.#hasReserve = start.hasReserve;
     this.#markStored = start.shape.mark.position;
     this.#rollDue = start.newSegment;
+    this.#syncedAt = options.clock.now();
   }
 
   /** The format version of the next frames. */
@@ -152,12 +156,19 @@ export class SegmentedWal implements Wal {
     this.#start();
   }
 
+  probe(): void {
+    if (this.#running !== undefined || this.#state !== "open") return;
+    this.#isProbeDue = true;
+    this.#start();
+  }
+
   status(): WalStatus {
     const now = this.#options.clock.now();
     return {
       ...this.#count,
       state: this.#state,
-      pendingSyncMs: this.#syncSince === undefined ? 0 : now - this.#syncSince,
+      pendingSyncMs: this.#waitingSince === undefined ? 0 : now - this.#waitingSince,
+      syncedAgoMs: now - this.#syncedAt,
       queuedWrites: this.#queue.length,
       segments: this.#segments.length,
       sizeBytes: this.#segments.reduce(
@@ -202,8 +213,10 @@ export class SegmentedWal implements Wal {
     // Waits for the end of the turn, so that all its writes share a frame and no event is called
     // from within `append`.
     await undefined;
-    while (this.#isWorking && (this.#bytesWanted !== undefined || this.#queue.length > 0)) {
+    while (this.#isWorking && this.#hasWork) {
+      this.#waitingSince = this.#options.clock.now();
       try {
+        if (this.#isProbeDue) await this.#probe();
         if (this.#bytesWanted !== undefined) await this.#lookForSpace(this.#bytesWanted);
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
@@ -215,7 +228,31 @@ export class SegmentedWal implements Wal {
         this.#stop(error);
       }
     }
-    this.#running = undefined;
+    this.#waitingSince = this.#running = undefined;
+  }
+
+  get #hasWork(): boolean {
+    return this.#isProbeDue || this.#bytesWanted !== undefined || this.#queue.length > 0;
+  }
+
+  /** Writes a zero into the room after the last frame, because a sync alone may not reach the device. */
+  async #probe(): Promise<void> {
+    this.#isProbeDue = false;
+    const { disk, clock } = this.#options;
+    const offset = this.#current.sizeBytes;
+    try {
+      const file = this.#file ??= disk.open(this.#segmentPath(this.#current), "write");
+      if (!this.#rollDue) {
+        const zero = new Uint8Array(1);
+        await (file.writeInBackground?.(offset, zero) ?? file.writeAt(offset, zero));
+        this.#roomEnd = Math.max(this.#roomEnd, offset + 1);
+      }
+    } catch (error) {
+      // A lack of space or of file descriptors must not stop a node that has nothing to store.
+      if (!(error instanceof DiskError)) throw error;
+    }
+    await this.#file?.sync();
+    this.#syncedAt = clock.now();
   }
 
   /** Reports writes without records, which need no frame. Returns false if no others are queued. */
@@ -302,11 +339,11 @@ export class SegmentedWal implements Wal {
   async #sync(): Promise<void> {
     assert(this.#file !== undefined, "a segment is open");
     const { clock } = this.#options;
-    this.#syncSince = clock.now();
+    const since = clock.now();
     await this.#file.sync();
-    this.meters.syncMs.observe(clock.now() - this.#syncSince);
+    this.#syncedAt = clock.now();
+    this.meters.syncMs.observe(this.#syncedAt - since);
     this.#count.syncs++;
-    this.#syncSince = undefined;
     this.#isCutUnsynced = false;
   }
 
@@ -398,7 +435,6 @@ export class SegmentedWal implements Wal {
   }
 
   #stop(error: DiskError): void {
-    this.#syncSince = undefined;
     if (error.code !== "full") return this.#fail(fromDiskError(error));
     this.#queue.clear();
     this.#shape = this.#shapeStored.copy();

@@ -138,6 +138,30 @@ Deno.test("status reports nodes that were drained, and data that was wrong", asy
   ]);
 });
 
+Deno.test("status tells the two releases 0.1.0 apart", async () => {
+  const { stdout } = await status([
+    member(1, "leader", { version: "0.1.0" }),
+    member(2, "follower", { version: "0.1.0", level: 1, levelMax: 2 }),
+    member(3, "follower", { version: "0.2.0", level: 1, levelMax: 3 }),
+  ]);
+  const rows = stdout.split("\n").filter((line) => /^host\d {2}/.test(line));
+  assert.deepEqual(rows.map((row) => row.split(/ +/)[1]), [
+    "0.1.0+level1",
+    "0.1.0+level2",
+    "0.2.0",
+  ]);
+});
+
+Deno.test("status shows planned outages and failing seeds, and exits with 0", async () => {
+  const { exit, stdout } = await status([
+    member(1, "leader", { seedProblems: ["seed a cannot be resolved: no record"] }),
+    member(2, "follower", { outage: { reason: "it is being removed", isPlanned: true } }),
+  ]);
+  assert.equal(exit, 0);
+  assert.match(stdout, /^host2 serves no clients: it is being removed\.$/m);
+  assert.match(stdout, /^At host1, seed a cannot be resolved: no record\.$/m);
+});
+
 Deno.test("status --json prints only the answer of the node", async () => {
   const { exit, answer, stdout, stderr } = await status(healthy, "--json");
   assert.deepEqual([exit, JSON.parse(stdout), stderr], [0, answer, ""]);
@@ -151,7 +175,8 @@ const ADVICE: Record<string, [members: MemberStatus[], advice: string]> = {
   "two of three are away": [
     [member(1, "candidate"), member(2, null), member(3, null)],
     "there is no leader, so neither writes nor linearizable reads work: 2 nodes must be up and reach " +
-    "each other; start host2 (127.0.0.1:3812), host3 (127.0.0.1:3813) or check the network",
+    "each other; start host2 (127.0.0.1:3812), host3 (127.0.0.1:3813) or check the network. If " +
+    "they are up, host1 is cut off, and they may have a leader: ask one of them",
   ],
   "an election goes on": [
     [member(1, "candidate"), member(2, "candidate"), member(3, "candidate")],
@@ -179,6 +204,24 @@ const ADVICE: Record<string, [members: MemberStatus[], advice: string]> = {
     [member(1, "leader", { disputedAt: 2_048 }), member(2, "follower", { disputedAt: 2_048 })],
     "nodes had different data at entry 2048, and no majority had the same; " +
     'see "A node has wrong data" in docs/runbooks.md',
+  ],
+  "a node of an older version knows no leader": [
+    [member(1, "leader"), member(2, "follower"), member(3, "candidate", { trouble: "no key" })],
+    "host3 is cut off from the leader host1: no key; writes still work, but would stop if one more " +
+    "node failed",
+  ],
+  "a deposed leader has not noticed it": [
+    [member(3, "leader", { term: 2, leader: "host3", trouble: "old" }), ...healthy.slice(0, 2)],
+    "host3 is cut off from the leader host1: old; writes still work, but would stop if one more " +
+    "node failed",
+  ],
+  "two nodes have different problems": [
+    [
+      member(1, "leader", { diskFull: true }),
+      member(2, "follower", { outage: { reason: "it is\ndamaged", isPlanned: false } }),
+    ],
+    "host2 serves no clients: it is\\u{a}damaged\n" +
+    "keva: the disk of host1 is full: free or add space; reads still work",
   ],
   "a follower's disk is full": [
     [member(1, "leader"), member(2, "follower", { diskFull: true }), member(3, "follower")],

@@ -8,6 +8,8 @@ import { done, problem } from "./fake_cluster.ts";
 class FakeNodes {
   leader: string | null = "n1";
   readonly down = new Set<string>();
+  /** Further fields in the status of a node. */
+  readonly reports = new Map<string, object>();
   /** If set, requests for the state of the cluster get this HTTP status. */
   refusedWith: number | null = null;
   /** The responses to the next requests for keys. */
@@ -44,7 +46,7 @@ class FakeNodes {
     const members = ["n1", "n2", "n3"].map((id) => ({
       id,
       clientAddress: `${id}:1`,
-      status: { role: id === this.leader ? "leader" : "follower" },
+      status: { role: id === this.leader ? "leader" : "follower", ...this.reports.get(id) },
     }));
     return Response.json({ cluster: "c", answeredBy: name, members });
   }
@@ -83,6 +85,23 @@ Deno.test("KevaClient does not use members whose addresses do not answer", async
   const keva = await settled(nodes);
   for (let i = 0; i < 3; i++) await keva.get("k");
   assert.deepEqual(nodes.takeCalls(), ["GET n2", "GET n2", "GET n2"]);
+});
+
+Deno.test("KevaClient uses unfit members only if the others fail", async () => {
+  const outage = { reason: "it is damaged", isPlanned: false };
+  for (
+    const report of [{ drained: true }, { diskStalledMs: 3_000 }, { leader: null }, { outage }]
+  ) {
+    const nodes = new FakeNodes();
+    nodes.reports.set("n2", report);
+    const keva = await settled(nodes);
+    for (let i = 0; i < 3; i++) await keva.get("k");
+    assert.deepEqual(nodes.takeCalls(), ["GET n3", "GET n3", "GET n3"], JSON.stringify(report));
+    nodes.down.add("n1").add("n3");
+    await keva.get("k");
+    assert.deepEqual(nodes.takeCalls(), ["GET n3", "GET n1", "GET n2"]);
+    await keva.close();
+  }
 });
 
 Deno.test("KevaClient tries a node that has failed after all others for some time", async () => {

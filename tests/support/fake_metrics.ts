@@ -33,6 +33,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
       bytes: 32,
       syncs: 33,
       pendingSyncMs: 34,
+      syncedAgoMs: 38,
       queuedWrites: 35,
       segments: 36,
       sizeBytes: 37,

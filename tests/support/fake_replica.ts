@@ -187,6 +187,10 @@ export class FakeReplica implements Replica {
     };
   }
 
+  checkedStatus(): Promise<NodeStatus> {
+    return Promise.resolve(this.status());
+  }
+
   metrics(): NodeMetrics {
     return fakeMetrics(this.status());
   }

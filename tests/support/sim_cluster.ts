@@ -17,7 +17,7 @@ import {
 import { type BackupPlan, openStore } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
 import { parseInvitation } from "../../src/members/mod.ts";
-import type { Seed } from "../../src/node/members/seeds.ts";
+import type { Seed } from "../../src/node/options.ts";
 import { type Failure, joinCluster, type Node, startNode } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";

@@ -41,11 +41,12 @@ const status = unary({
   permission: "inspect",
   input: {},
   output: { nodeId: [1, "string"], cluster: [2, CLUSTER] },
-}, (_input, { service, caller }) => {
-  const list = service.members.list(caller);
-  if (!list.ok) return list;
-  const nodes = list.value.members.map(({ id, clientAddress }) => ({ id, addr: clientAddress }));
-  const leader = nodes.find(({ id }) => id === list.value.leader);
+}, async (_input, { service, caller }) => {
+  const allowed = service.admin.status(caller);
+  const servers = allowed.ok ? await service.members.servers(caller) : allowed;
+  if (!servers.ok) return servers;
+  const nodes = servers.value.map(({ id, clientAddress }) => ({ id, addr: clientAddress }));
+  const leader = nodes[servers.value.findIndex(({ isLeader }) => isLeader)];
   const followers = nodes.filter((node) => node !== leader).map((node) => ({
     key: node.id,
     value: node,

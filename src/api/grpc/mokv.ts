@@ -69,8 +69,8 @@ const getServers = unary(
     input: {},
     output: { servers: [1, SERVER, Infinity] },
   },
-  (_input, { service, caller }) => {
-    const servers = service.members.servers(caller);
+  async (_input, { service, caller }) => {
+    const servers = await service.members.servers(caller);
     return servers.ok ? ok({ servers: servers.value }) : servers;
   },
 );

@@ -24,10 +24,15 @@ const status = z.looseObject({
   uptimeMs: z.number(),
   diskFreeBytes: z.number(),
   diskFull: z.boolean(),
+  diskStalledMs: count.optional(),
+  outage: z.looseObject({ reason: text, isPlanned: z.boolean() }).optional(),
+  linked: z.array(text).optional(),
+  unheard: z.array(text).optional(),
   drained: z.boolean().optional(),
   wrongData: z.looseObject({ index: count, agoMs: z.number(), isReplaced: z.boolean() }).optional(),
   disputedAt: count.optional(),
   trouble: text.optional(),
+  seedProblems: z.array(text).optional(),
 });
 
 const clusterAnswer = z.strictObject({

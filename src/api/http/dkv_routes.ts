@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { err, latin1Text, ok, type Result } from "../../base/mod.ts";
+import { err, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
 import { grpcStatus } from "../grpc/status.ts";
 import { explain, type HttpError, refusal } from "./errors.ts";
@@ -132,7 +132,8 @@ async function nodesStatus(
     reachable,
     role: status?.role ?? "unknown",
   }));
-  const leader = nodes.find(({ role }) => role === "leader");
+  const leaderId = leaderAmong(members)?.id;
+  const leader = nodes.find(({ id }) => id === leaderId);
   const named = ({ id, address: addr }: { id: string; address: string }) => ({ id, addr });
   const followers = Object.fromEntries(
     nodes.filter((node) => node !== leader).map((node) => [node.id, named(node)]),

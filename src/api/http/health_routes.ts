@@ -38,7 +38,7 @@ export const healthRoutes: readonly Route[] = [
     path: "/readyz",
     id: "ready",
     summary: "Whether linearizable reads work here",
-    description: "Whether this node serves linearizable reads just now.",
+    description: "Whether this node serves linearizable reads just now, and its disk answers.",
     permission: "public",
     handle: ready,
     responses: success("It does.", TEXT),

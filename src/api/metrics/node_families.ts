@@ -21,7 +21,7 @@ export function nodeFamilies(metrics: NodeMetrics): Family[] {
 const ROLES = ["leader", "follower", "candidate", "learner"] as const;
 
 function stateFamilies({ status, dataTimesWrong }: NodeMetrics): Family[] {
-  const { id: node, version, drained = false, wrongData, disputedAt } = status;
+  const { id: node, version, outage, disputedAt } = status;
   return [
     gauge("keva_node_info", "Who this node is; always 1.", [
       { labels: { node, version }, value: 1 },
@@ -38,8 +38,8 @@ function stateFamilies({ status, dataTimesWrong }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_in_service",
-      "0 while this node serves no clients, because it is drained or its data is wrong.",
-      flag(!drained && wrongData?.isReplaced !== false),
+      "0 while this node serves no clients, for example because it is drained.",
+      flag(outage === undefined),
     ),
     counter(
       "keva_data_wrong_total",

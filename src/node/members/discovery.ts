@@ -19,15 +19,16 @@ import type { Called } from "../../peers/mod.ts";
 import { type Member, memberIds, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
-import { resolveSeed } from "./seeds.ts";
+import { Seeds } from "./seeds.ts";
 
 /** The pause between two searches. It doubles while members stay away. */
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 4_000;
 
 export class Discovery {
+  readonly seeds: Seeds;
   readonly #parts: MemberParts;
-  /** The addresses and seeds that are being called or resolved. */
+  /** The addresses that are being called. */
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
   #searchAt = 0;
@@ -35,6 +36,7 @@ export class Discovery {
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
+    this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
     this.hurry();
   }
 
@@ -61,16 +63,9 @@ export class Discovery {
     for (const [id, addresses] of peers) {
       // The leader may be a new member, which only the other nodes know.
       if (links.isConnected(id) && raft.leader !== null) continue;
-      for (const address of addresses) this.#search([id], address);
+      for (const address of addresses) void this.#search([id], address);
     }
-    const missing = [...peers.keys()].filter((id) => !links.isUp(id));
-    if (missing.length === 0) return;
-    for (const seed of node.seeds ?? []) {
-      void this.#once(`seed ${seed.host} ${seed.port}`, async () => {
-        const addresses = await resolveSeed(node.ports, seed, ownLocation(node).peerPort);
-        for (const address of addresses) this.#search(missing, address);
-      });
-    }
+    this.seeds.search();
   }
 
   /** Calls `address`. Returns the node that is there, with the location that it claims. */
@@ -129,15 +124,11 @@ export class Discovery {
     this.#twinUntil = node.ports.clock.now() + 3 * PAUSE_MS_MAX;
   }
 
-  #search(peers: readonly NodeId[], address: Address): void {
+  async #search(peers: readonly NodeId[], address: Address): Promise<void> {
     const name = `${peers} ${hostAndPort(address.host, address.port)}`;
-    void this.#once(name, () => this.visit(peers, address));
-  }
-
-  async #once(name: string, work: () => Promise<unknown>): Promise<void> {
     if (this.#busy.has(name)) return;
     this.#busy.add(name);
-    await work();
+    await this.visit(peers, address);
     this.#busy.delete(name);
   }
 }

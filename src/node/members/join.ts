@@ -42,10 +42,10 @@ import {
   type JoiningDirectory,
   openJoiningDirectory,
 } from "../../storage/mod.ts";
-import type { Ports } from "../options.ts";
+import type { Ports, Seed } from "../options.ts";
 import { clusterId, type StartError } from "../start.ts";
 import { answerProbes } from "./probe.ts";
-import { resolveSeed, type Seed } from "./seeds.ts";
+import { resolveSeed, SEED_FAILS, seedText } from "./seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;
@@ -65,7 +65,11 @@ export type JoinOptions = {
 
 /** `isFinal`: another attempt would fail too. `isSent`: the cluster may have admitted this node. */
 type Miss = { readonly reason: string; readonly isFinal: boolean; readonly isSent: boolean };
-type Contact = { readonly address: Address; readonly keys: readonly PublicKeyBytes[] };
+type Contact = {
+  readonly address: Address;
+  readonly keys: readonly PublicKeyBytes[];
+  readonly seed?: Seed;
+};
 
 const RETRY_MS = 250;
 
@@ -121,19 +125,21 @@ async function whileListening(
 async function askAll(options: JoinOptions, self: SelfIdentity): Promise<Result<Book, Miss>> {
   const { ports: { clock }, invitation: { clusterName }, timeoutMs } = options;
   const giveUpAt = clock.now() + timeoutMs;
+  const unresolved = new Set<string>();
   let isSent = false;
   while (true) {
     const misses: Miss[] = [];
-    for (const contact of await contactsOf(options)) {
+    for (const contact of await contactsOf(options, unresolved)) {
       const answer = await ask(options, self, contact);
       if (answer.ok) return answer;
       // A member has decided. Other final answers come from strangers at a former address.
       if (answer.error.isFinal && answer.error.isSent) return err({ ...answer.error, isSent });
       isSent ||= answer.error.isSent;
-      misses.push(answer.error);
+      const seed = contact.seed === undefined ? "" : `seed ${seedText(contact.seed)}: `;
+      misses.push({ ...answer.error, reason: seed + answer.error.reason });
     }
     if (misses.every(({ isFinal }) => isFinal) || clock.now() >= giveUpAt) {
-      const reasons = [...new Set(misses.map(({ reason }) => reason))].join("; ");
+      const reasons = [...new Set(misses.map(({ reason }) => reason)), ...unresolved].join("; ");
       const reason = `no member of ${clusterName} has admitted ${self.id} (${reasons})`;
       return err({ reason, isFinal: true, isSent });
     }
@@ -141,13 +147,20 @@ async function askAll(options: JoinOptions, self: SelfIdentity): Promise<Result<
   }
 }
 
-async function contactsOf(options: JoinOptions): Promise<Contact[]> {
+/** Adds the problems of seeds to `unresolved`, and logs those that are new. */
+async function contactsOf(options: JoinOptions, unresolved: Set<string>): Promise<Contact[]> {
   const { ports, location, invitation: { contacts }, seeds = [] } = options;
-  const found = await Promise.all(seeds.map((one) => resolveSeed(ports, one, location.peerPort)));
   const keys = contacts.flatMap((contact) => contact.keys);
+  const found = await Promise.all(seeds.map(async (seed) => {
+    const addresses = await resolveSeed(ports.network, seed, location.peerPort);
+    if (addresses.ok) return addresses.value.map((address) => ({ address, keys, seed }));
+    if (!unresolved.has(addresses.error)) ports.log.warn(SEED_FAILS, { reason: addresses.error });
+    unresolved.add(addresses.error);
+    return [];
+  }));
   return [
     ...contacts.map(({ location, keys }) => ({ address: peerAddressOf(location), keys })),
-    ...found.flat().map((address) => ({ address, keys })),
+    ...found.flat(),
   ];
 }
 

@@ -130,6 +130,10 @@ export class Members {
       } cannot be reached`;
   }
 
+  get seedProblems(): string[] {
+    return this.#discovery.seeds.problems;
+  }
+
   /** The highest level that each member supports; null while it cannot be reached. */
   get levels(): ReadonlyMap<NodeId, number | null> {
     const { links, level, node: { self } } = this.#parts;

@@ -1,32 +1,160 @@
 /** Seeds: names under which members may be found. They say where to ask, not who is a member. */
 
-import { type Address, type Log, type Network, NetworkError } from "../../base/mod.ts";
+import {
+  type Address,
+  err,
+  hostAndPort,
+  isSameAddress,
+  type Network,
+  NetworkError,
+  ok,
+  peerAddressOf,
+  type Result,
+} from "../../base/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import { ownLocation, type Seed } from "../options.ts";
+import type { MemberParts } from "./parts.ts";
 
-/** A host that begins with an underscore is the name of SRV records. */
-export type Seed = { readonly host: string; readonly port?: number };
+/** Calls an address, and says whether one of `peers` is there. */
+type Visit = (peers: readonly NodeId[], address: Address) => Promise<boolean>;
+
+type SeedState = {
+  readonly seed: Seed;
+  isBusy: boolean;
+  /** When to try it although no member is missing. */
+  checkAt: number;
+  failingSince: number | null;
+  problem: string | null;
+  /** Before this time, no further failure is logged. */
+  quietUntil: number;
+  isLogged: boolean;
+};
+
+export const SEED_FAILS = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
+const ADDRESSES_SHOWN = 3;
+/** Nodes that start together need a moment until they listen, and until their names exist. */
+const PATIENCE_MS = 3_000;
+const CHECK_INTERVAL_MS = 60_000;
+/** A seed that keeps failing and recovering is logged once in this time. */
+const QUIET_MS = 600_000;
 
 /**
- * All addresses behind a seed. They are not cached, because they change when the nodes move.
- * `usualPort` is for a seed without a port.
+ * Looks for missing members at the seeds of a running node, and reports seeds that fail. Each is also
+ * tried after the start, so that a wrong one is noticed before it is needed.
+ */
+export class Seeds {
+  readonly #parts: MemberParts;
+  readonly #visit: Visit;
+  readonly #states: readonly SeedState[];
+
+  constructor(parts: MemberParts, visit: Visit) {
+    this.#parts = parts;
+    this.#visit = visit;
+    const state = { isBusy: false, checkAt: 0, failingSince: null, problem: null };
+    const seeds = parts.node.seeds ?? [];
+    this.#states = seeds.map((seed) => ({ seed, ...state, quietUntil: 0, isLogged: false }));
+  }
+
+  get problems(): string[] {
+    return this.#states.flatMap(({ problem }) => problem ?? []);
+  }
+
+  search(): void {
+    const { book, links, node } = this.#parts;
+    const missing = [...book.peers.keys()].filter((id) => !links.isUp(id));
+    for (const state of this.#states) {
+      const isDue = missing.length > 0 || node.ports.clock.now() >= state.checkAt;
+      if (state.isBusy || !isDue) continue;
+      state.isBusy = true;
+      void this.#follow(state.seed, missing).then((problem) => this.#note(state, problem));
+    }
+  }
+
+  /** Returns the problem of the seed, or null. A seed for this node alone has none. */
+  async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
+    const { book: { peers }, links, node } = this.#parts;
+    const own = peerAddressOf(ownLocation(node));
+    const found = await resolveSeed(node.ports.network, seed, own.port);
+    if (!found.ok) return found.error;
+    const linked = [...peers].filter(([id]) => links.isUp(id));
+    const [ownAddresses, linkedAddresses] = await Promise.all([
+      this.#spellings([own]),
+      this.#spellings(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
+    ]);
+    const others = found.value.filter((address) => !contains(ownAddresses, address));
+    // With keys, a call succeeds only at the nodes that are expected. The last ones are tried first.
+    const expected = [...linked.map(([id]) => id), ...missing];
+    const answers = await Promise.all(
+      others.map(async (address) =>
+        contains(linkedAddresses, address) || await this.#visit(expected, address)
+      ),
+    );
+    if (others.length === 0 || answers.includes(true)) return null;
+    const shown = others.slice(0, ADDRESSES_SHOWN).map(({ host, port }) => hostAndPort(host, port));
+    const more = others.length > shown.length ? ` and ${others.length - shown.length} more` : "";
+    return `seed ${seedText(seed)}: no other member answers at ${shown.join(", ")}${more}`;
+  }
+
+  /** The addresses as they are, and with their names resolved. */
+  async #spellings(addresses: readonly Address[]): Promise<Address[]> {
+    const { network } = this.#parts.node.ports;
+    const found = await Promise.all(addresses.map((one) => resolveSeed(network, one, one.port)));
+    return [...addresses, ...found.flatMap((one) => one.ok ? one.value : [])];
+  }
+
+  #note(state: SeedState, problem: string | null): void {
+    const { node: { ports: { clock, log } }, isStopped } = this.#parts;
+    if (isStopped()) return;
+    const now = clock.now();
+    state.isBusy = false;
+    if (problem === null) {
+      if (state.isLogged) log.info("a seed works again", { seed: seedText(state.seed) });
+      state.failingSince = state.problem = null;
+      state.isLogged = false;
+      state.checkAt = Infinity;
+      return;
+    }
+    state.failingSince ??= now;
+    const isLasting = now >= state.failingSince + PATIENCE_MS;
+    state.checkAt = isLasting ? now + CHECK_INTERVAL_MS : now;
+    if (!isLasting) return;
+    state.problem = problem;
+    if (state.isLogged || now < state.quietUntil) return;
+    log.warn(SEED_FAILS, { reason: problem });
+    state.isLogged = true;
+    state.quietUntil = now + QUIET_MS;
+  }
+}
+
+/**
+ * All addresses behind a seed, or why there are none. They are not cached, because they change when the
+ * nodes move. `usualPort` is for a seed without a port.
  */
 export async function resolveSeed(
-  { network, log }: { readonly network: Network; readonly log: Log },
-  { host, port }: Seed,
+  network: Network,
+  seed: Seed,
   usualPort: number,
-): Promise<Address[]> {
+): Promise<Result<Address[], string>> {
+  const { host, port = usualPort } = seed;
+  const unresolved = `seed ${seedText(seed)} cannot be resolved`;
   try {
     const addresses = host.startsWith("_")
       ? await network.resolveService?.(host) ?? []
-      : (await network.resolve?.(host) ?? [host]).map((host) => ({
-        host,
-        port: port ?? usualPort,
-      }));
-    return addresses.slice(0, ADDRESSES_MAX);
+      : (await network.resolve?.(host) ?? [host]).map((host) => ({ host, port }));
+    if (addresses.length === 0) return err(`${unresolved}: it has no records`);
+    return ok(addresses.slice(0, ADDRESSES_MAX));
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
-    log.debug("seed not resolved", { reason: error.reason });
-    return [];
+    return err(`${unresolved}: ${error.reason.replace(`${host}: `, "")}`);
   }
+}
+
+export function seedText({ host, port }: Seed): string {
+  return port === undefined ? host : hostAndPort(host, port);
+}
+
+function contains(addresses: readonly Address[], address: Address): boolean {
+  return addresses.some((one) => isSameAddress(one, address));
 }

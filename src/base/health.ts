@@ -1,0 +1,101 @@
+/**
+ * The rules about the health of members. Status, readiness, drains, changes of members, backups and
+ * the lists of servers all use them, so that they cannot disagree.
+ */
+
+/** The part of a node's status that the rules read. Older versions send only some of it. */
+export type HealthReport = {
+  readonly role: string;
+  readonly term: number;
+  readonly leader: string | null;
+  readonly diskFull: boolean;
+  readonly diskStalledMs?: number;
+  readonly drained?: boolean;
+  readonly wrongData?: { readonly isReplaced: boolean };
+  readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
+  readonly linked?: readonly string[];
+  readonly unheard?: readonly string[];
+};
+
+/** Without a status, the member has not answered the node that asked. */
+export type ReportedMember = { readonly id: string; readonly status?: HealthReport | undefined };
+
+export type HealthProblem = {
+  readonly kind:
+    | "unreachable"
+    | "wrongData"
+    | "outage"
+    | "diskStalled"
+    | "cutOff"
+    /** It is drained, joins or leaves. */
+    | "planned"
+    | "diskFull";
+  /** The rest of a sentence that begins with the name of the member. */
+  readonly text: string;
+};
+
+/**
+ * The most serious problem of a member, or null. `leader` is the member that leads, with its report if
+ * there is one. Without a leader, no member is to blame for having no link with it.
+ */
+export function problemOf(
+  { id, status }: ReportedMember,
+  leader: ReportedMember | undefined,
+): HealthProblem | null {
+  if (status === undefined) return { kind: "unreachable", text: "cannot be reached" };
+  const { outage } = status;
+  if (status.wrongData?.isReplaced === false) return { kind: "wrongData", text: "has wrong data" };
+  if (outage?.isPlanned === false) return { kind: "outage", text: outageText(outage) };
+  if (status.diskStalledMs !== undefined) {
+    return { kind: "diskStalled", text: "has a disk that does not answer" };
+  }
+  if (leader !== undefined && isCutOff({ id, status }, leader)) {
+    return { kind: "cutOff", text: `is cut off from the leader ${leader.id}` };
+  }
+  if (status.drained === true) return { kind: "planned", text: "is drained" };
+  if (outage !== undefined) return { kind: "planned", text: outageText(outage) };
+  return status.diskFull ? { kind: "diskFull", text: "has a full disk" } : null;
+}
+
+/** Whether clients should be sent to a member. With a full disk it still reads, and forwards writes. */
+export function servesClients(member: ReportedMember, leader: ReportedMember | undefined): boolean {
+  const problem = problemOf(member, leader);
+  return problem === null || problem.kind === "diskFull";
+}
+
+/**
+ * The leader of the newest term. It counts also if it has not answered, as long as a member that has a
+ * link with it follows it.
+ */
+export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T | undefined {
+  let newest: { readonly leader: T; readonly term: number } | undefined;
+  for (const member of members) {
+    const { status } = member;
+    if (status === undefined) continue;
+    const leader = status.role === "leader"
+      ? member
+      : members.find(({ id, status: own }) =>
+        own === undefined && id === status.leader && status.linked?.includes(id)
+      );
+    if (leader === undefined || (newest !== undefined && newest.term >= status.term)) continue;
+    newest = { leader, term: status.term };
+  }
+  return newest?.leader;
+}
+
+/** Whether one of two members reports that messages between them do not pass in both directions. */
+export function lackLink(one: ReportedMember, other: ReportedMember): boolean {
+  const misses = ({ status }: ReportedMember, { id }: ReportedMember) =>
+    status?.linked?.includes(id) === false || status?.unheard?.includes(id) === true;
+  return one.id !== other.id && (misses(one, other) || misses(other, one));
+}
+
+function isCutOff(member: ReportedMember, leader: ReportedMember): boolean {
+  if (member.id === leader.id) return false;
+  const isDeposed = member.status?.role === "leader";
+  return isDeposed || member.status?.leader === null || lackLink(member, leader);
+}
+
+function outageText({ reason }: { readonly reason: string }): string {
+  return `serves no clients (${reason})`;
+}
