@@ -6,6 +6,7 @@ import {
   giveUpChildren,
   gunzip,
   isThread,
+  launchIfFirstProcess,
   outside,
   realPorts,
   thisProcess,
@@ -25,6 +26,7 @@ if (isThread) {
 } else await runCommand();
 
 async function runCommand(): Promise<void> {
+  await launchIfFirstProcess();
   // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
   Deno.env.set("DENO_TLS_CA_STORE", "");
   // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.

@@ -1,22 +1,48 @@
 /** Backups in a directory. A file has a temporary name until it is accepted. */
 
-import { type Disk, DiskError, type DiskFile, printableText } from "../base/mod.ts";
-import { BulkWriter } from "../storage/mod.ts";
-import { type BackupStore, type NewFile, type StoredFile, StoreError } from "./store.ts";
+import {
+  type BackgroundFile,
+  concat,
+  DiskError,
+  HangError,
+  OutsideFiles,
+  type OutsidePorts,
+  printableText,
+} from "../base/mod.ts";
+import {
+  type BackupStore,
+  CLEANUP_MS,
+  discarded,
+  type NewFile,
+  type StoredFile,
+  StoreError,
+} from "./store.ts";
 
 const TEMPORARY = ".tmp";
-const READ_BYTES = 256 * 1024;
+const READ_BYTES = 1024 * 1024;
+/**
+ * Each piece is synced at once, because the syncs of a node on the same disk wait for that. If the
+ * data comes faster than the disk takes it, the pieces grow.
+ */
+const PIECE_BYTES_MIN = 1024 * 1024;
+const PIECE_BYTES_MAX = 8 * PIECE_BYTES_MIN;
+/** The program that writes into a pipe may take its time. */
+const PIPE_PATIENCE_MS = 24 * 3_600_000;
+const INTERRUPTED_PATIENCE_MS = CLEANUP_MS - 500;
 
 export class DirectoryStore implements BackupStore {
   readonly location: string;
-  readonly #disk: Disk;
+  readonly #files: OutsideFiles;
+  /** For `read`. */
+  readonly #sources: OutsideFiles;
   /** With a slash at its end; empty for the current directory. */
   readonly #prefix: string;
 
   /** `directory` may be empty for the current one. */
-  constructor(disk: Disk, directory: string) {
+  constructor(ports: OutsidePorts, directory: string, { mayReadPipes = false } = {}) {
     this.location = directory || ".";
-    this.#disk = disk;
+    this.#files = new OutsideFiles(ports);
+    this.#sources = mayReadPipes ? new OutsideFiles(ports, PIPE_PATIENCE_MS) : this.#files;
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
   }
 
@@ -24,17 +50,17 @@ export class DirectoryStore implements BackupStore {
   async check(): Promise<void> {
     await this.list();
     const path = `${this.#prefix}keva-check${TEMPORARY}`;
-    await guard(`cannot write into the directory ${this.location}`, () => {
-      this.#disk.remove(path);
-      this.#disk.open(path, "create").close();
-      this.#disk.remove(path);
+    await guard(`cannot write into the directory ${this.location}`, async () => {
+      await this.#files.remove(path);
+      await (await this.#files.open(path, "create")).close();
+      await this.#files.remove(path);
     });
   }
 
   list(): Promise<string[]> {
-    return guard(`cannot read the directory ${this.location}`, () => {
-      const names = this.#disk.list(this.location);
-      if (names.length > 0 || this.#disk.exists(this.location)) return names;
+    return guard(`cannot read the directory ${this.location}`, async () => {
+      const names = await this.#files.list(this.location);
+      if (names.length > 0 || await this.#files.exists(this.location)) return names;
       throw new StoreError(`there is no directory ${printableText(this.location)}; create it`);
     });
   }
@@ -43,57 +69,73 @@ export class DirectoryStore implements BackupStore {
     const path = this.#prefix + name;
     const temporary = path + TEMPORARY;
     const what = `cannot write ${path}`;
-    const file = await guard(what, () => {
-      this.#refuseExisting(path);
-      return this.#create(temporary);
+    await guard(what, async () => {
+      await this.#refuseExisting(path);
+      await this.#refuseUnfinished(temporary);
     });
-    const discard = () => guard(what, () => this.#disk.remove(temporary));
+    /** Where the new file is, or may be after a call that hangs. */
+    let written: string | undefined;
+    const discard = async (): Promise<void> => {
+      const left = written;
+      if (left !== undefined) await guard(`${left} may be left`, () => this.#discard(left));
+    };
     try {
-      await guard(what, () => store(this.#disk, file, chunks));
+      await guard(what, async () => {
+        const file = await this.#files.open(temporary, "create").catch((error) => {
+          if (error instanceof HangError) written = temporary;
+          throw error;
+        });
+        written = temporary;
+        await store(file, chunks);
+      });
     } catch (error) {
-      await discard().catch(() => {}); // the first error says more
-      throw error;
+      throw await discarded({ discard }, error);
     }
     return {
-      read: () => this.read(name + TEMPORARY),
+      read: () => storedFile(this.#files, temporary),
       discard,
       accept: () =>
         guard(what, async () => {
-          this.#refuseExisting(path);
-          this.#disk.rename(temporary, path);
+          await this.#refuseExisting(path);
+          await this.#files.rename(temporary, path);
+          written = path;
           // After a power failure, the file would only have its temporary name.
-          await this.#disk.syncDirectory(this.location);
+          await this.#files.syncDirectory(this.location);
         }),
     };
   }
 
   read(name: string): StoredFile {
-    const path = this.#prefix + name;
-    const what = `cannot read ${path}`;
-    let file: DiskFile | undefined;
-    // Once, because a pipe cannot be opened again.
-    const open = () => guard(what, () => file ??= this.#disk.open(path, "read"));
-    return {
-      end: async (lengthBytes) => await lastBytes(await open(), lengthBytes, what),
-      async *[Symbol.asyncIterator]() {
-        yield* chunksOf(await open(), what);
-      },
-    };
+    return storedFile(this.#sources, this.#prefix + name);
   }
 
   remove(name: string): Promise<void> {
-    return guard(`cannot remove ${this.#prefix}${name}`, () => {
-      this.#disk.remove(this.#prefix + name);
-    });
+    const path = this.#prefix + name;
+    return guard(`cannot remove ${path}`, () => this.#files.remove(path));
   }
 
-  #refuseExisting(path: string): void {
-    if (!this.#disk.exists(path)) return;
+  /** Calls that do not hang may still end, so that an unfinished file can be removed. */
+  interrupt(): void {
+    for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_PATIENCE_MS);
+  }
+
+  /** If the directory hangs, this fails, and the file is removed when it answers again. */
+  async #discard(path: string): Promise<void> {
+    try {
+      await this.#files.remove(path);
+    } catch (error) {
+      if (error instanceof HangError) error.ended.then(() => this.#discard(path)).catch(() => {});
+      throw error;
+    }
+  }
+
+  async #refuseExisting(path: string): Promise<void> {
+    if (!await this.#files.exists(path)) return;
     throw new StoreError(`${printableText(path)} exists already, and a backup replaces no file`);
   }
 
-  #create(path: string): DiskFile {
-    if (!this.#disk.exists(path)) return this.#disk.open(path, "create");
+  async #refuseUnfinished(path: string): Promise<void> {
+    if (!await this.#files.exists(path)) return;
     throw new StoreError(
       `${printableText(path)} exists: another process writes this backup, or one was killed; in ` +
         "that case remove the file",
@@ -101,49 +143,82 @@ export class DirectoryStore implements BackupStore {
   }
 }
 
-/** Empty for a pipe, whose size is 0. */
-async function lastBytes(
-  file: DiskFile,
-  lengthBytes: number,
-  what: string,
-): Promise<Uint8Array> {
-  return await guard(what, () => {
-    const offset = file.size() - lengthBytes;
-    const bytes = new Uint8Array(offset < 0 ? 0 : lengthBytes);
-    return bytes.length === 0 ? bytes : bytes.subarray(0, file.readAt(offset, bytes));
-  });
+function storedFile(files: OutsideFiles, path: string): StoredFile {
+  const what = `cannot read ${path}`;
+  let opening: Promise<BackgroundFile> | undefined;
+  // Once, because a pipe cannot be opened again.
+  const open = () => guard(what, () => opening ??= files.open(path, "read"));
+  return {
+    async end(lengthBytes): Promise<Uint8Array> {
+      const file = await open();
+      return await guard(what, async () => {
+        const offset = await file.size() - lengthBytes; // the size of a pipe is 0
+        return offset < 0 ? new Uint8Array(0) : await file.readAt(offset, lengthBytes);
+      });
+    },
+    async *[Symbol.asyncIterator]() {
+      yield* chunksOf(await open(), what);
+    },
+  };
 }
 
+/** Reads the next chunk while the caller uses the one before it. */
 async function* chunksOf(
-  file: DiskFile,
+  file: BackgroundFile,
   what: string,
 ): AsyncGenerator<Uint8Array, void, void> {
+  const read = (offset: number) => inBackground(guard(what, () => file.readAt(offset, READ_BYTES)));
+  let next = read(0);
   try {
-    const buffer = new Uint8Array(READ_BYTES);
-    for (let offset = 0;;) {
-      const length = await guard(what, () => file.readAt(offset, buffer));
-      if (length > 0) yield buffer.subarray(0, length);
-      if (length < READ_BYTES) return;
-      offset += length;
+    for (let offset = READ_BYTES;; offset += READ_BYTES) {
+      const chunk = await next;
+      if (chunk.length === READ_BYTES) next = read(offset);
+      if (chunk.length > 0) yield chunk;
+      if (chunk.length < READ_BYTES) return;
     }
   } finally {
-    file.close();
+    // The caller does not wait for that, because the next chunk of a pipe may never come.
+    next.catch(() => {}).then(() => file.close()).catch(() => {});
   }
 }
 
-async function store(disk: Disk, file: DiskFile, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  let writer: BulkWriter | undefined;
+/** Collects the next piece while the one before it is written and synced. Closes the file. */
+async function store(file: BackgroundFile, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  let parts: Uint8Array[] = [];
+  let lengthBytes = 0;
+  let writing = Promise.resolve();
+  let isWriting = false;
+  const flush = async (): Promise<void> => {
+    await writing;
+    isWriting = true;
+    const written = file.append(concat(parts)).then(() => file.sync());
+    writing = inBackground(written.finally(() => isWriting = false));
+    parts = [];
+    lengthBytes = 0;
+  };
   try {
-    writer = new BulkWriter(disk, file);
-    for await (const chunk of chunks) await writer.append(chunk);
-    await writer.finish();
-  } finally {
-    writer?.close();
-    file.close();
+    for await (const chunk of chunks) {
+      parts.push(new Uint8Array(chunk)); // its source may use the buffer again
+      lengthBytes += chunk.length;
+      if (lengthBytes >= (isWriting ? PIECE_BYTES_MAX : PIECE_BYTES_MIN)) await flush();
+    }
+    await flush();
+    await writing;
+  } catch (error) {
+    await writing.catch(() => {});
+    await file.close().catch(() => {}); // the first error says more
+    throw error;
   }
+  await file.close();
 }
 
-async function guard<T>(what: string, run: () => T | Promise<T>): Promise<T> {
+/** A failure is reported when the work is waited for. */
+function inBackground<T>(work: Promise<T>): Promise<T> {
+  work.catch(() => {});
+  return work;
+}
+
+async function guard<T>(what: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {

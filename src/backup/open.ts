@@ -16,13 +16,15 @@ export type OpenOptions = {
   readonly ports: { readonly clock: Clock; readonly disk: Disk; readonly hash: Hash };
   readonly settings: S3Settings;
   readonly outside: Outside;
+  /** For commands: a file that is read may be a pipe, so there is no time limit for that. */
+  readonly mayReadPipes?: boolean;
 };
 
 export function openStore(
   location: BackupLocation,
-  { ports, settings, outside }: OpenOptions,
+  { ports, settings, outside, mayReadPipes = false }: OpenOptions,
 ): BackupStore {
-  if (location.kind === "path") return new DirectoryStore(ports.disk, location.path);
+  if (location.kind === "path") return new DirectoryStore(ports, location.path, { mayReadPipes });
   const { bucket, key: prefix } = location;
   const sources = { settings, outside, files: new OutsideFiles(ports) };
   const { clock, hash } = ports;

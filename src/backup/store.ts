@@ -20,7 +20,7 @@ export interface BackupStore {
   /** No error when the file is missing. */
   remove(name: string): Promise<void>;
   /**
-   * Makes running and later calls fail at once. What was written of a new file is still removed, for
+   * Makes calls that wait for the store fail soon. What was written of a new file is still removed, for
    * up to {@link CLEANUP_MS}. Absent: calls end only between two chunks.
    */
   interrupt?(): void;

@@ -293,6 +293,8 @@ export const limits = {
    * use: further calls fail.
    */
   fileThreadsMax: 12,
+  /** A file that a running node reads again, such as its configuration. Larger: refused. */
+  copiedFileBytesMax: 1 * MIB,
   /**
    * The runtime accepts so many connections before a thread can refuse one. Their file descriptors
    * are reserved for each thread, because the log could find none meanwhile.

@@ -12,6 +12,7 @@ export * from "./assert.ts";
 export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";
+export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./health.ts";
 export * from "./levels.ts";

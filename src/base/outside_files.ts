@@ -14,10 +14,11 @@ import {
   DiskError,
   type DiskFile,
   type Permissions,
+  type Timer,
 } from "./ports.ts";
 
 /** A call did not end in time. It may still take effect. */
-class HangError extends DiskError {
+export class HangError extends DiskError {
   /** Resolves when the call that hangs has ended. */
   readonly ended: Promise<void>;
 
@@ -39,12 +40,21 @@ export class OutsideFiles implements BackgroundDisk {
   readonly #disk: BackgroundDisk;
   readonly #clock: OutsidePorts["clock"];
   readonly #patienceMs: number;
+  #patienceMsMax = Infinity;
+  /** For each running call, a function that gives it another time limit. */
+  readonly #running = new Set<(patienceMs: number) => void>();
   #hanging: Promise<void> | null = null;
 
   constructor({ disk, clock }: OutsidePorts, patienceMs = PATIENCE_MS) {
     this.#disk = disk.background ?? asBackground(disk);
     this.#clock = clock;
     this.#patienceMs = patienceMs;
+  }
+
+  /** From now on, running and later calls have at most this time. For a process that is stopping. */
+  hurry(patienceMs: number): void {
+    this.#patienceMsMax = patienceMs;
+    for (const limit of this.#running) limit(patienceMs);
   }
 
   read(path: string, sizeBytesMax: number): Promise<Uint8Array> {
@@ -107,12 +117,21 @@ export class OutsideFiles implements BackgroundDisk {
     }
     return new Promise((resolve, reject) => {
       const answered = run().then(resolve, reject);
-      const patienceMs = this.#patienceMs * (isFlush ? FLUSH_PATIENCE_FACTOR : 1);
-      const timer = this.#clock.after(patienceMs, () => {
-        this.#hanging ??= answered.then(() => void (this.#hanging = null));
-        reject(new HangError(path, operation, this.#hanging));
-      });
-      void answered.then(() => timer.cancel());
+      const timers: Timer[] = [];
+      const end = (): void => {
+        for (const timer of timers) timer.cancel();
+        this.#running.delete(limit);
+      };
+      const limit = (patienceMs: number): void => {
+        timers.push(this.#clock.after(Math.min(patienceMs, this.#patienceMsMax), () => {
+          end();
+          this.#hanging ??= answered.then(() => void (this.#hanging = null));
+          reject(new HangError(path, operation, this.#hanging));
+        }));
+      };
+      limit(this.#patienceMs * (isFlush ? FLUSH_PATIENCE_FACTOR : 1));
+      this.#running.add(limit);
+      void answered.then(end);
     });
   }
 }

@@ -180,6 +180,8 @@ export interface Disk {
   lock(path: string): Result<DiskLock, DiskError>;
   /** Bytes that can still be written to the file system that holds `path`. */
   freeBytes(path: string): number;
+  /** A number that is the same for all paths on one file system. Absent: there is only one. */
+  deviceOf?(path: string): number;
   /** Use it through `OutsideFiles`. Absent: the calls above are used, and must not hang. */
   readonly background?: BackgroundDisk;
 }

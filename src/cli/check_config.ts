@@ -16,6 +16,7 @@ import {
   type ConfigChoice,
   configPath,
   givenIdentity,
+  joinedConfig,
   type NodeChoice,
   reachable,
   readConfig,
@@ -53,7 +54,8 @@ export function checkConfigCommand(context: Context) {
     .addOption(workingDirectoryOption())
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (options) => {
+    .action(async (given) => {
+      const options = { ...given, ...joinedConfig(context, given) };
       const loaded = readConfig(context, options);
       const node = hasNode(context, loaded, options)
         ? await checkNode(context, chooseNode(context, loaded, options))
@@ -85,8 +87,10 @@ async function checkNode(
   context: Context,
   chosen: Config,
 ): Promise<{ readonly text: string; readonly warnings: readonly string[] }> {
-  const tls = chosen.tls && readCredentials(context, chosen.tls);
-  const keys = checkNodeKeys(context, chosen);
+  const aboutFiles: string[] = [];
+  const warn = (warning: string) => void aboutFiles.push(warning);
+  const tls = chosen.tls && readCredentials(context, chosen.tls, warn);
+  const keys = checkNodeKeys(context, chosen, warn);
   const rules = policyRules(context, chosen);
   const backups = await backupText(context, chosen);
   const { config, warnings } = await reachable(context, chosen);
@@ -98,7 +102,7 @@ async function checkNode(
     ...backups,
     ...trustWarnings(config),
   ];
-  return { text: `\n${facts.join("; ")}.\n`, warnings };
+  return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings] };
 }
 
 /** Throws {@link CommandError} if the place for backups cannot be used. */

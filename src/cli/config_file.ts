@@ -11,9 +11,10 @@ import {
   problemText,
   reachOf,
   type Sources,
+  usualDirectory,
   wishedLogFormat,
 } from "../config/mod.ts";
-import type { Context } from "./context.ts";
+import type { Context, Reading } from "./context.ts";
 import { CommandError } from "./error.ts";
 import { givenPath } from "./given_path.ts";
 
@@ -28,7 +29,7 @@ export type ConfigChoice = {
 };
 
 /** Throws {@link CommandError} with a line for each problem. */
-export function readConfig(context: Context, choice: ConfigChoice): LoadedConfig {
+export function readConfig(context: Reading, choice: ConfigChoice): LoadedConfig {
   const path = configPath(context, choice);
   const file = dkv(context, choice)?.file ?? { path, text: readText(context, path) };
   return parseConfig(context, file, choice.set ?? []);
@@ -36,7 +37,7 @@ export function readConfig(context: Context, choice: ConfigChoice): LoadedConfig
 
 /** The same for a text. */
 export function parseConfig(
-  context: Context,
+  context: Reading,
   file: Sources["file"],
   set: readonly string[],
 ): LoadedConfig {
@@ -58,11 +59,11 @@ export function openFirstLog(context: Context, choice: ConfigChoice): void {
   context.openLog({ level: "info", format: wishedLogFormat(sources) });
 }
 
-export function configPath(context: Context, choice: ConfigChoice): string {
+export function configPath(context: Reading, choice: ConfigChoice): string {
   return namedFile(context, choice) ?? CONFIG_FILE;
 }
 
-export function namedFile(context: Context, { configFile }: ConfigChoice): string | undefined {
+export function namedFile(context: Reading, { configFile }: ConfigChoice): string | undefined {
   return givenPath(context, {
     flag: "--config-file",
     given: configFile,
@@ -74,6 +75,34 @@ export type NodeChoice = {
   readonly nodeIdentity?: string | undefined;
   readonly workingDirectory?: string | undefined;
 };
+
+/**
+ * The `keva.toml` that `keva join` has written into the data directory, if the chosen file is missing
+ * or does not list this node. So one command starts founders and nodes that have joined.
+ */
+export function joinedConfig(
+  context: Context,
+  choice: ConfigChoice & NodeChoice,
+): { readonly configFile: string; readonly nodeIdentity: string } | undefined {
+  const { disk } = context.ports;
+  const given = givenIdentity(context, choice);
+  const identity = given ?? context.hostname();
+  try {
+    const directory = workingDirectory(context, choice) ?? usualDirectory(identity);
+    const configFile = `${directory}/${CONFIG_FILE}`;
+    if (!disk.exists(configFile) || dkv(context, choice) !== null) return undefined;
+    const listed = disk.exists(configPath(context, choice))
+      ? readConfig(context, choice).config.nodes
+      : [];
+    if (listed.some((node) => node.identity === identity)) return undefined;
+    const { cluster, nodes: [own] } = readConfig(context, { ...choice, configFile }).config;
+    if (cluster.mayFound !== false || own === undefined) return undefined;
+    return { configFile, nodeIdentity: given ?? own.identity };
+  } catch (error) {
+    if (error instanceof DiskError) return undefined; // reported when the node needs the file
+    throw error;
+  }
+}
 
 /** The configuration of the node that this process runs. */
 export function chooseNode(
@@ -145,20 +174,20 @@ function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: 
 }
 
 /** The configuration from the variables of dkv. They are used only if no file is named. */
-function dkv(context: Context, choice: ConfigChoice): DkvStart | null {
+function dkv(context: Reading, choice: ConfigChoice): DkvStart | null {
   if (namedFile(context, choice) !== undefined) return null;
   const start = dkvStart(context.env);
   if (!start.ok) throw new CommandError(problemText(start.error));
   return start.value;
 }
 
-function readText(context: Context, path: string): string {
+function readText(context: Reading, path: string): string {
   const text = readableText(readFile(context, path));
   if (!text.ok) throw new CommandError(`${path}: ${text.error}`);
   return text.value;
 }
 
-function readFile(context: Context, path: string): Uint8Array {
+function readFile(context: Reading, path: string): Uint8Array {
   try {
     return context.ports.disk.read(path, CONFIG_BYTES_MAX);
   } catch (error) {

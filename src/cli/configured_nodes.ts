@@ -5,13 +5,14 @@
 
 import { hostAndPort } from "../base/mod.ts";
 import type { BackupConfig, ClusterConfig } from "../config/mod.ts";
-import { CONFIG_FILE, configPath, readConfig } from "./config_file.ts";
+import { CONFIG_FILE, configPath, joinedConfig, readConfig } from "./config_file.ts";
 import type { Context } from "./context.ts";
 import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "./dev/config.ts";
 
 /** As URLs, beginning with the node `first`. Null without a configuration. */
 export function configuredNodes(context: Context, first?: string): string[] | null {
-  const config = configHere(context);
+  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
+  const config = joined === undefined ? configHere(context) : readConfig(context, joined).config;
   if (config === null) return null;
   const scheme = config.tls === undefined ? "http" : "https";
   return config.nodes

@@ -3,8 +3,10 @@
 import type {
   Address,
   Ed25519,
+  FileReader,
   Log,
   Output,
+  Refresh,
   Result,
   SecureNetwork,
   TlsCredentials,
@@ -54,10 +56,15 @@ export type LogSettings = {
 /** The TLS credentials of a node, which it reloads from their files. */
 export type TlsInFiles = {
   readonly credentials: TlsCredentials;
-  /** Reads the files again. Returns an error if the node could not use them. */
+  /** Reads the files again. */
+  readonly refresh: Refresh;
+  /** What `refresh` has read, or an error if the node could not use it. */
   readonly source: () => Result<TlsCredentials, string>;
-  /** When one of these files changes, the node reloads the credentials. */
-  readonly files: readonly string[];
+};
+
+/** What is needed to read configuration, keys and certificates, from the disk or from copies. */
+export type Reading = Pick<Context, "env"> & {
+  readonly ports: Pick<Ports, "ed25519" | "tlsNetwork"> & { readonly disk: FileReader };
 };
 
 export type StartOptions = {
@@ -76,6 +83,8 @@ export type RunningNode = {
   readonly peerAddress: Address;
   /** Resolves with the reason if the node fails. */
   readonly done: Promise<string>;
+  /** After `done`: whether starting again cannot help. */
+  readonly isHaltPermanent?: boolean;
   /** Undefined while the node serves no clients. */
   readonly members?: MemberList["members"] | undefined;
   /** Reloads the authorised keys, the certificate and the policy from their files. Logs errors. */

@@ -12,7 +12,7 @@ export type PathSource = {
 };
 
 /** The path from the flag, else from the variable. Throws a CommandError that names its source. */
-export function givenPath(context: Context, source: PathSource): string | undefined {
+export function givenPath(context: Pick<Context, "env">, source: PathSource): string | undefined {
   const { flag, given, variable } = source;
   const path = given ?? (variable === undefined ? undefined : context.env[variable]);
   const fault = path === undefined ? null : pathFault(path);

@@ -1,7 +1,9 @@
 /**
- * Lets a command that is interrupted remove what it has begun. The second Ctrl-C ends it at once.
+ * Lets a command that is interrupted remove what it has begun. It ends after a few seconds even if
+ * it waits for a pipe or a disk, and at once on the second signal.
  */
 
+import type { Timer } from "../base/mod.ts";
 import type { Context } from "./context.ts";
 import { CommandError, EXIT_FAILED } from "./error.ts";
 
@@ -13,14 +15,22 @@ export class LeftBehindError extends CommandError {
   }
 }
 
+/** Less than the ten seconds after which Docker kills a container. */
+const PATIENCE_MS = 8_000;
+
 export class Interruption {
   readonly #controller = new AbortController();
   readonly #stops: readonly (() => void)[];
+  #timer: Timer | undefined;
 
   constructor(context: Context) {
     const interrupted = (): void => {
       if (this.signal.aborted) context.exit(EXIT_FAILED);
       this.#controller.abort();
+      this.#timer = context.ports.clock.after(PATIENCE_MS, () => {
+        context.stderr.write("keva: interrupted while waiting; unfinished files may be left\n");
+        context.exit(EXIT_FAILED);
+      });
     };
     this.#stops = (["SIGINT", "SIGTERM", "SIGHUP"] as const).map((name) =>
       context.onSignal(name, interrupted)
@@ -41,6 +51,7 @@ export class Interruption {
         `interrupted; ${error instanceof LeftBehindError ? error.left : left}`,
       );
     } finally {
+      this.#timer?.cancel();
       for (const stop of this.#stops) stop();
     }
   }

@@ -39,7 +39,7 @@ import {
 } from "./options.ts";
 import { runNode } from "./serve.ts";
 import { writeTextFile } from "./text_file.ts";
-import { nodeTls } from "./tls_files.ts";
+import { readCredentials } from "./tls_files.ts";
 import { toleranceText } from "./tolerance.ts";
 
 const EPILOGUE = `
@@ -188,7 +188,7 @@ async function newConfig(
 
 async function checkStart(context: Context, config: Config): Promise<void> {
   const { disk, network } = context.ports;
-  if (config.tls !== undefined) nodeTls(context, config.tls);
+  if (config.tls !== undefined) readCredentials(context, config.tls);
   const policy = readPolicyFiles(disk, config.access.policy);
   if (!policy.ok) throw new CommandError(policy.error);
   const address = { host: listenHost(config, config.self), port: config.self.userPort };

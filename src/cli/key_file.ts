@@ -1,15 +1,19 @@
-/** The file with a node's private key. Files that other users can access are refused. */
+/** The file with a node's private key. Files that are open to other users are refused. */
 
-import { DiskError, printableText, readableText, utf8 } from "../base/mod.ts";
+import { DiskError, type Log, printableText, readableText, utf8 } from "../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../keys/mod.ts";
-import type { Context } from "./context.ts";
+import type { Context, Reading } from "./context.ts";
 import { CommandError } from "./error.ts";
 
 export const KEY_FILE = "node.key";
 
 const SEED_BYTES = 32;
-/** The permission bits of all users except the owner. */
-const OPEN_TO_OTHERS = 0o077;
+const WARNINGS_MAX = 100;
+const GROUP_ACCESS = 0o070;
+const OTHERS_ACCESS = 0o007;
+const OTHERS_WRITE = 0o002;
+
+export type Warn = (warning: string) => void;
 
 export type KeyPair = {
   readonly pem: string;
@@ -60,10 +64,10 @@ export function hasKey({ ports: { disk } }: Context, path: string): boolean {
 }
 
 /** Throws {@link CommandError} with the reason if a node cannot use the key. */
-export function readKey(context: Context, path: string): KeyPair {
+export function readKey(context: Reading, path: string, warn?: Warn): KeyPair {
   const { disk, ed25519 } = context.ports;
   try {
-    assertPrivate(context, path);
+    assertPrivate(context, path, warn);
     const text = readableText(disk.read(path, PRIVATE_KEY_BYTES_MAX));
     const seed = text.ok ? parsePrivateKey(text.value) : text;
     if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
@@ -78,20 +82,41 @@ export function readKey(context: Context, path: string): KeyPair {
   }
 }
 
-/** Throws {@link CommandError} if other users can access the file, and DiskError if it fails. */
-export function assertPrivate({ ports: { disk } }: Context, path: string): void {
-  const { mode, isOwn } = disk.permissions(path);
-  if (!isOwn) {
+/**
+ * Throws {@link CommandError} if the secret is open to other users, and DiskError if it fails. A group
+ * may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`. If everybody
+ * can read a file whose mode this user cannot change, there is only a warning.
+ */
+export function assertPrivate({ ports: { disk } }: Reading, path: string, warn?: Warn): void {
+  const { mode, isOwn, isProvided = false, hasVolumeGroup = false } = disk.permissions(path);
+  const isForGroup = isProvided || hasVolumeGroup;
+  if (!isOwn && !isForGroup) {
     throw new CommandError(
       `${path} belongs to another user; run this command as that user, or give the file to the ` +
         `node's user: "chown USER ${printableText(path)}"`,
     );
   }
-  if ((mode & OPEN_TO_OTHERS) === 0) return;
+  if ((mode & OTHERS_ACCESS) === 0 && (isForGroup || (mode & GROUP_ACCESS) === 0)) return;
+  if (isProvided && (mode & OTHERS_WRITE) === 0) {
+    return warn?.(
+      `${path} has mode ${octal(mode)}, so all users can read it; give it mode 0440 and the ` +
+        "node's group (in Kubernetes: defaultMode and fsGroup)",
+    );
+  }
   throw new CommandError(
     `${path} has mode ${octal(mode)}, so other users can access it, and nodes refuse it; ` +
-      `if nobody has copied it, run "chmod 600 ${printableText(path)}"`,
+      `if nobody has copied it, run "chmod ${isOwn ? 600 : 640} ${printableText(path)}"`,
   );
+}
+
+/** Logs each warning once, although the files are checked at every reload. */
+export function warningOnce(log: Log): Warn {
+  const logged = new Set<string>();
+  return (warning) => {
+    if (logged.size >= WARNINGS_MAX) logged.clear();
+    if (!logged.has(warning)) log.warn(warning);
+    logged.add(warning);
+  };
 }
 
 function octal(mode: number): string {

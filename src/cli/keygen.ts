@@ -35,7 +35,8 @@ export function keygenCommand(context: Context) {
         throw usageError("--comment must be one line of at most 255 visible characters");
       }
       const path = `${out}/${KEY_FILE}`;
-      const pair = check ? readKey(context, path) : await createKey(context, out, path);
+      const warn = (warning: string) => context.stderr.write(`keva: warning: ${warning}\n`);
+      const pair = check ? readKey(context, path, warn) : await createKey(context, out, path);
       const key = { bytes: pair.key, comment };
       const { stdout, stderr, ports } = context;
       stdout.write(`${publicKeyLine(key)}\n`);

@@ -5,6 +5,8 @@ import {
   DiskError,
   err,
   fewLines,
+  FileCopies,
+  type Log,
   ok,
   printableText,
   readableText,
@@ -14,15 +16,17 @@ import { type ClusterConfig, type Config, isKeyed } from "../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../service/mod.ts";
 import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
-import type { Context } from "./context.ts";
+import type { Context, Reading } from "./context.ts";
 import { CommandError } from "./error.ts";
-import { createKey, hasKey, KEY_FILE, type KeyPair, readKey } from "./key_file.ts";
-
-/** The keys of a node, which it reloads from their files. */
-export type KeysInFiles = NodeKeys & {
-  /** When one of these files changes, the node reloads the keys. */
-  readonly files: readonly string[];
-};
+import {
+  createKey,
+  hasKey,
+  KEY_FILE,
+  type KeyPair,
+  readKey,
+  type Warn,
+  warningOnce,
+} from "./key_file.ts";
 
 /**
  * Reads the keys, and creates the node's own key if it is missing. Undefined if the cluster does
@@ -31,15 +35,16 @@ export type KeysInFiles = NodeKeys & {
 export async function nodeKeys(
   context: Context,
   config: Config,
-  choice: ConfigChoice,
-): Promise<KeysInFiles | undefined> {
+  { choice, log }: { readonly choice: ConfigChoice; readonly log: Log },
+): Promise<NodeKeys | undefined> {
   if (!isKeyed(config)) return undefined;
-  const authorised = authorisedKeys(context, config);
+  const warn = warningOnce(log);
+  const authorised = authorisedKeys(context, config, warn);
   if (!authorised.ok) throw new CommandError(authorised.error); // before a key is created
   const { identity } = config.self;
   const path = keyPath(config);
   const isNew = !hasKey(context, path);
-  const { pem, key } = await ownKey(context, config);
+  const { pem, key } = await ownKey(context, config, warn);
   const own = (bytes: Uint8Array) => ({ bytes, comment: identity });
   if (isNew) {
     context.stderr.write(
@@ -47,29 +52,52 @@ export async function nodeKeys(
         `keva: ${publicKeyLine(own(key))}\n`,
     );
   }
+  const { ports } = context;
+  const from = (disk: FileCopies): Reading => ({ ...context, ports: { ...ports, disk } });
+  const configCopy = new FileCopies(ports, () => [{ path: configPath(context, choice) }]);
+  const current = () => attempt(() => ok(readConfig(from(configCopy), choice).config));
+  const keyCopies = new FileCopies(ports, () => {
+    const read = current();
+    // The own key is last, so that keys can be revoked while its file hangs.
+    const lists = read.ok ? authorisedFiles(read.value) : [];
+    return [...lists.map((path) => ({ path })), { path, isSecret: true }];
+  });
+  for (const copies of [configCopy, keyCopies]) await copies.refreshPatiently(log);
   return {
     privateKeyPem: pem,
     own: own(key),
+    refresh: async (again) => {
+      await configCopy.refresh(again);
+      if (configCopy.hang === undefined) await keyCopies.refresh(again);
+    },
     ownSource: () =>
       attempt(() => {
-        const { pem, key } = readKey(context, path);
+        const { pem, key } = readKey(from(keyCopies), path, warn);
         return ok({ privateKeyPem: pem, own: own(key) });
       }),
-    source: () => attempt(() => authorisedKeys(context, readConfig(context, choice).config)),
-    files: [configPath(context, choice), ...authorisedFiles(config), path],
+    source: () => {
+      const read = current();
+      return read.ok ? authorisedKeys(from(keyCopies), read.value, warn) : read;
+    },
   };
+}
+
+/** When one of these files changes, the node reloads the keys. */
+export function keyFiles(context: Context, config: Config, choice: ConfigChoice): string[] {
+  if (!isKeyed(config)) return [];
+  return [configPath(context, choice), ...authorisedFiles(config), keyPath(config)];
 }
 
 /**
  * Checks the same files as {@link nodeKeys}, without creating a key. Throws {@link CommandError}.
  */
-export function checkNodeKeys(context: Context, config: Config): string[] {
+export function checkNodeKeys(context: Context, config: Config, warn: Warn): string[] {
   if (!isKeyed(config)) return [];
-  const authorised = authorisedKeys(context, config);
+  const authorised = authorisedKeys(context, config, warn);
   if (!authorised.ok) throw new CommandError(authorised.error);
   const path = keyPath(config);
   if (!hasKey(context, path)) return [`it would create its key in ${path}`];
-  const { key } = readKey(context, path);
+  const { key } = readKey(context, path, warn);
   const { identity } = config.self;
   const isKnown = authorised.value.some((one) =>
     one.node === identity && bytesEqual(one.key.bytes, key)
@@ -82,9 +110,9 @@ export function checkNodeKeys(context: Context, config: Config): string[] {
 type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
 
 /** Reads the node's key, or creates it. Throws {@link CommandError}. */
-export async function ownKey(context: Context, place: KeyPlace): Promise<KeyPair> {
+export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Promise<KeyPair> {
   const path = keyPath(place);
-  if (hasKey(context, path)) return readKey(context, path);
+  if (hasKey(context, path)) return readKey(context, path, warn);
   return await createKey(context, directoryOf(path), path);
 }
 
@@ -110,13 +138,18 @@ function authorisedFiles({ keys }: ClusterConfig): string[] {
 }
 
 /** The keys in the configuration and in the file that `keys.authorized_keys` names. */
-function authorisedKeys(context: Context, config: ClusterConfig): Result<NodeKey[], string> {
+function authorisedKeys(
+  context: Reading,
+  config: ClusterConfig,
+  warn: Warn,
+): Result<NodeKey[], string> {
   const identities = config.nodes.map(({ identity }) => identity);
   const keys = new Map<string, NodeKey>();
   for (const { identity, publicKeys } of config.nodes) {
     for (const key of publicKeys) keys.set(key.bytes.toHex(), { node: identity, key });
   }
   const faults: string[] = [];
+  const unknown: string[] = [];
   for (const path of authorisedFiles(config)) {
     const text = readText(context, path);
     if (!text.ok) return text;
@@ -129,9 +162,9 @@ function authorisedKeys(context: Context, config: ClusterConfig): Result<NodeKey
       const known = keys.get(key.bytes.toHex());
       if (!identities.includes(node)) {
         const name = printableText(node);
-        faults.push(
-          `${path}:${line}: there is no node "${name}"; write one of these after the key: ` +
-            identities.join(", "),
+        unknown.push(
+          `${path}:${line}: no [[node]] has the identity "${name}", so this line authorises ` +
+            `nobody; remove it, or write one of these after the key: ${identities.join(", ")}`,
         );
       } else if (known === undefined) keys.set(key.bytes.toHex(), { node, key });
       else if (known.node !== node) {
@@ -139,10 +172,11 @@ function authorisedKeys(context: Context, config: ClusterConfig): Result<NodeKey
       }
     }
   }
+  if (unknown.length > 0) fewLines(unknown).split("\n").forEach((warning) => warn(warning));
   return faults.length === 0 ? ok([...keys.values()]) : err(fewLines(faults));
 }
 
-function readText({ ports: { disk } }: Context, path: string): Result<string, string> {
+function readText({ ports: { disk } }: Reading, path: string): Result<string, string> {
   try {
     const text = readableText(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
     return text.ok ? text : err(`${path}: ${text.error}`);

@@ -1,22 +1,24 @@
 /** `keva serve`: runs one node of a cluster in the foreground. */
 
-import { Command, Option } from "@commander-js/extra-typings";
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../base/mod.ts";
 import { type Config, trustWarnings } from "../config/mod.ts";
 import {
   chooseNode,
   type ConfigChoice,
+  configPath,
+  joinedConfig,
   type NodeChoice,
   openFirstLog,
   reachable,
   readConfig,
 } from "./config_file.ts";
-import type { Context, RunningNode, TlsInFiles } from "./context.ts";
+import type { Context, RunningNode, StartOptions } from "./context.ts";
 import { cuttableNetwork } from "./dev/cuts.ts";
 import { CommandError, EXIT_FAILED } from "./error.ts";
-import { type KeysInFiles, nodeKeys } from "./node_keys.ts";
-import { readTextFile } from "./text_file.ts";
-import { nodeTls } from "./tls_files.ts";
+import { keyFiles, nodeKeys } from "./node_keys.ts";
+import { Reloader } from "./reloader.ts";
+import { nodeTls, tlsFiles } from "./tls_files.ts";
 import {
   configFileOption,
   nodeIdentityOption,
@@ -30,6 +32,9 @@ const EPILOGUE = `
 The node reloads its authorised keys (see "keva keygen --help"), certificate and policy files when
 one of the files changes, and on SIGHUP.
 
+A node that has joined uses the keva.toml in its data directory, if the configuration file is
+missing or does not list the node.
+
 On SIGTERM or Ctrl-C, the node transfers leadership, completes the running requests and exits with
 0 within five seconds. A second signal ends it at once. Options without a command, as in "keva
 --config-file …", mean "keva serve".
@@ -40,7 +45,6 @@ Examples:
 
 /** Less than the five seconds that the help promises. */
 const STOP_TIMEOUT_MS = 4_500;
-const WATCH_INTERVAL_MS = 500;
 
 export function serveCommand(context: Context) {
   return new Command("serve")
@@ -51,6 +55,11 @@ export function serveCommand(context: Context) {
     .addOption(workingDirectoryOption())
     .addOption(seedOption())
     .addOption(setOption())
+    .option(
+      "--permanent-exit-code <code>",
+      "exit with this instead of 1 if starting again cannot help, as after a removal",
+      exitCode,
+    )
     .addOption(new Option("--cuts <path>", "the file with the cut links of keva dev").hideHelp())
     .addOption(
       new Option("--until-stdin-ends", "also stop when the parent process ends").hideHelp(),
@@ -68,90 +77,73 @@ export function serveCommand(context: Context) {
 /** Something that observes the running node, until it is cancelled. */
 type Observe = (node: RunningNode) => Timer;
 
+type NodeFlags = ConfigChoice & NodeChoice & {
+  readonly untilStdinEnds?: true | undefined;
+  readonly permanentExitCode?: number | undefined;
+};
+
 /** Resolves when the node was stopped. Throws {@link CommandError} if it fails. */
 export async function runNode(
   context: Context,
-  options: ConfigChoice & NodeChoice & { readonly untilStdinEnds?: true | undefined },
+  given: NodeFlags,
   observe?: Observe,
 ): Promise<void> {
-  openFirstLog(context, options);
-  const loaded = readConfig(context, options);
-  const { config, warnings } = await reachable(context, chooseNode(context, loaded, options));
+  openFirstLog(context, given);
+  const joined = joinedConfig(context, given);
+  const flags = { ...given, ...joined };
+  const loaded = readConfig(context, flags);
+  const { config, warnings } = await reachable(context, chooseNode(context, loaded, flags));
   const log = context.openLog(config.log).with({ node: config.self.identity });
+  if (joined !== undefined) {
+    const files = { path: joined.configFile, unused: configPath(context, given) };
+    log.info("this node has joined, and uses the configuration in its data directory", files);
+  }
   for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
     log.warn(warning);
   }
-  const tls = config.tls && nodeTls(context, config.tls);
-  const keys = await nodeKeys(context, config, options);
-  const stop = stopRequest(context, options.untilStdinEnds === true);
-  await serve(context, { config, log, keys, tls, stop, observe });
+  const reloader = new Reloader(context, log, [
+    keyFiles(context, config, flags),
+    config.tls === undefined ? [] : tlsFiles(config.tls),
+    config.access.policy,
+  ]);
+  try {
+    // Until `serve` listens for signals, they end the process, even if a file hangs.
+    await reloader.prepare();
+    const tls = config.tls && await nodeTls(context, config.tls, log);
+    const keys = await nodeKeys(context, config, { choice: flags, log });
+    await serve(context, { flags, config, log, keys, tls, reloader, observe });
+  } finally {
+    reloader.stop();
+  }
 }
 
-type Serving = {
+type Serving = Pick<StartOptions, "config" | "log" | "keys" | "tls"> & {
+  readonly flags: NodeFlags;
+  readonly reloader: Reloader;
   readonly observe: Observe | undefined;
-  readonly config: Config;
-  readonly log: Log;
-  readonly keys: KeysInFiles | undefined;
-  readonly tls: TlsInFiles | undefined;
-  readonly stop: StopRequest;
 };
 
 async function serve(context: Context, serving: Serving): Promise<void> {
-  const { config, log, keys, tls, stop, observe } = serving;
-  const reloader = new Reloader();
+  const { flags, config, log, keys, tls, reloader, observe } = serving;
+  const { ports, outside } = context;
+  const failure = (reason: string, isPermanent = false) =>
+    new CommandError(reason, isPermanent ? flags.permanentExitCode : undefined);
+  const stop = stopRequest(context, log, flags.untilStdinEnds === true);
   try {
-    const started = await context.startNode({
-      config,
-      ports: context.ports,
-      log,
-      keys,
-      tls,
-      outside: context.outside,
-    });
-    if (!started.ok) throw new CommandError(started.error.reason);
+    const started = await context.startNode({ config, ports, log, keys, tls, outside });
+    if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
     const node = started.value;
-    const files = [...keys?.files ?? [], ...tls?.files ?? [], ...config.access.policy];
-    reloader.start(context, files, () => node.reload());
+    reloader.start(() => node.reload());
     context.stdout.write(readyLine(config, node));
     const observer = observe?.(node);
     const reason = await ended(node, stop);
     observer?.cancel();
-    if (reason.kind === "failed") throw new CommandError(reason.text);
+    if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
     log.info("stopping", { reason: reason.text });
-    await stopInTime(context, node, log);
+    await node.stop();
   } finally {
-    reloader.stop();
     stop.dispose();
   }
-}
-
-/** Calls `reload` on SIGHUP, and when the content of one of the files changes. */
-class Reloader {
-  #stop: (() => void)[] = [];
-
-  start(context: Context, files: readonly string[], reload: () => void): void {
-    this.#stop.push(context.onSignal("SIGHUP", reload));
-    if (files.length === 0) return;
-    let seen = contents(context, files);
-    const timer = context.ports.clock.every(WATCH_INTERVAL_MS, () => {
-      const now = contents(context, files);
-      if (now === seen) return;
-      seen = now;
-      reload();
-    });
-    this.#stop.push(() => timer.cancel());
-  }
-
-  stop(): void {
-    for (const stop of this.#stop) stop();
-  }
-}
-
-/**
- * The content of all files. They are small, and some changes do not alter their modification time.
- */
-function contents(context: Context, files: readonly string[]): string {
-  return JSON.stringify(files.map((path) => readTextFile(context, path)));
 }
 
 function readyLine(config: Config, node: RunningNode): string {
@@ -176,31 +168,41 @@ function ended(node: RunningNode, stop: StopRequest): Promise<Ending> {
   });
 }
 
-async function stopInTime(context: Context, node: RunningNode, log: Log): Promise<void> {
-  const timer = context.ports.clock.after(STOP_TIMEOUT_MS, () => {
-    log.error("the node did not stop in time and is ended; acknowledged writes are on disk");
-    context.exit(EXIT_FAILED);
-  });
-  await node.stop();
-  timer.cancel();
-}
-
 type StopRequest = {
   /** Resolves with the reason when a stop is requested. */
   readonly requested: Promise<string>;
   dispose(): void;
 };
 
-/** The second signal ends the process at once. */
-function stopRequest(context: Context, untilStdinEnds: boolean): StopRequest {
+/** The process ends soon after the request, also during the start, and at once on a second signal. */
+function stopRequest(context: Context, log: Log, untilStdinEnds: boolean): StopRequest {
   const { promise, resolve } = Promise.withResolvers<string>();
+  let timer: Timer | undefined;
+  const request = (reason: string): void => {
+    timer ??= context.ports.clock.after(STOP_TIMEOUT_MS, () => {
+      log.error("the node did not stop in time and is ended; acknowledged writes are on disk");
+      context.exit(EXIT_FAILED);
+    });
+    resolve(reason);
+  };
   let signals = 0;
   const listeners = (["SIGINT", "SIGTERM"] as const).map((name) =>
     context.onSignal(name, () => {
       if (++signals > 1) context.exit(EXIT_FAILED);
-      resolve(name);
+      request(name);
     })
   );
-  if (untilStdinEnds) void context.stdin.ended().then(() => resolve("standard input ended"));
-  return { requested: promise, dispose: () => listeners.forEach((remove) => remove()) };
+  if (untilStdinEnds) void context.stdin.ended().then(() => request("standard input ended"));
+  return {
+    requested: promise,
+    dispose: () => {
+      timer?.cancel();
+      for (const remove of listeners) remove();
+    },
+  };
+}
+
+function exitCode(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= 255) return Number(text);
+  throw new InvalidArgumentError("An exit code is a number from 0 to 255.");
 }

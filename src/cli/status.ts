@@ -172,7 +172,7 @@ function backupNotes(members: readonly MemberStatus[]): string[] {
   const ageMs = Math.max(0, (newest.clusterTimeMs ?? newest.wallTimeMs ?? last.atMs) - last.atMs);
   const text = `The last backup is ${span(ageMs)} old: ${printableText(last.path)}`;
   return ageMs <= INTERVALS_MAX * everyMs
-    ? [`${text}.`]
+    ? [problem === undefined ? `${text}.` : `${text}. The last attempt failed${reason}.`]
     : [`${text}. One is due every ${span(everyMs)}${reason}.`];
 }
 

@@ -73,7 +73,12 @@ export async function storeAt(
   const settings = location.kind === "path"
     ? {}
     : config?.store ?? (await import("./configured_nodes.ts")).configuredStore(context);
-  return openStore(location, { ports: context.ports, settings, outside: context.outside });
+  return openStore(location, {
+    ports: context.ports,
+    settings,
+    outside: context.outside,
+    mayReadPipes: true,
+  });
 }
 
 export type StoredBackup = {

@@ -1,10 +1,19 @@
 /** Reads certificates and private keys from files. */
 
-import { DiskError, err, type Expiry, ok, readableText, type TlsCredentials } from "../base/mod.ts";
+import {
+  DiskError,
+  err,
+  type Expiry,
+  FileCopies,
+  type Log,
+  ok,
+  readableText,
+  type TlsCredentials,
+} from "../base/mod.ts";
 import type { TlsConfig } from "../config/mod.ts";
-import type { Context, TlsInFiles } from "./context.ts";
+import type { Context, Reading, TlsInFiles } from "./context.ts";
 import { CommandError } from "./error.ts";
-import { assertPrivate } from "./key_file.ts";
+import { assertPrivate, type Warn, warningOnce } from "./key_file.ts";
 
 /** Enough for all certificate authorities of an operating system. */
 const PEM_BYTES_MAX = 1024 * 1024;
@@ -13,44 +22,55 @@ const PEM_BYTES_MAX = 1024 * 1024;
 const DER_SEQUENCE = 0x30;
 
 /** Throws {@link CommandError} with the reason if a node cannot use the files. */
-export function nodeTls(context: Context, config: TlsConfig): TlsInFiles {
-  const { credentials } = readCredentials(context, config);
-  const { certificate, privateKey, clientCa } = config;
+export async function nodeTls(context: Context, config: TlsConfig, log: Log): Promise<TlsInFiles> {
+  const files = tlsFiles(config).map((path) => ({ path, isSecret: path === config.privateKey }));
+  const copies = new FileCopies(context.ports, () => files);
+  await copies.refreshPatiently(log);
+  const copied = { ...context, ports: { ...context.ports, disk: copies } };
+  const warn = warningOnce(log);
   return {
-    credentials,
+    credentials: readCredentials(copied, config, warn).credentials,
+    refresh: (again) => copies.refresh(again),
     source: () => {
       try {
-        return ok(readCredentials(context, config).credentials);
+        return ok(readCredentials(copied, config, warn).credentials);
       } catch (error) {
         if (error instanceof CommandError) return err(error.message);
         throw error;
       }
     },
-    files: [certificate, privateKey, ...clientCa === undefined ? [] : [clientCa]],
   };
+}
+
+export function tlsFiles({ certificate, privateKey, clientCa }: TlsConfig): string[] {
+  return [certificate, privateKey, ...clientCa === undefined ? [] : [clientCa]];
 }
 
 /** Throws {@link CommandError}. */
 export function readCredentials(
-  context: Context,
+  context: Reading,
   config: TlsConfig,
+  warn?: Warn,
 ): { readonly credentials: TlsCredentials; readonly expiry: Expiry } {
   const { certificate, privateKey, clientCa } = config;
   const credentials: TlsCredentials = {
     certificate: readPem(context, certificate),
-    privateKey: readPem(context, privateKey, { isPrivate: true }),
+    privateKey: readPem(context, privateKey, { isPrivate: true, warn }),
     ...clientCa !== undefined && { clientAuthorities: readPem(context, clientCa) },
   };
   const checked = context.ports.tlsNetwork.check(credentials);
   if (checked.ok) return { credentials, expiry: checked.value };
-  const paths = [certificate, privateKey, ...clientCa === undefined ? [] : [clientCa]];
-  throw new CommandError(`cannot use ${paths.join(", ")} for TLS: ${checked.error}`);
+  throw new CommandError(`cannot use ${tlsFiles(config).join(", ")} for TLS: ${checked.error}`);
 }
 
 /** Throws {@link CommandError}. */
-export function readPem(context: Context, path: string, { isPrivate = false } = {}): string {
+export function readPem(
+  context: Reading,
+  path: string,
+  { isPrivate, warn }: { readonly isPrivate?: boolean; readonly warn?: Warn | undefined } = {},
+): string {
   try {
-    if (isPrivate) assertPrivate(context, path);
+    if (isPrivate) assertPrivate(context, path, warn);
     const bytes = context.ports.disk.read(path, PEM_BYTES_MAX);
     const text = readableText(bytes);
     if (text.ok) return text.value;

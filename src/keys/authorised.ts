@@ -1,7 +1,8 @@
 /**
  * The list of authorised keys, in the format of OpenSSH's `authorized_keys`: one public key per
  * line, followed by the identity of its node. A node may have several keys, for example while one
- * replaces another. Empty lines and lines that begin with `#` are ignored.
+ * replaces another. Empty lines and lines that begin with `#` are ignored, and so is a line
+ * that repeats a key for the same node.
  */
 
 import { err, ok, type Result } from "../base/mod.ts";
@@ -35,7 +36,9 @@ export function parseAuthorisedKeys(
     const key = parsed.value;
     const reason = objection(key, keys.get(key.bytes.toHex()));
     if (reason !== null) errors.push({ line, reason });
-    else keys.set(key.bytes.toHex(), { node: nodeOf(key), key, line });
+    else if (!keys.has(key.bytes.toHex())) {
+      keys.set(key.bytes.toHex(), { node: nodeOf(key), key, line });
+    }
   }
   return errors.length === 0 ? ok([...keys.values()]) : err(errors);
 }
@@ -46,8 +49,8 @@ function nodeOf({ comment }: PublicKey): string {
 }
 
 /** `before` is an earlier line with the same key, if there is one. */
-function objection({ comment }: PublicKey, before: AuthorisedKey | undefined): string | null {
-  if (comment === "") return "the identity of the node is missing after the key";
-  if (before === undefined) return null;
+function objection(key: PublicKey, before: AuthorisedKey | undefined): string | null {
+  if (key.comment === "") return "the identity of the node is missing after the key";
+  if (before === undefined || before.node === nodeOf(key)) return null;
   return `line ${before.line} has the same key, for ${before.node}`;
 }

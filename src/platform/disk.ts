@@ -55,6 +55,7 @@ export function nativeDisk(): Disk {
     remove,
     syncDirectory,
     lock,
+    deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
     freeBytes: (path) =>
       guard(path, "stat file system", () => {
         const { bavail, bsize } = statfsSync(path);

@@ -1,6 +1,6 @@
 /**
- * The launcher of the npm package (`tools/npm/keva.js`), which starts this process and passes
- * signals on to it.
+ * A launcher starts the process that does the work, and passes signals on to it. That is the command
+ * of the npm package (`tools/npm/keva.js`), or this program as the first process of a container.
  */
 
 /** The launcher's process id. */
@@ -13,6 +13,33 @@ const POLL_MS = 500;
  * twice. A second one would end a node before its orderly shutdown is complete.
  */
 const REPEATED_WITHIN_MS = 1_000;
+
+/**
+ * The system drops each signal to process 1 that it does not handle, and no handler runs while a
+ * command waits for a pipe or a file. So process 1 runs the command in a child, which signals end as
+ * usual, and exits with its code. Returns in any other process, or if no child can be started.
+ */
+export async function launchIfFirstProcess(): Promise<void> {
+  if (Deno.pid !== 1) return;
+  let child: Deno.ChildProcess;
+  const listeners = (["SIGTERM", "SIGINT", "SIGHUP"] as const).map((name) => {
+    const passOn = () => void Promise.try(() => child.kill(name)).catch(() => {}); // it has ended
+    Deno.addSignalListener(name, passOn);
+    return () => Deno.removeSignalListener(name, passOn);
+  });
+  try {
+    child = thisProgram(Deno.args, { env: { [VARIABLE]: String(Deno.pid) } }).spawn();
+  } catch {
+    return listeners.forEach((remove) => remove());
+  }
+  Deno.exit((await child.status).code);
+}
+
+/** This program with other arguments. */
+export function thisProgram(args: readonly string[], options: Deno.CommandOptions): Deno.Command {
+  const prefix = Deno.build.standalone ? [] : ["run", "--allow-all", Deno.mainModule];
+  return new Deno.Command(Deno.execPath(), { ...options, args: [...prefix, ...args] });
+}
 
 export class Launcher {
   readonly #pid: number;

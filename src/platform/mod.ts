@@ -34,6 +34,7 @@ export * from "./disk.ts";
 export * from "./ed25519.ts";
 export * from "./gunzip.ts";
 export * from "./hash.ts";
+export { launchIfFirstProcess } from "./launcher.ts";
 export * from "./log.ts";
 export * from "./network.ts";
 export * from "./outside.ts";

@@ -5,7 +5,7 @@
 import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError } from "../base/mod.ts";
-import { Launcher } from "./launcher.ts";
+import { Launcher, thisProgram } from "./launcher.ts";
 import { type ClusterLevel, createLog, type LogSettings, plainLines } from "./log.ts";
 import { LogLines, sleep } from "./log_lines.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
@@ -267,9 +267,7 @@ function onCrash(report: (error: unknown) => void): void {
  * process ends, for whatever reason.
  */
 function spawn(options: SpawnOptions): Child {
-  const prefix = Deno.build.standalone ? [] : ["run", "--allow-all", Deno.mainModule];
-  const process = new Deno.Command(Deno.execPath(), {
-    args: [...prefix, ...options.args],
+  const process = thisProgram(options.args, {
     stdin: "piped",
     stdout: "piped",
     stderr: "piped",

@@ -2,7 +2,7 @@
 
 import { readPolicyFiles } from "../access/mod.ts";
 import { type HttpServer, InProcessHttp, serveHttp } from "../api/mod.ts";
-import { err, NetworkError, ok, type Result } from "../base/mod.ts";
+import { err, FileCopies, NetworkError, ok, type Result } from "../base/mod.ts";
 import { type Config, isAuthenticated, listenHost } from "../config/mod.ts";
 import { type ClientThreads, startClientThreads } from "./client_threads.ts";
 import type { KevaNodeOptions } from "./options.ts";
@@ -83,12 +83,18 @@ function serviceOf(
 }
 
 async function policyOf(
-  { config, ports: { disk }, log }: KevaNodeOptions,
+  { config, ports, log }: KevaNodeOptions,
   replica: Node,
 ): Promise<Result<PolicyInForce, StartError>> {
   const { policy: paths } = config.access;
-  const files = paths.length === 0 ? undefined : () => readPolicyFiles(disk, paths);
-  const policy = await PolicyInForce.open({ replica, log, files });
+  const copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
+  await copies.refreshPatiently(log);
+  const policy = await PolicyInForce.open({
+    replica,
+    log,
+    files: paths.length === 0 ? undefined : () => readPolicyFiles(copies, paths),
+    refresh: (again) => copies.refresh(again),
+  });
   return policy.ok ? policy : err({ reason: policy.error });
 }
 

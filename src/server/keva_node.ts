@@ -172,11 +172,13 @@ export class KevaNode {
     return node.outage === null ? node.memberList().members : undefined;
   }
 
-  /** Reloads the keys of nodes, the server certificate and the policy. Errors are logged. */
-  reload(): void {
-    this.#parts.keyRing?.reload();
-    void this.#parts.api.certificate?.reload();
-    this.#parts.api.policy.reload();
+  /**
+   * Reloads the keys of nodes, the server certificate and the policy, and resolves when they are in
+   * force. Errors are logged. A file that hangs counts as an error, and is reloaded when it answers.
+   */
+  async reload(): Promise<void> {
+    const { keyRing, api } = this.#parts;
+    await Promise.all([keyRing?.reload(), api.certificate?.reload(), api.policy.reload()]);
   }
 
   /** Transfers leadership, finishes pending requests, and closes. */

@@ -1,7 +1,7 @@
 /** The certificate that a node shows to clients: its renewal, and its expiry in log and metrics. */
 
 import type { TlsCounters } from "../api/mod.ts";
-import type { Clock, Log, Result, TlsCredentials, TlsNetwork } from "../base/mod.ts";
+import type { Clock, Log, Refresh, Result, TlsCredentials, TlsNetwork } from "../base/mod.ts";
 
 /**
  * The server certificate and a function that reads it again. Both only return valid credentials.
@@ -9,6 +9,8 @@ import type { Clock, Log, Result, TlsCredentials, TlsNetwork } from "../base/mod
 export type NodeTls = {
   readonly credentials: TlsCredentials;
   readonly source: () => Result<TlsCredentials, string>;
+  /** Called before `source`, so that it need not wait for a disk. */
+  readonly refresh?: Refresh;
 };
 
 export type ServerCertificateOptions = {
@@ -36,6 +38,7 @@ export class ServerCertificate {
   /** If the new certificate is not valid, logs the reason and keeps the old one. */
   async reload(): Promise<void> {
     const { tls, log, listener } = this.#options;
+    if (tls.refresh !== undefined) await tls.refresh(() => void this.reload());
     const read = tls.source();
     if (!read.ok) {
       return log.error("certificate not reloaded", {

@@ -106,11 +106,12 @@ export class Administration {
     return this.#inspect(caller, () => keyRing?.view() ?? { node: replica.id, keyed: false });
   }
 
-  reloadKeys(caller: Caller): Result<void, ServiceError> {
+  async reloadKeys(caller: Caller): Promise<Result<void, ServiceError>> {
     const { access, keyRing } = this.#options;
     const refused = access.refuse(caller, "admin");
     if (refused !== null) return err(refused);
-    return keyRing?.reload() ?? err(refusal("keysAbsent", "The nodes have no keys to reload."));
+    return await keyRing?.reload() ??
+      err(refusal("keysAbsent", "The nodes have no keys to reload."));
   }
 
   listTokens(caller: Caller): Answer<TokenView[]> {

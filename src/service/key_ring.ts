@@ -9,6 +9,7 @@ import {
   type Hash,
   type Log,
   ok,
+  type Refresh,
   type Result,
   type SecureEndpoint,
 } from "../base/mod.ts";
@@ -28,6 +29,8 @@ export type OwnKey = { readonly privateKeyPem: string; readonly own: PublicKey }
 export type NodeKeys = OwnKey & {
   readonly ownSource: () => Result<OwnKey, string>;
   readonly source: KeySource;
+  /** Called before these two for a reload, so that they need not wait for a disk. */
+  readonly refresh?: Refresh;
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
@@ -84,8 +87,9 @@ export class KeyRing {
    * new own key must be authorised here too; otherwise the other nodes would probably refuse this
    * one.
    */
-  reload(): Result<void, ServiceError> {
-    const { replica, source, ownSource } = this.#options;
+  async reload(): Promise<Result<void, ServiceError>> {
+    const { replica, source, ownSource, refresh } = this.#options;
+    if (refresh !== undefined) await refresh(() => void this.reload());
     const read = source();
     if (!read.ok) return this.#refuse(read.error);
     const before = this.#authorised;

@@ -14,7 +14,16 @@ import {
   ruleText,
   type SourcedRule,
 } from "../access/mod.ts";
-import { assert, ChangeNotifier, err, fromUtf8, type Log, ok, type Result } from "../base/mod.ts";
+import {
+  assert,
+  ChangeNotifier,
+  err,
+  fromUtf8,
+  type Log,
+  ok,
+  type Refresh,
+  type Result,
+} from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import { refusal, type ServiceError } from "./errors.ts";
 import { storedRecords } from "./stored_records.ts";
@@ -27,6 +36,8 @@ export type PolicyInForceOptions = {
   readonly log: Log;
   /** Absent: the configuration names none. */
   readonly files?: PolicyFiles | undefined;
+  /** Called before `files` for a reload, so that it need not wait for a disk. */
+  readonly refresh?: Refresh;
 };
 
 /** The source of rules that are not in a file. */
@@ -89,9 +100,10 @@ export class PolicyInForce {
   }
 
   /** Reads the files again. If there is an error, the previous rules stay in force. */
-  reload(): void {
-    const { files, log } = this.#options;
+  async reload(): Promise<void> {
+    const { files, refresh, log } = this.#options;
     if (files === undefined) return;
+    if (refresh !== undefined) await refresh(() => void this.reload());
     const read = files();
     this.trouble = read.ok ? null : read.error;
     if (!read.ok) return log.error("policy not reloaded", { reason: read.error });

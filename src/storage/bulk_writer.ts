@@ -1,5 +1,5 @@
 /**
- * Writes a large new file from its beginning to its end, for backups and restores. While the caller
+ * Writes a large new file from its beginning to its end, for restores. While the caller
  * prepares one piece, other threads write the piece before it and sync the earlier ones.
  */
 

@@ -81,16 +81,19 @@ export function emptyLog(membership: Membership): Checkpoint {
   return { hard, mark: { position: ORIGIN, membership }, last: ORIGIN };
 }
 
+/**
+ * Syncs the folders that this process may have created on the way to `path`. It has created none on
+ * another file system, which may not support syncs at all, and none that it cannot access.
+ */
 export async function syncAncestors(disk: Disk, path: string): Promise<void> {
-  for (const ancestor of ancestors(path)) await syncIfAllowed(disk, ancestor);
-}
-
-/** Without access to a folder, this process cannot have created it, so it need not be synced. */
-async function syncIfAllowed(disk: Disk, path: string): Promise<void> {
-  try {
-    await disk.syncDirectory(path);
-  } catch (error) {
-    if (!(error instanceof DiskError && error.code === "denied")) throw error;
+  const device = disk.deviceOf?.(path);
+  for (const ancestor of ancestors(path)) {
+    try {
+      if (disk.deviceOf?.(ancestor) !== device) return;
+      await disk.syncDirectory(ancestor);
+    } catch (error) {
+      if (!(error instanceof DiskError && error.code === "denied")) throw error;
+    }
   }
 }
 

@@ -19,7 +19,6 @@
  */
 
 export { BackupReader, type BackupSource } from "./backup.ts";
-export { BulkWriter } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
 export { describeStorageError, type StorageError, type StorageErrorCode } from "./errors.ts";
 export { clusterOf } from "./identity.ts";

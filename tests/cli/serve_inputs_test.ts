@@ -138,10 +138,17 @@ Deno.test("check-config checks the keys of serve, and creates none", async () =>
   const open = "clients are not authenticated; only this machine can reach them.";
   assert.equal(await check(), `${data}${open}`);
   assert.equal(await check({ "keys": `\ufeff${KEYED.keys}`.replace("\n", "\r\n") }), data + open);
+  assert.equal(await check({ "keys": KEYED.keys.repeat(2) }), data + open);
+  const unknown = await keva(["check-config", "-i", "host1"], {
+    files: { ...KEYED, "keys": `# nodes\n${line(OWN, "root@host1")}` },
+  });
+  assert.equal(unknown.exit, 0);
   assert.equal(
-    await check({ "keys": `# nodes\n${line(OWN, "root@host1")}` }),
-    'keva: keys:2: there is no node "root@host1"; write one of these after the key: host1\n',
+    unknown.stderr,
+    'keva: warning: keys:2: no [[node]] has the identity "root@host1", so this line authorises ' +
+      "nobody; remove it, or write one of these after the key: host1\n",
   );
+  assert.match(unknown.stdout, /its key in own.key is not authorised for host1/);
   assert.match(
     await check({ "own.key": "junk" }) ?? "",
     /^keva: own.key is not a valid key for a node/,

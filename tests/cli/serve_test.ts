@@ -3,7 +3,7 @@ import { type Clock, err, ok, utf8 } from "../../src/base/mod.ts";
 import { type Context, run, type RunningNode, type StartOptions } from "../../src/cli/mod.ts";
 import { type PublicKey, publicKeyLine } from "../../src/keys/mod.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import type { KeySource } from "../../src/service/mod.ts";
+import type { NodeKeys } from "../../src/service/mod.ts";
 import { Exit, world, type WorldOptions } from "./fake_context.ts";
 
 const FILE = `[[node]]
@@ -126,6 +126,51 @@ Deno.test("serve exits with 1 and the reason if the node fails", async () => {
   assert.ok(stderr().endsWith("\nkeva: the disk failed: wal/7.log: sync: I/O error\n"));
 });
 
+Deno.test("serve --permanent-exit-code is used only if starting again cannot help", async () => {
+  const flagged = ["serve", "-i", "host1", "--permanent-exit-code", "78"];
+  const cases = [[flagged, true, 78], [flagged, false, 1], [flagged.slice(0, 3), true, 1]] as const;
+  for (const [args, isPermanent, code] of cases) {
+    const refused = () => Promise.resolve(err({ reason: "refused", isPermanent }));
+    assert.equal(await serving([...args], { overrides: { startNode: refused } }).exit, code);
+    const halting: Context["startNode"] = async (options) => {
+      const started = await fakeNode().startNode(options);
+      assert.ok(started.ok);
+      return ok({
+        ...started.value,
+        done: Promise.resolve("halted"),
+        isHaltPermanent: isPermanent,
+      });
+    };
+    assert.equal(await serving([...args], { overrides: { startNode: halting } }).exit, code);
+  }
+  assert.equal(await serving([...flagged.slice(0, 4), "256"]).exit, 2);
+});
+
+Deno.test("serve uses the configuration in the data directory only for a node that has joined", async () => {
+  const own = FILE.replace("host1", "host4").replace("3801", "3804");
+  const joined = {
+    "data/keva.toml": `[cluster]\nmay_found = false\nseeds = "127.0.0.1:1"\n${own}`,
+  };
+  const portOf = async (files: Record<string, string>, ...args: string[]) => {
+    const given = serving(["serve", "-w", "data", ...args], { files });
+    await Promise.race([given.untilWritten("serves"), given.exit]);
+    given.raise("SIGTERM");
+    given.node.end();
+    return await given.exit === 0 ? given.node.starts[0]?.config.self.userPort : given.stderr();
+  };
+  assert.equal(await portOf({ ...FILES, ...joined }, "-i", "host4"), 3804);
+  assert.equal(await portOf({ ...FILES, ...joined }), 3804, "the host has another name");
+  assert.equal(await portOf(joined, "-i", "host4", "-c", "missing.toml"), 3804);
+  const listing = { "keva.toml": FILE + own.replace("3804", "3805").replace("3811", "3815") };
+  assert.equal(await portOf({ ...listing, ...joined }, "-i", "host4"), 3805);
+  assert.match(
+    `${await portOf({ ...FILES, ...joined }, "-i", "typo")}`,
+    /data\/keva.toml: .*host4/,
+  );
+  const founder = { ...FILES, "data/keva.toml": own };
+  assert.match(`${await portOf(founder, "-i", "host4")}`, /keva: keva.toml: no \[\[node\]\]/);
+});
+
 Deno.test("serve exits at once on a second signal", async () => {
   const { node, exit, raise, untilWritten } = serving(["serve", "-i", "host1"]);
   await untilWritten("serves");
@@ -215,32 +260,34 @@ Deno.test("serve reads authorised keys from the configuration and from the file 
   const second = FILE.replace("host1", "host2").replace("3811", "3812").replace("3801", "3802");
   const keyed = `${FILE}public_key = "${key(1)}"\n${second}[keys]\nauthorized_keys = "keys"\n`;
   const files = { "keva.toml": keyed, "keys": `${key(2)}\n` };
-  const { node, exit, raise, files: disk, untilWritten } = serving(["serve", "-i", "host1"], {
-    files,
-  });
+  const { node, exit, raise, files: disk, untilWritten, stderr } = serving(
+    ["serve", "-i", "host1"],
+    {
+      files,
+    },
+  );
   await untilWritten("serves");
-  const source = node.starts[0]?.keys?.source as KeySource;
-  const lines = () => {
+  const { source, refresh } = node.starts[0]?.keys as NodeKeys;
+  const lines = async () => {
+    await refresh?.(assert.fail);
     const read = source();
     return read.ok ? read.value.map(({ node, key: { bytes } }) => [node, bytes[0]]) : read.error;
   };
-  assert.deepEqual(lines(), [["host1", 1], ["host1", 2]]);
+  assert.deepEqual(await lines(), [["host1", 1], ["host1", 2]]);
   disk.set("keys", utf8(`${key(1).replace("host1", "host2")}\n`));
-  assert.equal(lines(), "keys:1: host1 already has this key");
+  assert.equal(await lines(), "keys:1: host1 already has this key");
   disk.set("keys", utf8(`${key(2)}\n${key(3).replace("host1", "root@host1")}\n`));
-  assert.equal(
-    lines(),
-    'keys:2: there is no node "root@host1"; write one of these after the key: host1, host2',
-  );
+  for (let i = 0; i < 2; i++) assert.deepEqual(await lines(), [["host1", 1], ["host1", 2]]);
+  assert.equal(stderr().match(/WARN +keys:2: no .*"root@host1", .* authorises nobody/g)?.length, 1);
   disk.set("keys", utf8("\nrubbish\n"));
-  assert.equal(lines(), 'keys:2: a public key begins with "ssh-ed25519"');
+  assert.equal(await lines(), 'keys:2: a public key begins with "ssh-ed25519"');
   disk.delete("keys");
   assert.equal(
-    lines(),
+    await lines(),
     "keys: this file of keys.authorized_keys does not exist; it may be empty",
   );
   disk.set("keva.toml", utf8("nonsense"));
-  assert.match(String(lines()), /^keva.toml:1:\d+: not valid TOML/);
+  assert.match(String(await lines()), /^keva.toml:1:\d+: not valid TOML/);
   raise("SIGTERM");
   node.end();
   await exit;

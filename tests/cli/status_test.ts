@@ -116,6 +116,10 @@ Deno.test("status shows the last scheduled backup, and why there is no newer one
   const problem = "host2: there is no directory /backup; create it";
   assert.deepEqual(await notes({ problem }), [`There is no backup yet: ${problem}.`]);
   assert.deepEqual(await notes({ problem }, 0.5), [
+    "The last backup is 30 minutes old: /backup/a\\u{a}.snap. The last attempt failed: " +
+    `${problem}.`,
+  ]);
+  assert.deepEqual(await notes({}, 0.5), [
     "The last backup is 30 minutes old: /backup/a\\u{a}.snap.",
   ]);
   assert.deepEqual(await notes({ problem }, 50), [

@@ -101,11 +101,13 @@ Deno.test("serve starts a node with its certificate, and reloads it when it chan
   const first = reload();
   given.files.set("server.pem", new TextEncoder().encode(other.certificate));
   await first;
+  await tls?.refresh(assert.fail);
   const half = tls?.source();
   assert.match(half?.ok === false ? half.error : "", /does not match the certificate$/);
   const second = reload();
   given.files.set("server.key", new TextEncoder().encode(other.privateKey));
   await second;
+  await tls?.refresh(assert.fail);
   assert.deepEqual(tls?.source(), ok({ ...other, clientAuthorities: ca.certificate }));
   given.raise("SIGTERM");
   assert.equal(await exit, 0);

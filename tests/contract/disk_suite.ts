@@ -9,7 +9,7 @@ import {
   OutsideFiles,
 } from "../../src/base/mod.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import { BulkWriter } from "../../src/storage/mod.ts";
+import { BulkWriter } from "../../src/storage/bulk_writer.ts";
 
 /** A disk and an empty folder on it. */
 export type DiskUnderTest = { disk: Disk; root: string; dispose: () => void };

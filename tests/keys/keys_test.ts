@@ -85,6 +85,13 @@ Deno.test("parseAuthorisedKeys() reports every invalid line", () => {
   ]);
 });
 
+Deno.test("parseAuthorisedKeys() ignores a key that is repeated for the same node", () => {
+  const key = (comment: string) => publicKeyLine({ bytes: new Uint8Array(32), comment });
+  const parsed = parseAuthorisedKeys([key("host1"), key("host1"), key("host1 old")].join("\r\n"));
+  assert.ok(parsed.ok);
+  assert.deepEqual(parsed.value.map(({ node, line }) => [node, line]), [["host1", 1]]);
+});
+
 Deno.test("parseAuthorisedKeys() never throws", () => {
   fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => {
     const parsed = parseAuthorisedKeys(text);

@@ -67,10 +67,10 @@ function viewOf(service: Service): KeysView {
   return keys.value;
 }
 
-Deno.test("KeyRing reload() applies the new keys, and logs what has changed", () => {
+Deno.test("KeyRing reload() applies the new keys, and logs what has changed", async () => {
   const { replica, log, given, service } = setUp([OWN, N2]);
   given.next = ok([OWN, N2B]);
-  assert.ok(service.admin.reloadKeys(nobody).ok);
+  assert.ok((await service.admin.reloadKeys(nobody)).ok);
   assert.deepEqual(
     replica.authorised,
     new Map([["n1", [OWN.key.bytes]], ["n2", [N2B.key.bytes]]]),
@@ -81,10 +81,10 @@ Deno.test("KeyRing reload() applies the new keys, and logs what has changed", ()
   ]);
 });
 
-Deno.test("KeyRing reload() changes nothing if the keys cannot be read", () => {
+Deno.test("KeyRing reload() changes nothing if the keys cannot be read", async () => {
   const { replica, log, given, service } = setUp([OWN, N2]);
   given.next = err("keys:3: nonsense");
-  const reloaded = service.admin.reloadKeys(nobody);
+  const reloaded = await service.admin.reloadKeys(nobody);
   assert.ok(!reloaded.ok);
   assert.deepEqual([reloaded.error.code, reloaded.error.effect], ["keysInvalid", "none"]);
   assert.equal(reloaded.error.detail, "keys:3: nonsense; the previous keys stay in use.");
@@ -98,12 +98,12 @@ Deno.test("KeyRing reload() changes this node's own key, then moves its links", 
   const { replica, log, given, service, used } = setUp([OWN, N2]);
   given.next = ok([OWN, next, N2]);
   given.own = ok({ privateKeyPem: "new", own: next.key });
-  assert.ok(service.admin.reloadKeys(nobody).ok);
+  assert.ok((await service.admin.reloadKeys(nobody)).ok);
   await until("new links", () => replica.renewals > 0);
   assert.deepEqual([used, replica.renewals], [["new"], 1]);
   assert.equal(viewOf(service).own, publicKeyLine(next.key));
   assert.equal(log.of("own key changed").length, 1);
-  assert.ok(service.admin.reloadKeys(nobody).ok);
+  assert.ok((await service.admin.reloadKeys(nobody)).ok);
   await Promise.resolve();
   assert.deepEqual([used, replica.renewals], [["new"], 1], "once");
 });
@@ -118,7 +118,7 @@ Deno.test("KeyRing reload() keeps the node's own key if the new one is not valid
     const { replica, given, service, used } = setUp([OWN, N2]);
     given.next = ok([OWN, N2B]);
     given.own = own;
-    const reloaded = service.admin.reloadKeys(nobody);
+    const reloaded = await service.admin.reloadKeys(nobody);
     assert.ok(!reloaded.ok && reloaded.error.code === "keysInvalid");
     await Promise.resolve();
     assert.deepEqual([used, replica.renewals], [[], 0]);
@@ -163,10 +163,10 @@ Deno.test("KeyRing warns if this node's own key is not authorised", () => {
   assert.equal(log.of("this node's own key is not among the authorised ones").length, 1);
 });
 
-Deno.test("Administration without keys shows that, and refuses to reload them", () => {
+Deno.test("Administration without keys shows that, and refuses to reload them", async () => {
   const service = new Service({ replica: new FakeReplica(), clock: new VirtualClock() });
   assert.deepEqual(viewOf(service), { node: "n1", keyed: false });
-  const reloaded = service.admin.reloadKeys(nobody);
+  const reloaded = await service.admin.reloadKeys(nobody);
   assert.ok(!reloaded.ok);
   assert.equal(reloaded.error.code, "keysAbsent");
 });

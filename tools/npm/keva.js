@@ -7,6 +7,7 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { constants } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -92,4 +93,5 @@ child.on("exit", (code, signal) => {
   if (signal === null) process.exit(code);
   for (const name of SIGNALS) process.removeAllListeners(name);
   process.kill(process.pid, signal);
+  process.exitCode = 128 + constants.signals[signal]; // Process 1 is not ended by its own signal.
 });

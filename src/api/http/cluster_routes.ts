@@ -118,7 +118,7 @@ export const clusterRoutes: readonly Route[] = [
   },
 ];
 
-function reloadKeys(_request: Request, service: Service, caller: Caller): Response {
-  const reloaded = service.admin.reloadKeys(caller);
+async function reloadKeys(_request: Request, service: Service, caller: Caller): Promise<Response> {
+  const reloaded = await service.admin.reloadKeys(caller);
   return resultResponse(reloaded.ok ? service.admin.keys(caller) : reloaded);
 }

@@ -1,0 +1,106 @@
+/**
+ * Copies in memory of small files that a running node reads again, such as its keys and its policy.
+ * Only `refresh` reaches the disk, so the code that parses them need not wait.
+ */
+
+import { assert } from "./assert.ts";
+import { limits } from "./limits.ts";
+import { HangError, OutsideFiles, type OutsidePorts } from "./outside_files.ts";
+import { type Disk, DiskError, type Log, type Permissions } from "./ports.ts";
+
+export type FileReader = Pick<Disk, "read" | "permissions">;
+
+/** A file to copy. Permissions are copied only for secrets. */
+export type CopiedFile = { readonly path: string; readonly isSecret?: boolean };
+
+/**
+ * Reads files again, and resolves within seconds. If one of them hangs, `again` is called when that has
+ * ended.
+ */
+export type Refresh = (again: () => void) => Promise<void>;
+
+type Copy = { readonly bytes: Uint8Array; readonly permissions: Permissions | undefined };
+
+/** Shorter than the time for which clients wait for the answer to a reload. */
+const PATIENCE_MS = 3_000;
+
+export class FileCopies implements FileReader {
+  readonly #outside: OutsideFiles;
+  readonly #files: () => readonly CopiedFile[];
+  #copies = new Map<string, Copy | DiskError>();
+  #running = Promise.resolve();
+  /** The refresh that follows the running one. All callers share it. */
+  #next: Promise<void> | null = null;
+  #again: (() => void) | null = null;
+
+  constructor(ports: OutsidePorts, files: () => readonly CopiedFile[]) {
+    this.#outside = new OutsideFiles(ports, PATIENCE_MS);
+    this.#files = files;
+  }
+
+  /** Set if a file did not answer in the last refresh. Reading its copy throws this error. */
+  get hang(): HangError | undefined {
+    return this.#copies.values().find((copy) => copy instanceof HangError);
+  }
+
+  async refresh(again?: () => void): Promise<void> {
+    await (this.#next ??= this.#running.then(() => {
+      this.#next = null;
+      return this.#running = this.#copyAll();
+    }));
+    const { hang } = this;
+    if (hang === undefined || again === undefined || this.#again !== null) return;
+    this.#again = again;
+    void hang.ended.then(() => {
+      this.#again = null;
+      again();
+    });
+  }
+
+  /** Refreshes, and waits for files that hang. */
+  async refreshPatiently(log: Log): Promise<void> {
+    await this.refresh();
+    for (let { hang } = this; hang !== undefined; { hang } = this) {
+      log.warn("a file does not answer", { path: hang.path });
+      await hang.ended;
+      log.info("a file answers again", { path: hang.path });
+      await this.refresh();
+    }
+  }
+
+  read(path: string, sizeBytesMax: number): Uint8Array {
+    const { bytes } = this.#copy(path);
+    if (bytes.length <= sizeBytesMax) return bytes;
+    throw new DiskError("io", path, "read", `more than the ${sizeBytesMax} bytes expected`);
+  }
+
+  permissions(path: string): Permissions {
+    const { permissions } = this.#copy(path);
+    assert(permissions !== undefined, "permissions are read only of secrets");
+    return permissions;
+  }
+
+  #copy(path: string): Copy {
+    const copy = this.#copies.get(path) ?? new DiskError("io", path, "read", "it was not read yet");
+    if (copy instanceof DiskError) throw copy;
+    return copy;
+  }
+
+  async #copyAll(): Promise<void> {
+    const files = this.#files();
+    const copies = new Map<string, Copy | DiskError>();
+    for (const { path } of files) {
+      // Certificate and key may be in one file.
+      const isSecret = files.some((file) => file.path === path && file.isSecret);
+      try {
+        const permissions = isSecret ? await this.#outside.permissions(path) : undefined;
+        const bytes = await this.#outside.read(path, limits.copiedFileBytesMax);
+        copies.set(path, { bytes, permissions });
+      } catch (error) {
+        if (!(error instanceof DiskError)) throw error;
+        copies.set(path, error);
+      }
+    }
+    this.#copies = copies;
+  }
+}
