@@ -306,6 +306,11 @@ export interface Network {
 export interface TlsNetwork {
   /** When the certificate expires, or why the credentials cannot be used. */
   check(credentials: TlsCredentials): Result<Expiry, string>;
+  /**
+   * Why clients would refuse a certificate that has passed `check`, each as a clause that says what
+   * to do. Its own expiry is left to `check`.
+   */
+  faults?(certificate: string, use: CertificateUse): Promise<string[]>;
   /** The credentials must have passed `check`. */
   listen(address: ListenAddress, options: TlsListenOptions): Promise<TlsListener>;
 }
@@ -317,6 +322,13 @@ export type TlsCredentials = {
   readonly privateKey: string;
   /** The authorities that may sign client certificates. Absent: clients need no certificate. */
   readonly clientAuthorities?: string | undefined;
+};
+
+export type CertificateUse = {
+  /** The address of the server, and its other names. The certificate has to be for one of them. */
+  readonly hosts: readonly [string, ...string[]];
+  /** In milliseconds since 1970. */
+  readonly nowMs: number;
 };
 
 /** The TLS settings of a client. */

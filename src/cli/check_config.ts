@@ -5,6 +5,7 @@ import { readPolicyFiles, type SourcedRule } from "../access/mod.ts";
 import { checkStore } from "../backup/mod.ts";
 import type { Expiry } from "../base/mod.ts";
 import {
+  clientHosts,
   type Config,
   type LoadedConfig,
   originText,
@@ -94,6 +95,7 @@ async function checkNode(
   const rules = policyRules(context, chosen);
   const backups = await backupText(context, chosen);
   const { config, warnings } = await reachable(context, chosen);
+  const faults = tls === undefined ? [] : await certificateWarnings(context, config, tls);
   const facts = [
     `${config.self.identity} would keep its data in ${config.workingDirectory}`,
     ...keys,
@@ -102,7 +104,7 @@ async function checkNode(
     ...backups,
     ...trustWarnings(config),
   ];
-  return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings] };
+  return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings, ...faults] };
 }
 
 /** Throws {@link CommandError} if the place for backups cannot be used. */
@@ -112,6 +114,19 @@ async function backupText(context: Context, { backup }: Config): Promise<string[
   const checked = await checkStore(store);
   if (!checked.ok) throw new CommandError(`backup.to: ${checked.error}`);
   return [`one node at a time would store backups in ${store.location}`];
+}
+
+async function certificateWarnings(
+  { ports: { clock, tlsNetwork } }: Context,
+  config: Config,
+  { credentials, expiry }: ReturnType<typeof readCredentials>,
+): Promise<string[]> {
+  const use = { hosts: clientHosts(config), nowMs: clock.wallTime() };
+  const faults = await tlsNetwork.faults?.(credentials.certificate, use) ?? [];
+  if (expiry.atMs <= use.nowMs) {
+    faults.push(`the certificate expired on ${expiry.text}; replace it`);
+  }
+  return faults.map((fault) => `clients may refuse ${config.tls?.certificate}: ${fault}`);
 }
 
 function expiryText({ ports: { clock } }: Context, { atMs, text }: Expiry): string {

@@ -20,5 +20,5 @@ export {
   type Sources,
   wishedLogFormat,
 } from "./source.ts";
-export { isAuthenticated, isKeyed, listenHost, trustWarnings } from "./trust.ts";
+export { clientHosts, isAuthenticated, isKeyed, listenHost, trustWarnings } from "./trust.ts";
 export type * from "./types.ts";

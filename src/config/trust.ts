@@ -18,6 +18,11 @@ export function listenHost({ listen }: ClusterConfig, self: NodeConfig): string 
   return listen ?? self.address;
 }
 
+/** The names under which clients may reach this node, and of which its certificate needs one. */
+export function clientHosts({ self, http }: Config): [string, ...string[]] {
+  return [self.address, ...http.hosts];
+}
+
 /** Warnings about missing authentication or encryption, to be logged when the node starts. */
 export function trustWarnings(config: Config): string[] {
   const { self } = config;

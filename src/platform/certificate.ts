@@ -1,12 +1,18 @@
 /**
- * Certificates that contain only a key, and the names in other certificates. TLS requires
+ * Certificates that contain only a key, and what other certificates say. TLS requires
  * certificates, but nodes only check the Ed25519 key. So each key has one certificate, which any
  * process can create: except for the signature, its content follows from the key.
  */
 
-import "reflect-metadata"; // must be loaded before @peculiar/x509
+// It must be loaded before @peculiar/x509. The bundle keeps that order only if no other file imports them.
+import "reflect-metadata";
 import {
   BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  SubjectAlternativeNameExtension,
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
@@ -57,4 +63,44 @@ export async function signerOf(privateKeyPem: string): Promise<CryptoKey> {
  */
 export function commonNames(der: Uint8Array): string[] {
   return new X509Certificate(der.slice()).subjectName.getField("CN");
+}
+
+/** `type` is "dns" or "ip". */
+export type HostName = { readonly type: string; readonly value: string };
+
+export type CertificateFacts = {
+  readonly subject: string;
+  readonly issuer: string;
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+  /** From subjectAltName. */
+  readonly names: readonly HostName[];
+  readonly isAuthority: boolean;
+  readonly isForServers: boolean;
+  readonly maySign: boolean;
+  readonly hasWeakSignature: boolean;
+};
+
+/** SHA-1, and MD5 with RSA, for which the library has no name. */
+const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
+
+/** Throws if the certificate is damaged. */
+export function factsOf(pem: string): CertificateFacts {
+  const certificate = new X509Certificate(pem);
+  const { subject, issuer, notBefore, notAfter, signatureAlgorithm } = certificate;
+  const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
+  // Without these extensions, every use is allowed.
+  const purposes = certificate.getExtension(ExtendedKeyUsageExtension)?.usages;
+  const usages = certificate.getExtension(KeyUsagesExtension)?.usages;
+  return {
+    subject,
+    issuer,
+    notBefore,
+    notAfter,
+    names: names.filter(({ type }) => type === "dns" || type === "ip"),
+    isAuthority: certificate.getExtension(BasicConstraintsExtension)?.ca ?? false,
+    isForServers: purposes?.includes(ExtendedKeyUsage.serverAuth) ?? true,
+    maySign: usages === undefined || (usages & KeyUsageFlags.digitalSignature) !== 0,
+    hasWeakSignature: WEAK_SIGNATURE.test(JSON.stringify(signatureAlgorithm)),
+  };
 }

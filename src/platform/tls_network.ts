@@ -1,5 +1,5 @@
 /**
- * The TlsNetwork port. The code for listening is loaded on demand. Commands, and nodes without TLS,
+ * The TlsNetwork port. The code for listening and for `faults` is loaded on demand. Commands, and nodes without TLS,
  * save the memory and the time.
  */
 
@@ -12,6 +12,10 @@ export const tlsNetwork: TlsNetwork = {
     return fault === null
       ? checkPair(certificate, privateKey)
       : err(`the authority of clients: ${fault}`);
+  },
+  faults: async (certificate, use) => {
+    const { certificateFaults } = await import("./certificate_faults.ts");
+    return certificateFaults(certificate, use);
   },
   listen: async (address, options) => {
     const { listenForClients } = await import("./tls_listener.ts");

@@ -3,7 +3,7 @@
 import { readPolicyFiles } from "../access/mod.ts";
 import { type HttpServer, InProcessHttp, serveHttp } from "../api/mod.ts";
 import { err, FileCopies, NetworkError, ok, type Result } from "../base/mod.ts";
-import { type Config, isAuthenticated, listenHost } from "../config/mod.ts";
+import { clientHosts, type Config, isAuthenticated, listenHost } from "../config/mod.ts";
 import { type ClientThreads, startClientThreads } from "./client_threads.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
@@ -121,7 +121,13 @@ async function serveClients(
     const http = threaded ?? await serveHttp({ ...options, network });
     const listening = { listener: threaded ?? network, counters: http.counters };
     const certificate = nodeTls &&
-      new ServerCertificate({ ports, log, tls: nodeTls, ...listening });
+      await ServerCertificate.open({
+        ports,
+        log,
+        tls: nodeTls,
+        hosts: clientHosts(config),
+        ...listening,
+      });
     return ok({ http, certificate });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;

@@ -1,7 +1,15 @@
-/** The certificate that a node shows to clients: its renewal, and its expiry in log and metrics. */
+/** The certificate that a node shows to clients: its renewal, its faults, and its expiry. */
 
 import type { TlsCounters } from "../api/mod.ts";
-import type { Clock, Log, Refresh, Result, TlsCredentials, TlsNetwork } from "../base/mod.ts";
+import type {
+  CertificateUse,
+  Clock,
+  Log,
+  Refresh,
+  Result,
+  TlsCredentials,
+  TlsNetwork,
+} from "../base/mod.ts";
 
 /**
  * The server certificate and a function that reads it again. Both only return valid credentials.
@@ -17,6 +25,7 @@ export type ServerCertificateOptions = {
   readonly ports: { readonly tlsNetwork: TlsNetwork; readonly clock: Clock };
   readonly log: Log;
   readonly tls: NodeTls;
+  readonly hosts: CertificateUse["hosts"];
   readonly counters: TlsCounters;
   /** It uses `tls.credentials` at first. */
   readonly listener: { use(credentials: TlsCredentials): void | Promise<void> };
@@ -29,10 +38,15 @@ export class ServerCertificate {
   readonly #options: ServerCertificateOptions;
   #inUse: TlsCredentials;
 
-  constructor(options: ServerCertificateOptions) {
+  private constructor(options: ServerCertificateOptions) {
     this.#options = options;
     this.#inUse = options.tls.credentials;
-    this.#report(this.#inUse);
+  }
+
+  static async open(options: ServerCertificateOptions): Promise<ServerCertificate> {
+    const certificate = new ServerCertificate(options);
+    await certificate.#report(options.tls.credentials);
+    return certificate;
   }
 
   /** If the new certificate is not valid, logs the reason and keeps the old one. */
@@ -49,11 +63,12 @@ export class ServerCertificate {
     this.#inUse = read.value;
     const changing = listener.use(read.value);
     if (changing !== undefined) await changing;
-    this.#report(read.value);
+    await this.#report(read.value);
   }
 
-  #report(credentials: TlsCredentials): void {
-    const { log, counters, ports: { clock, tlsNetwork } } = this.#options;
+  /** A certificate with faults is used all the same, because some clients may accept it. */
+  async #report(credentials: TlsCredentials): Promise<void> {
+    const { log, hosts, counters, ports: { clock, tlsNetwork } } = this.#options;
     const expiry = tlsNetwork.check(credentials);
     if (!expiry.ok) return;
     const { atMs, text } = expiry.value;
@@ -63,5 +78,9 @@ export class ServerCertificate {
     else if (leftMs < EXPIRES_SOON_MS) {
       log.warn("the certificate for clients expires soon", { expires: text });
     } else log.info("certificate in use", { expires: text });
+    const use = { hosts, nowMs: clock.wallTime() };
+    for (const reason of await tlsNetwork.faults?.(credentials.certificate, use) ?? []) {
+      log.warn("clients may refuse the certificate", { reason });
+    }
   }
 }

@@ -5,7 +5,7 @@ import { ok, type TlsTrust } from "../../src/base/mod.ts";
 import { type Context, run } from "../../src/cli/mod.ts";
 import { tlsFetch } from "../../src/platform/mod.ts";
 import { fakeCluster } from "../client/fake_cluster.ts";
-import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
+import { Authority, LOCAL_NAMES, type Wish } from "../support/certificates.ts";
 import { keva, world, type WorldOptions } from "./fake_context.ts";
 
 const FILE = `[[node]]
@@ -126,6 +126,28 @@ Deno.test("check-config checks the certificate of a node, and prints its expiry 
   });
   assert.equal(bad.exit, 1);
   assert.match(bad.stderr, /it contains no private key$/m);
+});
+
+Deno.test("check-config warns of a certificate that clients refuse", async () => {
+  const warnings = async (wish: Partial<Wish>, settings = "") => {
+    const pair = await ca.issue({ subject: "CN=host1", names: LOCAL_NAMES, ...wish });
+    const changed = { "server.pem": pair.certificate, "server.key": pair.privateKey };
+    const { exit, stderr } = await keva(["check-config", "-i", "host1"], {
+      files: { ...FILES, ...changed, "keva.toml": FILE + settings },
+    });
+    assert.equal(exit, 0);
+    return stderr;
+  };
+  const names = [{ type: "dns", value: "kv.example" }] as const;
+  assert.equal(await warnings({}), "");
+  assert.equal(
+    await warnings({ names }),
+    "keva: warning: clients may refuse server.pem: the certificate is for DNS:kv.example, not for " +
+      "this node; make one with IP:127.0.0.1 in subjectAltName, or add the name that clients use to " +
+      "http.hosts\n",
+  );
+  assert.equal(await warnings({ names }, '[http]\nhosts = ["kv.example"]\n'), "");
+  assert.match(await warnings({ isAuthority: true, days: -1 }), /CA:TRUE.*\n.*expired on/);
 });
 
 Deno.test("dev refuses a configuration with TLS", async () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
-import { asVersion1, Authority, type Pair } from "../support/certificates.ts";
+import { asVersion1, Authority, LOCAL_NAMES, type Pair } from "../support/certificates.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
@@ -308,3 +308,24 @@ class NewConnections {
     }
   }
 }
+
+clusterTest("TLS: check-config, the start and a reload warn of a certificate that clients refuse", {
+  nodes: 1,
+  settings: TLS,
+}, async ({ cluster }) => {
+  const { ca } = first;
+  write(cluster, { ...first, server: await ca.issue({ subject: "CN=127.0.0.1" }) });
+  const { code, stderr } = await cluster.keva(["check-config", "-i", "n1"]);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /^keva: warning: clients may refuse .*no host in subjectAltName/);
+  const running = cluster.node("n1").start();
+  const warned = (reason: string) =>
+    until(reason, () => new RegExp(`WARN.*refuse the certificate.*${reason}`).test(running.text));
+  await warned("no host in subjectAltName");
+  writePair(
+    cluster,
+    "server",
+    await ca.issue({ subject: "CN=n1", names: LOCAL_NAMES, fromDays: 1 }),
+  );
+  await warned("not valid before");
+});

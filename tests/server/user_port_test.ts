@@ -18,6 +18,7 @@ import { VirtualClock } from "../support/virtual_clock.ts";
 
 const ADDRESS: Address = { host: "127.0.0.1", port: 1 };
 const DAY_MS = 86_400_000;
+const FAULTY = "77";
 
 /** A certificate that expires in so many days. */
 function credentials(days: number, privateKey = "key"): TlsCredentials {
@@ -33,6 +34,8 @@ async function opened(first: TlsCredentials) {
       const atMs = clock.wallTime() + Number(certificate) * DAY_MS;
       return ok({ atMs, text: `in ${certificate} days` });
     },
+    faults: (certificate, { hosts }) =>
+      Promise.resolve(certificate === FAULTY ? [`not for ${hosts}`, "an authority"] : []),
     listen: (address, options) => {
       used.push(options.credentials);
       options.refused({ host: "stranger", port: 2 }, "no reason");
@@ -48,7 +51,8 @@ async function opened(first: TlsCredentials) {
   const counters = { handshakesFailed: new Count(), certificateEndsAtMs: null as number | null };
   await port.listen(ADDRESS, () => {}, counters);
   const tls = { credentials: first, source: () => files.now };
-  const certificate = new ServerCertificate({
+  const certificate = await ServerCertificate.open({
+    hosts: ["host1"],
     ports: { clock, tlsNetwork },
     log,
     tls,
@@ -95,4 +99,18 @@ Deno.test("ServerCertificate warns of a certificate that expires soon or has exp
   files.now = ok(credentials(-1));
   await certificate.reload();
   assert.deepEqual(said(), ["warn the certificate for clients has expired"]);
+});
+
+Deno.test("ServerCertificate warns of each fault at the start and after a change, and goes on", async () => {
+  const faulty = credentials(Number(FAULTY));
+  const { certificate, files, used, said } = await opened(faulty);
+  const warned = [
+    "info certificate in use",
+    ...Array(2).fill("warn clients may refuse the certificate"),
+  ];
+  assert.deepEqual(said().slice(1), warned);
+  files.now = ok({ ...faulty, privateKey: "another key" });
+  await certificate.reload();
+  await certificate.reload();
+  assert.deepEqual([said(), used.length], [warned, 2]);
 });

@@ -25,7 +25,12 @@ export type Wish = {
   readonly names?: readonly { readonly type: "dns" | "ip"; readonly value: string }[];
   /** Days from now until it expires. If negative, it has expired already. */
   readonly days?: number;
+  /** Days from now until it becomes valid. */
+  readonly fromDays?: number;
   readonly isAuthority?: boolean;
+  readonly extensions?: readonly Extension[];
+  /** Of its signature. */
+  readonly hash?: string;
 };
 
 export const LOCAL_NAMES = [
@@ -138,7 +143,7 @@ async function newKeys(): Promise<CryptoKeyPair> {
 }
 
 async function make(
-  { subject, names, days = 30, isAuthority = false }: Wish,
+  { subject, names, days = 30, fromDays = -60, isAuthority = false, ...wish }: Wish,
   keys: CryptoKeyPair,
   { issuer, signer, serial }: { issuer: string; signer: CryptoKey; serial: number },
 ): Promise<Pair> {
@@ -149,12 +154,12 @@ async function make(
     serialNumber: serial.toString(16).padStart(2, "0"),
     subject,
     issuer,
-    notBefore: new Date(now - 60 * DAY_MS),
+    notBefore: new Date(now + fromDays * DAY_MS),
     notAfter: new Date(now + days * DAY_MS),
-    signingAlgorithm: SIGNING,
+    signingAlgorithm: { ...SIGNING, hash: wish.hash ?? SIGNING.hash },
     publicKey: keys.publicKey,
     signingKey: signer,
-    extensions,
+    extensions: extensions.concat(wish.extensions ?? []),
   });
   const pkcs8 = new Uint8Array(await crypto.subtle.exportKey("pkcs8", keys.privateKey));
   return {
