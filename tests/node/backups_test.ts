@@ -152,3 +152,36 @@ Deno.test("backups: old ones are deleted, and other files are not", async () => 
   assert.ok(own.length === 3 || own.length === 4, `${own.length}`);
   assert.deepEqual(left.filter((name) => !own.includes(name)), ["a.snap", "notes.txt", other]);
 });
+
+Deno.test("backups: a place that hangs stops no node, is reported, and is used again", async () => {
+  const cluster = await started();
+  const last = await agreed(cluster);
+  const leader = await cluster.leader();
+  const ends = cluster.ids.map((id) => cluster.disk(id).hang(BACKUPS));
+  const problem = () => cluster.node(leader).status().backup?.problem;
+  await cluster.clock.until(() => problem() !== undefined, 2 * EVERY_MS);
+  assert.match(problem() ?? "", /its file system does not answer/);
+  await cluster.clock.advance(2 * EVERY_MS);
+  for (const id of cluster.ids) {
+    await cluster.put(id, "a", id);
+    assert.ok(cluster.disk(id).hangingCalls <= 1);
+  }
+  for (const end of ends) end();
+  await agreed(cluster, last);
+  await cluster.clock.until(() => problem() === undefined);
+});
+
+Deno.test("backups: the unfinished file is removed after a hang in the middle of a backup", async () => {
+  const cluster = await started();
+  const last = await agreed(cluster);
+  await cluster.put("n1", "a", "2");
+  const disk = cluster.disk(last.by);
+  const isUnfinished = () => disk.list(BACKUPS).some((name) => name.endsWith(".tmp"));
+  disk.schedule = (complete) => void cluster.clock.after(SYNC_MS, complete);
+  await cluster.clock.until(isUnfinished, 2 * EVERY_MS);
+  const end = disk.hang(BACKUPS);
+  assert.notEqual((await agreed(cluster, last)).by, last.by);
+  assert.match(cluster.node(last.by).status().backup?.job?.problem ?? "", /\.tmp may be left/);
+  end();
+  await cluster.clock.until(() => !isUnfinished(), 1_000);
+});
