@@ -15,7 +15,9 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
   const read = async (thread: FileThread, path: string, sizeBytesMax: number) => {
     const isPipe = isStandardInput(path) || await thread.call("isPipe", path);
     if (isPipe && files.has(path)) throw new Error("the file was replaced by a pipe");
-    const bytes = await thread.call("readStart", pathOrInput(path), sizeBytesMax + 1);
+    const bytes = new Uint8Array(
+      await thread.call("readStart", pathOrInput(path), sizeBytesMax + 1),
+    );
     if (bytes.length > sizeBytesMax) {
       throw new Error(`more than the ${sizeBytesMax} bytes expected`);
     }
@@ -54,8 +56,9 @@ async function open(path: string, mode: "read" | "create"): Promise<BackgroundFi
   const use = <T>(operation: string, call: () => Promise<T>): Promise<T> =>
     translated(path, operation, isOpen ? call() : Promise.reject(new Error("the file is closed")));
   return {
-    readAt: (offset, lengthBytes) => use("read", () => thread.call("readAt", offset, lengthBytes)),
-    append: (bytes) => use("write", () => thread.call("append", bytes)),
+    readAt: async (offset, lengthBytes) =>
+      new Uint8Array(await use("read", () => thread.call("readAt", offset, lengthBytes))),
+    append: (bytes) => use("write", () => thread.call("append", new Uint8Array(bytes).buffer)),
     size: () => use("stat", () => thread.call("size")),
     sync: () => use("sync", () => thread.call("sync")),
     close: () =>

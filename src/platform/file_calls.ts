@@ -3,19 +3,22 @@
 import type { Permissions } from "../base/mod.ts";
 import type { Ownership } from "./owner.ts";
 
-/** Null in place of a path means standard input. */
+/**
+ * Null in place of a path means standard input. Bytes are in an ArrayBuffer, because the runtime
+ * inspects each element of an array in a message, which takes a third of a second for one MB.
+ */
 export type FileCalls = {
   isPipe(path: string): boolean;
   /** Fewer than `lengthBytes` only if the file is shorter. */
-  readStart(path: string | null, lengthBytes: number): Uint8Array;
+  readStart(path: string | null, lengthBytes: number): ArrayBuffer;
   list(path: string): string[];
   lookUp(path: string): void;
   permissions(path: string): Permissions;
   rename(from: string, to: string): void;
   remove(path: string): void;
   open(path: string | null, mode: "read" | "create"): void;
-  readAt(offset: number, lengthBytes: number): Uint8Array;
-  append(bytes: Uint8Array): void;
+  readAt(offset: number, lengthBytes: number): ArrayBuffer;
+  append(buffer: ArrayBuffer): void;
   size(): number;
   sync(): void;
   close(): void;
@@ -30,7 +33,7 @@ export function fileCalls({ createFor, permissions }: Ownership): FileCalls {
   let position = 0;
 
   /** Begins with a buffer of `expectedBytes`, and doubles it if needed. */
-  function readOn(lengthBytes: number, expectedBytes: number): Uint8Array {
+  function readOn(lengthBytes: number, expectedBytes: number): ArrayBuffer {
     let bytes = new Uint8Array(Math.min(lengthBytes, expectedBytes));
     let filled = 0;
     while (filled < lengthBytes) {
@@ -43,12 +46,12 @@ export function fileCalls({ createFor, permissions }: Ownership): FileCalls {
       if (count === null || count === 0) break;
       filled += count;
     }
-    return bytes.subarray(0, filled);
+    return filled === bytes.length ? bytes.buffer : bytes.buffer.slice(0, filled);
   }
 
   const calls: FileCalls = {
     isPipe: (path) => Deno.statSync(path).isFifo === true,
-    readStart(path, lengthBytes): Uint8Array {
+    readStart(path, lengthBytes): ArrayBuffer {
       calls.open(path, "read");
       try {
         return readOn(lengthBytes, PART_BYTES);
@@ -68,14 +71,15 @@ export function fileCalls({ createFor, permissions }: Ownership): FileCalls {
       else if (mode === "read") file = Deno.openSync(path, { read: true });
       else file = createFor(path, () => Deno.openSync(path, created));
     },
-    readAt(offset, lengthBytes): Uint8Array {
+    readAt(offset, lengthBytes): ArrayBuffer {
       if (offset !== position) file?.seekSync(offset, Deno.SeekMode.Start);
       position = -1;
-      const bytes = readOn(lengthBytes, lengthBytes);
-      position = offset + bytes.length;
-      return bytes;
+      const buffer = readOn(lengthBytes, lengthBytes);
+      position = offset + buffer.byteLength;
+      return buffer;
     },
-    append(bytes): void {
+    append(buffer): void {
+      const bytes = new Uint8Array(buffer);
       for (let written = 0; written < bytes.length;) {
         const count = file?.writeSync(bytes.subarray(written));
         // A full device accepts a part without an error. Only the next write fails.

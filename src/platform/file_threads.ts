@@ -94,7 +94,7 @@ export class FileThread {
     return this.#failure !== null;
   }
 
-  /** Rejects with a {@link SystemError}. */
+  /** Takes buffers in `args` away from the caller. Rejects with a {@link SystemError}. */
   call<Name extends keyof FileCalls>(
     name: Name,
     ...args: Parameters<FileCalls[Name]>
@@ -105,7 +105,8 @@ export class FileThread {
       if (this.#failure !== null) return settle(this.#failure);
       this.#pending.push(settle);
       this.#worker.ref();
-      this.#worker.postMessage({ name, args } satisfies Request);
+      const moved = (args as unknown[]).filter((arg) => arg instanceof ArrayBuffer);
+      this.#worker.postMessage({ name, args } satisfies Request, moved);
     });
   }
 
@@ -121,7 +122,7 @@ function answerCalls(port: workerThreads.MessagePort, calls: FileCalls, idleMs: 
     clearTimeout(timer);
     try {
       const value = (calls[name] as (...args: unknown[]) => unknown)(...args);
-      const moved = value instanceof Uint8Array ? [value.buffer as ArrayBuffer] : [];
+      const moved = value instanceof ArrayBuffer ? [value] : [];
       port.postMessage({ value } satisfies Answer, moved);
     } catch (error) {
       const { name, message, code } = error as SystemError;

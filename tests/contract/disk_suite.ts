@@ -8,6 +8,7 @@ import {
   type DiskErrorCode,
   OutsideFiles,
 } from "../../src/base/mod.ts";
+import { until } from "../support/wait.ts";
 import { systemClock } from "../../src/platform/mod.ts";
 import { BulkWriter } from "../../src/storage/bulk_writer.ts";
 
@@ -113,6 +114,20 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     assert.deepEqual([...await file.readAt(99_999, 5)], [...large.subarray(99_999)]);
     assert.deepEqual([...await file.readAt(1, 2)], [1, 2]);
     await file.close();
+  });
+
+  test("OutsideFiles moves several MB in a fraction of a second", async (disk, root) => {
+    const files = new OutsideFiles({ disk, clock: systemClock() });
+    const large = new Uint8Array(4_000_000);
+    await until("a quick round trip", async () => {
+      await files.remove(`${root}/a`);
+      const file = await files.open(`${root}/a`, "create");
+      const start = performance.now();
+      await file.append(large);
+      await file.close();
+      await files.read(`${root}/a`, large.length);
+      return performance.now() - start < 400;
+    });
   });
 
   test("truncate() cuts, and zeros what is written beyond again", (disk, root) => {

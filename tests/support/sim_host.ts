@@ -4,6 +4,8 @@
  */
 
 import type {
+  BackgroundDisk,
+  BackgroundFile,
   Clock,
   Connection,
   Disk,
@@ -118,6 +120,27 @@ export class SimHost {
       syncDirectory: (path) => this.#gated(disk.syncDirectory(path)),
       lock: (path) => disk.lock(path),
       freeBytes: (path) => disk.freeBytes(path),
+      ...disk.background && { background: this.#backgroundOver(disk.background) },
+    };
+  }
+
+  #backgroundOver(disk: BackgroundDisk): BackgroundDisk {
+    const over = (file: BackgroundFile): BackgroundFile => ({
+      readAt: (offset, lengthBytes) => this.#gated(file.readAt(offset, lengthBytes)),
+      append: (bytes) => this.#gated(file.append(bytes)),
+      size: () => this.#gated(file.size()),
+      sync: () => this.#gated(file.sync()),
+      close: () => this.#gated(file.close()),
+    });
+    return {
+      open: (path, mode) => this.#gated(disk.open(path, mode)).then(over),
+      read: (path, sizeBytesMax) => this.#gated(disk.read(path, sizeBytesMax)),
+      list: (path) => this.#gated(disk.list(path)),
+      exists: (path) => this.#gated(disk.exists(path)),
+      permissions: (path) => this.#gated(disk.permissions(path)),
+      rename: (from, to) => this.#gated(disk.rename(from, to)),
+      remove: (path) => this.#gated(disk.remove(path)),
+      syncDirectory: (path) => this.#gated(disk.syncDirectory(path)),
     };
   }
 
