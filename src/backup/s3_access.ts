@@ -71,11 +71,14 @@ const UNSUPPORTED = ["role_arn", "sso_session", "sso_start_url", "credential_pro
 /** Reads the files again for each call, because some credentials last only hours. */
 export async function s3Access(sources: AccessSources): Promise<S3Access> {
   const { settings, outside: { variables } } = sources;
-  const config = await configOf(sources);
+  const isConsulted = isProfileMeant(sources);
+  const config = isConsulted ? await configOf(sources) : undefined;
+  const credentials = await credentialsOf(sources, config);
+  const profiles = isConsulted ? [credentials.profile, config].filter((one) => !!one) : [];
   const first = (variableNames: readonly string[], ...profileNames: string[]) =>
     [
       ...variableNames.map((name) => ({ text: variables[name], name })),
-      ...profileNames.map((name) => inProfile(config, name)),
+      ...profiles.flatMap((profile) => profileNames.map((name) => inProfile(profile, name))),
     ].find((given): given is Given => given.text !== undefined);
   const endpoint = settings.endpoint ?? endpointOf(
     first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], "s3.endpoint_url", "endpoint_url"),
@@ -88,14 +91,13 @@ export async function s3Access(sources: AccessSources): Promise<S3Access> {
     region: regionOf(region, endpoint),
     addressing: settings.addressing ??
       addressingOf(first(["AWS_S3_ADDRESSING_STYLE"], "s3.addressing_style")),
-    credentials: await credentialsOf(sources, config),
+    credentials: credentials.value,
     web: await webOf(sources, first(["AWS_CA_BUNDLE"], "ca_bundle")),
   };
 }
 
-function inProfile(profile: Profile | undefined, name: string): Partial<Given> {
-  const text = profile?.values.get(name);
-  return text === undefined ? {} : { text, name: `${name} in ${placeOf(profile as Profile)}` };
+function inProfile(profile: Profile, name: string): { text: string | undefined; name: string } {
+  return { text: profile.values.get(name), name: `${name} in ${placeOf(profile)}` };
 }
 
 function placeOf({ path, name }: Profile): string {
@@ -140,15 +142,19 @@ async function webOf(sources: AccessSources, bundle: Given | undefined): Promise
   throw new StoreError(`${printableText(what)} cannot be used: ${trusting.error}`);
 }
 
+/**
+ * If endpoint and credentials are given, the default profile is probably about another store, and its
+ * region would be wrong for this one.
+ */
+function isProfileMeant({ settings, outside: { variables } }: AccessSources): boolean {
+  const has = (...names: string[]) => names.some((name) => variables[name] !== undefined);
+  const hasEndpoint = !!settings.endpoint || has("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
+  const hasKeys = !!settings.credentials || has("AWS_ACCESS_KEY_ID", "AWS_SHARED_CREDENTIALS_FILE");
+  return has("AWS_PROFILE", "AWS_CONFIG_FILE") || !hasEndpoint || !hasKeys;
+}
+
 async function configOf(sources: AccessSources): Promise<Profile | undefined> {
-  const { settings, outside: { variables } } = sources;
-  const endpoint = settings.endpoint ?? variables["AWS_ENDPOINT_URL_S3"] ??
-    variables["AWS_ENDPOINT_URL"];
-  const keys = settings.credentials ?? variables["AWS_ACCESS_KEY_ID"];
-  const named = variables["AWS_CONFIG_FILE"];
-  // The default profile is about another store then, and its region would be wrong for this one.
-  const isOther = endpoint !== undefined && keys !== undefined;
-  if (isOther && (named ?? variables["AWS_PROFILE"]) === undefined) return undefined;
+  const named = sources.outside.variables["AWS_CONFIG_FILE"];
   const path = named === undefined ? inHome(sources, "config") : expanded(sources, named);
   if (path === undefined) return undefined;
   const what = `the profiles in ${path}`;
@@ -157,18 +163,19 @@ async function configOf(sources: AccessSources): Promise<Profile | undefined> {
   return { path, name, values: configProfile(text, name) };
 }
 
+/** `profile` is that in the file of credentials, if one was read. It may have other values too. */
 async function credentialsOf(
   sources: AccessSources,
   config: Profile | undefined,
-): Promise<Credentials> {
+): Promise<{ readonly value: Credentials; readonly profile?: Profile | undefined }> {
   const { settings, outside: { variables } } = sources;
   if (settings.credentials !== undefined) {
     const profile = await credentialsFile(sources, { path: settings.credentials });
-    return inFile(profile) ?? refuse(lacksKeys(profile));
+    return { value: inFile(profile) ?? refuse(lacksKeys(profile)), profile };
   }
   const inVariable = (name: string) => variables[name.toUpperCase()];
   const given = credentialsIn(inVariable, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
-  if (given !== undefined) return given;
+  if (given !== undefined) return { value: given };
   const named = variables["AWS_SHARED_CREDENTIALS_FILE"];
   const [half] = KEY_NAMES.filter(inVariable);
   if (half !== undefined && named === undefined) {
@@ -178,13 +185,13 @@ async function credentialsOf(
   const path = named === undefined ? inHome(sources, "credentials") : expanded(sources, named);
   const isOptional = named === undefined;
   const shared = path === undefined ? path : await credentialsFile(sources, { path, isOptional });
-  return inFile(shared) ?? inFile(config) ?? refuse(whyNone(sources, shared, config));
+  const value = inFile(shared) ?? inFile(config) ?? refuse(whyNone(sources, [shared, config]));
+  return { value, profile: shared };
 }
 
 function whyNone(
   { outside: { variables } }: AccessSources,
-  shared?: Profile,
-  config?: Profile,
+  [shared, config]: readonly (Profile | undefined)[],
 ): string {
   for (const profile of [shared, config]) {
     const way = UNSUPPORTED.find((name) => profile?.values.has(name));

@@ -20,18 +20,18 @@ export function outside(): Outside {
   const variables = readVariables(Object.fromEntries(
     Object.entries(env).filter(([name]) => name.startsWith("AWS_")),
   ));
-  /** Kept, so that its connections are used again. */
+  // Kept, so that their connections are used again.
+  let standard: WebFetch | undefined;
   let last: { readonly authorities: string; readonly web: WebFetch } | undefined;
   return {
     variables,
     home: env["HOME"] || env["USERPROFILE"] || undefined,
-    web: trusting(() => [...rootCertificates]),
+    web: async (url, init) => await (standard ??= trusting([...rootCertificates]))(url, init),
     webTrusting: (authorities) => {
       if (last?.authorities === authorities) return ok(last.web);
-      const found = certificatesIn(authorities);
-      if (!found.ok) return err(found.error);
-      last = { authorities, web: trusting(() => [certificatesOnly(authorities)]) };
-      return ok(last.web);
+      const web = trustingOnly(authorities);
+      if (web.ok) last = { authorities, web: web.value };
+      return web;
     },
   };
 }
@@ -40,10 +40,19 @@ export function outside(): Outside {
  * Not by `node:https`, although that accepts a server whose certificate is marked as an authority:
  * in this runtime it accepts forged certificates too.
  */
-function trusting(authorities: () => string[]): WebFetch {
-  let client: Deno.HttpClient | undefined;
-  return async (url, init) => {
-    client ??= Deno.createHttpClient({ caCerts: authorities() });
-    return await fetch(url, { ...init, client });
-  };
+function trusting(caCerts: string[]): WebFetch {
+  const client = Deno.createHttpClient({ caCerts });
+  return (url, init) => fetch(url, { ...init, client });
+}
+
+/** The runtime judges the certificates: a system's bundle may have odd ones that do no harm. */
+function trustingOnly(authorities: string): Result<WebFetch, string> {
+  const certificates = certificatesOnly(authorities);
+  const found = certificates === "" ? certificatesIn(authorities) : undefined;
+  if (found?.ok === false) return found;
+  try {
+    return ok(trusting([certificates]));
+  } catch (error) {
+    return err((error as Error).message);
+  }
 }

@@ -100,7 +100,8 @@ Deno.test("the bucket is in the host of another store if that is asked for, and 
 });
 
 const PROFILES = {
-  "/home/.aws/credentials": `[default]\n${keys("standard")}[ work ]\n${keys("of-work")}`,
+  "/home/.aws/credentials": `[default]\n${keys("standard")}[ work ]\n${keys("of-work")}` +
+    `[together]\n${keys("beside")}endpoint_url = http://beside.test\n`,
   "/home/.aws/config": `[default]
 region = eu-west-1 ; Ireland
 [profile work]
@@ -130,8 +131,13 @@ Deno.test("profiles in ~/.aws give what settings and variables do not", async ()
     [{ AWS_PROFILE: "work", AWS_REGION: "r", ...KEYS }, "http://shop.work.test/ in-variable r"],
     [{ AWS_PROFILE: "only here" }, "http://local.test/shop/ in-config us-east-1"],
     [{ AWS_CONFIG_FILE: "~/other" }, "https://shop.s3.sa-east-1.amazonaws.com/ standard sa-east-1"],
+    [{ AWS_PROFILE: "together" }, "http://beside.test/shop/ beside us-east-1"],
     // The default profile is about another store.
     [{ AWS_ENDPOINT_URL: "http://a.test", ...KEYS }, "http://a.test/shop/ in-variable us-east-1"],
+    [
+      { AWS_ENDPOINT_URL: "http://a.test", AWS_SHARED_CREDENTIALS_FILE: "~/.aws/credentials" },
+      "http://a.test/shop/ standard us-east-1",
+    ],
   ];
   for (const [variables, expected] of cases) {
     assert.equal(await asked({ disk, variables }), expected);

@@ -69,6 +69,20 @@ Deno.test("backup names the file that a store does not let it delete", () =>
     assert.deepEqual([...objects.buckets.get("shop")?.keys() ?? []], ["a.snap", "b.snap"]);
   }));
 
+Deno.test("backup removes a file whose directory cannot be synced, or names it", () =>
+  withBackup(async (cluster, disk) => {
+    const syncDirectory = broken;
+    const gone = await on(cluster, ["backup", "/b.snap"], {
+      disk: changed(disk, { syncDirectory }),
+    });
+    assert.match(gone.stderr, /; nothing is left of the backup\n$/);
+    assert.deepEqual(disk.list("/"), ["a.snap", "keva.toml"]);
+    const stuck = changed(disk, { syncDirectory, remove: broken });
+    const left = await on(cluster, ["backup", "/b.snap"], { disk: stuck });
+    assert.match(left.stderr, /; \/b\.snap may be left: input\/output error\n$/);
+    assert.ok(disk.exists("/b.snap"));
+  }));
+
 Deno.test("restore names the files that it cannot remove, also after a signal", () =>
   withBackup(async (cluster, disk) => {
     const remove = (path: string) => disk.exists(path) ? broken(path) : undefined;
