@@ -1,6 +1,6 @@
 /** Where backups are stored, as users write it: a path, or `s3://bucket/prefix` and its store. */
 
-import { pathFault } from "./path.ts";
+import { pathDoubt, pathFault } from "./path.ts";
 import { err, ok, type Result } from "./result.ts";
 import { printableText } from "./text.ts";
 
@@ -19,7 +19,7 @@ export function parseBackupLocation(text: string): Result<BackupLocation, string
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
   const shown = `"${printableText(text.slice(0, 64))}"`;
   if (scheme === undefined) {
-    const fault = pathFault(text);
+    const fault = pathFault(text) ?? pathDoubt(text);
     return fault === null ? ok({ kind: "path", path: text }) : err(fault);
   }
   if (scheme.toLowerCase() !== "s3") {

@@ -6,22 +6,20 @@ export type Output = {
   /** Whether the reader is gone. Further output is lost. */
   readonly closed: boolean;
   /**
-   * Waits for a slow reader. Throws {@link OutputError} if standard output fails; output to a
-   * failed standard error is lost. Once the output is part of a log, it neither waits nor throws.
+   * Waits for a slow reader. Throws {@link OutputError} if standard output fails, but not if its reader
+   * is gone, which is normal for `head`. Output to a failed standard error is lost. Once the output is
+   * part of a log, it neither waits nor throws.
    */
   write(data: string | Uint8Array): void;
-  /** Like `write`, but does not block the process. */
+  /** For output that must be complete: throws also if the reader is gone. Does not block the process. */
   send(text: string): Promise<void>;
 };
 
 /** Writing to standard output failed. The message is shown to the user. */
 export class OutputError extends Error {
   override readonly name = "OutputError";
-  constructor(
-    message: string,
-    /** The reader closed the pipe. This is normal for commands such as `head`. */
-    readonly closed: boolean,
-  ) {
-    super(message);
+
+  static unread(): OutputError {
+    return new OutputError("nobody reads standard output any more");
   }
 }

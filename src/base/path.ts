@@ -1,8 +1,4 @@
-/**
- * Checks paths from configuration files, environment variables and flags. Only a shell expands `~`
- * and `$HOME`. Taken literally, they would create a directory with that name, and the user would
- * not find the data or keys in it.
- */
+/** Checks paths from configuration files, environment variables and flags. */
 
 import { printableText } from "./text.ts";
 
@@ -12,17 +8,28 @@ const QUOTES = /^["'“”‘’`]|["'“”‘’`]$/;
 
 /** What is wrong with `path`, as the end of a sentence that begins with its setting; or null. */
 export function pathFault(path: string): string | null {
-  const shown = `"${printableText(path.slice(0, 64))}"`;
   if (path === "") return "is an empty path";
   if (path.length > PATH_LENGTH_MAX) {
     return `must be a path of at most ${PATH_LENGTH_MAX} characters, not ${path.length}`;
   }
-  if (/^\s|\s$|\p{Cc}/u.test(path)) {
-    return `must be a path without control characters and surrounding spaces, not ${shown}`;
-  }
-  if (QUOTES.test(path)) return `is ${shown}: the quotes are part of the path; leave them out`;
+  return /\p{Cc}/u.test(path)
+    ? `must be a path without control characters, not ${shown(path)}`
+    : null;
+}
+
+/**
+ * Why a valid path may not be what the user means, in the same form; or null. `~/data` is taken
+ * literally, so the data would not be where the user looks for it.
+ */
+export function pathDoubt(path: string): string | null {
+  const start = `is ${shown(path)}: `;
+  if (/^\s|\s$/.test(path)) return `${start}the spaces around it are part of the path`;
+  if (QUOTES.test(path)) return `${start}the quotes are part of the path`;
   const mark = SHELL_SYNTAX.exec(path)?.[0];
-  return mark === undefined
-    ? null
-    : `is ${shown}: only a shell expands "${mark}"; write the full path`;
+  if (mark === undefined) return null;
+  return `${start}only a shell expands "${mark}", so it is part of the path`;
+}
+
+function shown(path: string): string {
+  return `"${printableText(path.slice(0, 64))}"`;
 }

@@ -4,7 +4,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { backupName, type LoadedBackup, pathIn, SUFFIX } from "../backup/mod.ts";
-import { printableText } from "../base/mod.ts";
+import { OutputError, printableText } from "../base/mod.ts";
 import type { BackupStream, KevaClient } from "../client/mod.ts";
 import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
@@ -137,7 +137,10 @@ async function print(context: Context, keva: KevaClient, signal: AbortSignal): P
   const { stdout, stderr } = context;
   if (stdout.isTerminal) throw usageError("a backup is no text; send it to a file or a program");
   const backup = await keva.backup({ signal });
-  for await (const chunk of received(context, backup)) stdout.write(chunk);
+  for await (const chunk of received(context, backup)) {
+    stdout.write(chunk);
+    if (stdout.closed) throw OutputError.unread();
+  }
   stderr.write(
     `wrote a backup as of revision ${backup.revision}; check it where it is stored: ` +
       "keva backup verify FILE\n",

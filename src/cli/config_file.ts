@@ -1,6 +1,6 @@
 /** Reads the configuration for a command. */
 
-import { DiskError, readableText } from "../base/mod.ts";
+import { DiskError, pathDoubt, readableText } from "../base/mod.ts";
 import {
   type Config,
   type DkvStart,
@@ -118,15 +118,19 @@ export function chooseNode(
   return config.value;
 }
 
-/** Changes `listen` if the node's name resolves to a loopback address: see `config/reach.ts`. */
+/**
+ * Changes `listen` if the node's name resolves to a loopback address: see `config/reach.ts`. The
+ * warnings are about the node's address and its directory.
+ */
 export async function reachable(
   context: Context,
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
   const { listen, warning } = await reachOf(config, (host) => resolve(context, host));
+  const doubt = pathDoubt(config.workingDirectory);
   return {
     config: listen === undefined ? config : { ...config, listen },
-    warnings: warning === undefined ? [] : [warning],
+    warnings: [warning ?? [], doubt === null ? [] : `the working directory ${doubt}`].flat(),
   };
 }
 
@@ -161,7 +165,7 @@ export function workingDirectory(
 }
 
 /**
- * Version 0.1.0 did not remove quotes around a variable, so its data may be in a directory with
+ * The first release did not remove quotes around a variable, so its data may be in a directory with
  * quotes in its name. Without this check, the node would start without its data.
  */
 function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: string): void {
@@ -192,6 +196,10 @@ function readFile(context: Reading, path: string): Uint8Array {
     return context.ports.disk.read(path, CONFIG_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
+    const doubt = error.code === "missing" ? pathDoubt(path) : null;
+    if (doubt !== null) {
+      throw new CommandError(`the configuration file is missing; its name ${doubt}`);
+    }
     const cure = error.code === "missing"
       ? "there is no such file; name one with --config-file, or copy keva.toml.example and adapt it"
       : `it cannot be read: ${error.reason}`;

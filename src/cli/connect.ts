@@ -78,6 +78,9 @@ async function endpoints(
     const parsed = parseEndpoints(given, scheme);
     const source = options.endpoints === undefined ? "KEVA_ENDPOINTS" : "--endpoints";
     if (!parsed.ok) throw usageError(`${source}: ${parsed.error}`);
+    for (const { warning } of parsed.value) {
+      if (warning !== undefined) context.stderr.write(`keva: warning: ${source}: ${warning}\n`);
+    }
     return parsed.value.map(urlOf);
   }
   const { configuredNodes } = await import("./configured_nodes.ts");

@@ -22,11 +22,6 @@ export function usageError(message: string): CommandError {
   return new CommandError(message, EXIT_USAGE);
 }
 
-/** Whether the reader of standard output has gone, as `head` does when it has enough. */
-export function isUnread(error: unknown): boolean {
-  return error instanceof OutputError && error.closed;
-}
-
 /** The text for standard error and the exit code, for any exception of a command. */
 export function explainError(error: unknown, trace: boolean): { text: string; exitCode: number } {
   if (error instanceof CommandError) {

@@ -48,7 +48,7 @@ export function exportCommand(context: Context) {
         await sink.finish();
         counter.clear();
         if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
-          throw usageError(noSuchPrefix(text));
+          context.stderr.write(`keva: warning: ${noSuchPrefix(text)}\n`);
         }
         context.stderr.write(`exported ${countOf(counter.items)} as of revision ${revision}\n`);
       } catch (error) {

@@ -25,16 +25,21 @@ type Items = Result<ItemLine[], string>;
 
 const EXPECTED = 'an item is an object, as in {"key":"a","value":"b"}';
 const UNCLEAR = "key and value look like base64; say by --encoding whether they are text or base64";
+const TAKEN_AS_TEXT =
+  'the first key and value look like base64, but are stored as text, as "keva ' +
+  'export" writes them; --encoding says how the file is meant';
 const FROM_MAP = "jq -c 'to_entries[] | {key, value: (.value | tostring)}' FILE | keva import";
 const FROM_ETCD = `jq -c '.kvs[] | {key64: .key, value64: (.value // "")}' FILE | keva import`;
 const FROM_CONSUL = "jq -c '.[] | {key, value64: .value}' FILE | keva import";
 
 export class ItemReader {
   readonly #encoding: Encoding | undefined;
+  readonly #warn: (warning: string) => void;
   #isFirst = true;
 
-  constructor(encoding: Encoding | undefined) {
+  constructor(encoding: Encoding | undefined, warn: (warning: string) => void) {
     this.#encoding = encoding;
+    this.#warn = warn;
   }
 
   /** All items in a JSON value, or the first error. */
@@ -76,7 +81,11 @@ export class ItemReader {
     const isUnclear = revision === undefined
       ? this.#isFirst && looksEncoded(key, value)
       : fromBase64(String(key)) !== null;
-    return isUnclear ? err(UNCLEAR) : parseItem(item);
+    if (!isUnclear) return parseItem(item);
+    // The first release exported such items as they are: with a content type, and without a revision.
+    if (revision !== undefined || !("contentType" in fields)) return err(UNCLEAR);
+    this.#warn(TAKEN_AS_TEXT);
+    return parseItem(item);
   }
 }
 

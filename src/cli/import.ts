@@ -61,7 +61,11 @@ export function importCommand(context: Context) {
       const counter = new Counter(context, { verb: "stored", bytesTotal: sizeBytes });
       const lines = linesOf(counter.count(chunks), LINE_BYTES_MAX);
       const client = await connect(context, options);
-      const importing = new Importing(client, { ...options, counter });
+      const reader = new ItemReader(options.encoding, (warning) => {
+        counter.clear();
+        context.stderr.write(`keva: warning: ${warning}\n`);
+      });
+      const importing = new Importing(client, { parallel: options.parallel, counter, reader });
       await importing.run(jsonValues(lines, LINE_BYTES_MAX));
       context.stdout.write(`stored ${countOf(counter.items)}\n`);
     });
@@ -92,16 +96,16 @@ class Importing {
 
   constructor(
     keva: KevaClient,
-    { counter, parallel, encoding }: {
+    { counter, parallel, reader }: {
       readonly counter: Counter;
       readonly parallel: number;
-      readonly encoding?: typeof ENCODINGS[number] | undefined;
+      readonly reader: ItemReader;
     },
   ) {
     this.#keva = keva;
     this.#counter = counter;
     this.#parallel = parallel;
-    this.#reader = new ItemReader(encoding);
+    this.#reader = reader;
   }
 
   async run(values: AsyncIterable<JsonValue>): Promise<void> {

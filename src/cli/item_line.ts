@@ -36,7 +36,7 @@ const schema = z.strictObject({
 
 /**
  * If the key and value of the first item look like base64, the key is written as `key64`. Otherwise
- * `keva import` could not tell the file from the output of `--json`, and would refuse it.
+ * `keva import` could not tell the file from the output of `--json`, and would warn.
  */
 export function formatItem(item: ItemLine, isFirst: boolean): string {
   const { key, value, contentType, expiresMs } = item;

@@ -65,7 +65,10 @@ export async function printItems(
   items: AsyncIterable<Listed>,
   write: (item: Listed) => string,
 ): Promise<void> {
-  for await (const item of items) stdout.write(write(item));
+  for await (const item of items) {
+    stdout.write(write(item));
+    if (stdout.closed) return;
+  }
 }
 
 export function textLine({ key, value }: Listed): string {

@@ -90,6 +90,7 @@ function listCommand(context: Context) {
         for await (const update of client.watchMembers({ signal: interruption.signal })) {
           const events = update.events.map(({ id, kind }) => `${printableText(`${id} ${kind}`)}\n`);
           context.stdout.write(options.json ? text(update) : `${events.join("")}${text(update)}\n`);
+          if (context.stdout.closed) return;
         }
       });
     });

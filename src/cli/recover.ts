@@ -10,7 +10,7 @@ import { openRecovery, type RecoveredState, type Recovery, restoreNode } from ".
 import type { Context } from "./context.ts";
 import { countOf, sizeText } from "./counter.ts";
 import { CommandError, usageError } from "./error.ts";
-import { givenPath } from "./given_path.ts";
+import { givenFile } from "./given_path.ts";
 import { Interruption } from "./interruption.ts";
 import { backupOf, type NewBackup, placeFor, restoring, saveStored } from "./stored_backup.ts";
 
@@ -36,7 +36,7 @@ export function recoverCommand(context: Context) {
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
     .addHelpText("after", EPILOGUE)
     .action(async (directories, { clusterName, to }) => {
-      const target = givenPath(context, { flag: "--to", given: to }) as string;
+      const target = givenFile(context, { flag: "--to", given: to }) as string;
       const file = target.endsWith(SUFFIX) ? await placeFor(context, target) : undefined;
       const opened = openRecovery({ ports: context.ports, paths: directories });
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));

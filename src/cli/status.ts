@@ -5,7 +5,7 @@ import type { ClusterStatus, MemberStatus } from "../client/mod.ts";
 import { Assessment } from "./assessment.ts";
 import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
-import { CommandError, isUnread } from "./error.ts";
+import { CommandError } from "./error.ts";
 import { clientCommand, jsonOption, timeoutOption } from "./options.ts";
 import { table } from "./table.ts";
 import { upgradeState, versionOf } from "./upgrade_state.ts";
@@ -38,12 +38,7 @@ export function statusCommand(context: Context) {
       const { problems, leader } = assessment;
       const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
       const isSummed = problems.length === 0 && !options.json;
-      try {
-        context.stdout.write(isSummed ? `${text}\n${summary(status, leader?.id)}\n` : text);
-      } catch (error) {
-        // The exit code must tell about the cluster also in `keva status | head -1`.
-        if (!isUnread(error)) throw error;
-      }
+      context.stdout.write(isSummed ? `${text}\n${summary(status, leader?.id)}\n` : text);
       if (problems.length > 0) throw new CommandError(problems.join("\n"));
     });
 }

@@ -3,7 +3,7 @@
 import { DiskError, printableText, readableText, Secret } from "../base/mod.ts";
 import type { Context } from "./context.ts";
 import { CommandError, usageError } from "./error.ts";
-import { givenPath } from "./given_path.ts";
+import { givenFile } from "./given_path.ts";
 
 export type TokenOptions = {
   readonly token?: string | undefined;
@@ -21,7 +21,7 @@ export function givenToken(context: Context, options: TokenOptions): Secret | un
   if (token !== undefined) return checked("--token", token);
   const { KEVA_TOKEN } = context.env;
   if (tokenFile === undefined && KEVA_TOKEN !== undefined) return checked("KEVA_TOKEN", KEVA_TOKEN);
-  const path = givenPath(context, {
+  const path = givenFile(context, {
     flag: "--token-file",
     given: tokenFile,
     variable: "KEVA_TOKEN_FILE",

@@ -3,7 +3,7 @@
 import type { Fetch } from "../client/mod.ts";
 import type { Context } from "./context.ts";
 import { CommandError, usageError } from "./error.ts";
-import { givenPath } from "./given_path.ts";
+import { givenFile } from "./given_path.ts";
 import { readPem } from "./tls_files.ts";
 
 export type TrustOptions = {
@@ -15,7 +15,7 @@ export type TrustOptions = {
 /** From flags, else from variables. Undefined if there are none. */
 export function givenTrust(context: Context, options: TrustOptions): Fetch | undefined {
   const path = (name: keyof TrustOptions) =>
-    givenPath(context, {
+    givenFile(context, {
       flag: `--${name}`,
       given: options[name],
       variable: `KEVA_${name.toUpperCase()}`,

@@ -7,7 +7,7 @@ import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
 import { clientCommand, timeoutOption } from "./options.ts";
 import { table } from "./table.ts";
-import { upgradeState } from "./upgrade_state.ts";
+import { upgradeState, versionOf } from "./upgrade_state.ts";
 
 const EPILOGUE = `
 To upgrade a cluster, start its nodes with the new version, one after the other. Each of them can
@@ -43,10 +43,10 @@ export function upgradeCommand(context: Context) {
 }
 
 function describe({ cluster, members }: ClusterStatus): string {
-  const rows = members.map(({ id, status }) => [
-    id,
-    status?.version ?? "-",
-    status === undefined ? "-" : String(status.levelMax ?? 1),
+  const rows = members.map((member) => [
+    member.id,
+    versionOf(member) ?? "-",
+    member.status === undefined ? "-" : String(member.status.levelMax ?? 1),
   ]);
   const { level, nextStep } = upgradeState(members);
   const safe = [["NODE", "VERSION", "LEVEL"], ...rows].map((row) => row.map(printableText));

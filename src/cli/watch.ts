@@ -1,7 +1,7 @@
 /** `keva watch`: prints changes as they happen. */
 
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { OutputError, printedKey, printedValue } from "../base/mod.ts";
+import { printedKey, printedValue } from "../base/mod.ts";
 import type { WatchEvent } from "../client/mod.ts";
 import { connect } from "./connect.ts";
 import type { Context } from "./context.ts";
@@ -62,9 +62,6 @@ export function watchCommand(context: Context) {
           context.stdout.write(write(event));
           if (context.stdout.closed) break;
         }
-      } catch (error) {
-        // Closing the pipe is the normal end of a watch, for example by `keva watch | head`.
-        if (!(error instanceof OutputError && error.closed)) throw error;
       } finally {
         for (const remove of handlers) remove();
       }

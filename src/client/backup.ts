@@ -21,6 +21,8 @@ export async function openBackup(
     target,
     timeoutMs,
     signal: ending.signal,
+  }).catch((error) => {
+    throw error instanceof KevaError && error.code === "routeUnknown" ? tooOld(error) : error;
   });
   const { body, headers } = response;
   const revision = Number(headers.get("keva-revision") ?? NaN);
@@ -66,6 +68,13 @@ async function* chunksOf(
     signal?.removeEventListener("abort", end);
     end();
   }
+}
+
+function tooOld({ code, status, cause }: KevaError): KevaError {
+  const message = "the node runs a version of Keva that cannot make backups";
+  const next =
+    'Save the items with "keva export --file FILE", or use the endpoint of a newer node.';
+  return new KevaError({ code, effect: "none", message, next, status, cause });
 }
 
 function givenUp(cause: unknown): KevaError {

@@ -1,10 +1,16 @@
 /** Endpoints: the addresses on which nodes serve clients, as users write them. */
 
-import { err, ok, printableText, type Result } from "../base/mod.ts";
+import { err, isLoopback, ok, printableText, type Result } from "../base/mod.ts";
 
 export type Scheme = "http" | "https";
 
-export type Endpoint = { readonly scheme: Scheme; readonly host: string; readonly port: number };
+export type Endpoint = {
+  readonly scheme: Scheme;
+  readonly host: string;
+  readonly port: number;
+  /** The host was written in a form that may be a typing error. */
+  readonly warning?: string;
+};
 
 /** The port if none is given. */
 export const PORT_STANDARD = 380;
@@ -22,20 +28,25 @@ export function parseEndpoint(text: string, scheme: Scheme = "http"): Result<End
   );
   const parts = FORM.exec(text.trim().replace(/\/$/, ""))?.groups;
   if (parts === undefined) return refused;
-  const { local, host = "localhost" } = parts;
+  const { local, host: written = "localhost" } = parts;
+  const host = hostOf(written);
   const port = Number(local ?? parts["port"] ?? PORT_STANDARD);
-  if (port < 1 || port > 65_535 || !isUnchangedInUrl(host)) return refused;
-  return ok({ scheme: (parts["scheme"] as Scheme | undefined) ?? scheme, host, port });
+  if (port < 1 || port > 65_535 || host === null) return refused;
+  const endpoint = { scheme: (parts["scheme"] as Scheme | undefined) ?? scheme, host, port };
+  // A mistyped address could send requests and tokens to an unknown machine.
+  const isPlain = host === written || isLoopback(host);
+  return ok(isPlain ? endpoint : { ...endpoint, warning: `${written} means the address ${host}` });
 }
 
 /**
- * Whether a URL keeps this host as it is. URL parsers convert 3801, 0x7f.1 and 010.0.0.1 to other
- * IPv4 addresses, so a mistyped endpoint could send requests and tokens to an unknown machine.
+ * The host to which requests go; null if there is none. URL parsers take 127.1, 0x7f.1 and 010.0.0.1 for
+ * IPv4 addresses. A port in place of the host would give one like 0.0.14.217, which no machine has.
  */
-function isUnchangedInUrl(host: string): boolean {
-  const url = `http://${host}`;
-  if (!URL.canParse(url)) return false;
-  return host.startsWith("[") || new URL(url).hostname === host.toLowerCase();
+function hostOf(written: string): string | null {
+  if (!URL.canParse(`http://${written}`)) return null;
+  const { hostname } = new URL(`http://${written}`);
+  if (written.startsWith("[") || hostname === written.toLowerCase()) return written;
+  return hostname.startsWith("0.") && hostname !== "0.0.0.0" ? null : hostname;
 }
 
 export function textOf({ host, port }: Endpoint): string {

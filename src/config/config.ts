@@ -11,6 +11,7 @@ import {
   ok,
   parseAddress,
   parseBackupLocation,
+  pathDoubt,
   plainHost,
   printableText,
   PROBLEMS_MAX,
@@ -67,10 +68,20 @@ export function loadConfig(sources: Sources): Result<LoadedConfig, Problem[]> {
   const derived = { timing: { heartbeat_ms: config.timing.heartbeatIntervalMs } };
   return ok({
     config: deepFreeze(config),
-    warnings,
+    warnings: [...warnings, ...pathWarnings(raw, origin)],
     value: (path) => valueAt(raw, path) ?? valueAt(derived, path),
     origin: (path) => valueAt(values, path) === undefined ? { kind: "default" } : origin(path),
   });
+}
+
+function pathWarnings(raw: RawConfig, origin: Merged["origin"]): string[] {
+  const paths = settings().filter(({ unit, name }) => unit === "path" || name === "access.policy");
+  return paths.flatMap(({ name, path }) =>
+    [valueAt(raw, path)].flat().flatMap((value) => {
+      const doubt = typeof value === "string" ? pathDoubt(value) : null;
+      return doubt === null ? [] : `${originText(origin(path))}: ${name} ${doubt}`;
+    })
+  );
 }
 
 /**

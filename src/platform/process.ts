@@ -203,6 +203,7 @@ class StandardOutput implements Output {
         rest = rest.subarray(this.#stream.writeSync(rest));
       } catch (error) {
         if (error instanceof Deno.errors.WouldBlock) sleep(REFUSED_PAUSE_MS);
+        else if (error instanceof Deno.errors.BrokenPipe) return void (this.#closed = true);
         else return this.#failed(error);
       }
     }
@@ -212,10 +213,9 @@ class StandardOutput implements Output {
     this.#closed = error instanceof Deno.errors.BrokenPipe;
     if (this.#stream === Deno.stderr) return; // there is no other place to report this
     const reason = error instanceof Error ? error.message : String(error);
-    const message = this.#closed
-      ? `nobody reads ${this.#name} any more`
-      : `${this.#name} cannot be written: ${reason}`;
-    throw new OutputError(message, this.#closed);
+    throw this.#closed
+      ? OutputError.unread()
+      : new OutputError(`${this.#name} cannot be written: ${reason}`);
   }
 }
 

@@ -33,10 +33,25 @@ Deno.test("parseEndpoint() takes a port without a host as one of this machine", 
   ]);
 });
 
-Deno.test("parseEndpoint() refuses hosts that URL parsers convert to another IPv4 address", () => {
-  const numbers = ["0", "65536", "99999", "03801", "2130706433", "0x7f000001", "0xED9", "0x"];
-  const parts = ["127.1", "127.0.1", "10.1:3801", "0177.0.0.1", "010.0.0.1", "127.0.0.01"];
-  const mixed = ["0x7f.0.0.1", "127.0.0.0x1", "1.2.3.4.", "1.2.3", "3801:3801", "3801.", "host.1"];
+Deno.test("parseEndpoint() accepts other forms of IPv4 addresses, and warns of other machines", () => {
+  for (const text of ["127.1", "127.0.1", "2130706433", "0x7f.1", "0177.0.0.1", "127.0.0.01"]) {
+    const value = { scheme: "http", host: "127.0.0.1", port: 3801 };
+    assert.deepEqual(parseEndpoint(`${text}:3801`), { ok: true, value }, text);
+  }
+  const others = {
+    "10.1": "10.0.0.1",
+    "010.0.0.1": "8.0.0.1",
+    "1.2.3.4.": "1.2.3.4",
+    "0": "0.0.0.0",
+  };
+  for (const [text, host] of Object.entries(others)) {
+    const value = { scheme: "http", host, port: 1, warning: `${text} means the address ${host}` };
+    assert.deepEqual(parseEndpoint(`${text}:1`), { ok: true, value });
+  }
+});
+
+Deno.test("parseEndpoint() refuses numbers that are the address of no machine", () => {
+  const numbers = ["65536", "99999", "03801", "0xED9", "3801:3801", "3801.", "host.1"];
   const beyond = ["1.2.3.256", "1.2.3.4.5", "1..2", "%33801", "%31.2.3.4"];
   const wide = [
     "\uff13\uff18\uff10\uff11",
@@ -45,7 +60,7 @@ Deno.test("parseEndpoint() refuses hosts that URL parsers convert to another IPv
     "\u2460.2.3.4",
     "\u0663\u0668",
   ];
-  for (const text of [...numbers, ...parts, ...mixed, ...beyond, ...wide]) {
+  for (const text of [...numbers, ...beyond, ...wide]) {
     for (const given of [text, `http://${text}`, `${text}:3801`]) {
       assert.equal(urlFor(given), null, given);
     }

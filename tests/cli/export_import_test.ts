@@ -141,6 +141,19 @@ Deno.test("import does not read from a terminal, and reports files that it canno
   assert.deepEqual([missing.exit, missing.stderr], [1, "keva: cannot read none: no such file\n"]);
 });
 
+Deno.test("export without matches succeeds, and warns if the prefix looks like a file", () =>
+  withCluster(async (cluster) => {
+    const plain = await on(cluster, ["export", "app/"]);
+    assert.deepEqual([plain.exit, plain.stdout], [0, ""]);
+    assert.match(plain.stderr, /^exported 0 items /);
+    const { exit, stdout, stderr } = await on(cluster, ["export", "app.log"]);
+    assert.deepEqual([exit, stdout], [0, ""]);
+    assert.match(
+      stderr,
+      /^keva: warning: no key begins with app\.log; .*--file app\.log\nexported 0 /,
+    );
+  }));
+
 Deno.test("export starts a file again if the connection breaks, and fails on standard output", async () => {
   const cut = () =>
     fakeCluster(

@@ -14,7 +14,7 @@ const [NAME, PORT] = Object.entries(EXPECTED).map(([key, value]) => ({
 }));
 
 function read(values: readonly unknown[], encoding?: Encoding): Record<string, string> | string {
-  const reader = new ItemReader(encoding);
+  const reader = new ItemReader(encoding, assert.fail);
   const found: Record<string, string> = {};
   for (const value of values) {
     const items = reader.read(value);
@@ -84,7 +84,7 @@ Deno.test("ItemReader refuses items that it cannot import correctly, and says wh
     ["text", /an item is an object, as in/],
     [[1], /^item 1: an item is an object/],
     [null, /an item is an object/],
-    [{ ...NAME, contentType: "text/plain" }, /look like base64; say by --encoding/],
+    [NAME, /look like base64; say by --encoding/],
     [[NAME, PORT], /^item 1: key and value look like base64/],
     [{ key: "YXBw", value: "", revision: 3, bytes: 0 }, /look like base64/],
     [{ key: "YXBw", revision: 3, bytes: 4 }, /no value; "keva export"/],
@@ -126,6 +126,17 @@ Deno.test("import never takes the output of export for base64", () =>
     assert.equal((await on(cluster, ["export"])).stdout, exported.stdout);
     const item = { key: utf8("a"), value: utf8("b"), contentType: "t" };
     assert.equal(formatItem(item, true), '{"key":"a","value":"b","contentType":"t"}\n');
+  }));
+
+Deno.test("import stores an export of the first release as it is, and warns once", () =>
+  withCluster(async (cluster) => {
+    const items = [NAME, PORT].map((item) => ({ ...item, contentType: "text/plain" }));
+    const stdin = items.map((item) => `${JSON.stringify(item)}\n`).join("");
+    const { exit, stdout, stderr } = await on(cluster, ["import"], { stdin });
+    assert.deepEqual([exit, stdout], [0, "stored 2 items\n"]);
+    assert.match(stderr, /^keva: warning: the first key and value look like base64, [^\n]*\n$/);
+    assert.equal((await on(cluster, ["get", NAME?.key ?? ""])).stdout, NAME?.value);
+    assert.equal((await on(cluster, ["import", "--encoding", "text"], { stdin })).stderr, "");
   }));
 
 Deno.test("import accepts the JSON of list and get, and names the item that fails", () =>

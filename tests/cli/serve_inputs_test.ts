@@ -86,15 +86,31 @@ const SHELL: Record<string, string> = {
   "$(pwd)/data": "$",
 };
 
-Deno.test("paths with ~ or $ are refused, with the name of the flag or variable", async () => {
-  for (const [path, mark] of Object.entries(SHELL)) {
-    const says = `is "${path}": only a shell expands "${mark}"; write the full path\n`;
-    assert.equal(await workingDirectory(path), `keva: KEVA_WORKING_DIRECTORY ${says}`);
-    for (const flag of ["--working-directory", "--config-file"]) {
-      assert.equal(await serve({ args: [`${flag}=${path}`] }), `keva: ${flag} ${says}`);
-    }
+Deno.test("a working directory with ~, $, quotes or spaces is taken as it is, with a warning", async () => {
+  for (const path of [...Object.keys(SHELL), "da$ta", "~data", '"data"', "data "]) {
+    const config = await serve({ args: [`--working-directory=${path}`] });
+    assert.equal(typeof config === "string" ? config : config.workingDirectory, path);
+    const { exit, stderr } = await keva(["check-config", "-i", "host1", "-w", path], {
+      files: FILES,
+    });
+    assert.equal(exit, 0);
+    assert.ok(stderr.startsWith(`keva: warning: the working directory is "${path}": `), stderr);
   }
-  assert.equal(await workingDirectory("./~backup/a$"), "./~backup/a$");
+  assert.equal(await workingDirectory("~data"), "~data");
+  const plain = ["check-config", "-i", "host1", "-w", "./~backup/a$"];
+  assert.equal((await keva(plain, { files: FILES })).stderr, "");
+});
+
+Deno.test("files with ~ or $ are used if they exist, else the error names the cause", async () => {
+  for (const [path, mark] of Object.entries(SHELL)) {
+    const says = `is "${path}": only a shell expands "${mark}", so it is part of the path\n`;
+    const args = [`--config-file=${path}`];
+    assert.equal(
+      await serve({ args }),
+      `keva: the configuration file is missing; its name ${says}`,
+    );
+    assert.equal(typeof await serve({ args, files: { [path]: FILE } }), "object");
+  }
   const { exit, stderr } = await keva(["get", "a"], { env: { KEVA_CACERT: "~/ca.pem" } });
   assert.equal(exit, 2);
   assert.match(stderr, /^keva: KEVA_CACERT is "~\/ca.pem": only a shell/);
@@ -102,19 +118,41 @@ Deno.test("paths with ~ or $ are refused, with the name of the flag or variable"
   assert.match(own.stderr, /^keva: --cert is "~\/a.pem": only a shell/);
 });
 
-Deno.test("empty paths, and paths in quotes or with spaces at the ends, are refused", async () => {
+Deno.test("unusual paths in settings cause a warning with their place", async () => {
+  const text = `${FILE}[access]\nclients = "authenticated"\npolicy = ["a.csv", "$NAME/b.csv"]\n`;
+  const args = ["check-config", "--set", "keys.private_key=~/node.key"];
+  const { stderr } = await keva(args, {
+    files: { "keva.toml": text, "a.csv": "", "$NAME/b.csv": "" },
+  });
+  const rest = "so it is part of the path\n";
+  assert.equal(
+    stderr,
+    `keva: warning: --set keys.private_key: keys.private_key is "~/node.key": only a shell expands "~", ${rest}` +
+      `keva: warning: keva.toml:8: access.policy is "$NAME/b.csv": only a shell expands "$", ${rest}`,
+  );
+});
+
+Deno.test("empty paths, and new ones with control characters, are refused", async () => {
   const said = async (path: string) => await serve({ args: ["-w", path] });
   assert.equal(
-    await said('"/data"'),
-    'keva: --working-directory is ""/data"": the quotes are part of the path; leave them out\n',
-  );
-  assert.equal(
     await said("/data\r"),
-    "keva: --working-directory must be a path without control characters and surrounding spaces, " +
-      'not "/data\\u{d}"\n',
+    'keva: --working-directory must be a path without control characters, not "/data\\u{d}"\n',
   );
   assert.equal(await said(""), "keva: --working-directory is an empty path\n");
 });
+
+Deno.test("a short address in --endpoints is used, with a warning for another machine", async () => {
+  const get = (endpoint: string) =>
+    keva(["status", "--json", "-e", endpoint], { cluster: fakeCluster(Response.json(STATUS)) });
+  assert.equal((await get("127.1:3801")).stderr, "");
+  const { exit, stderr } = await get("10.1:3801");
+  assert.deepEqual([exit, stderr], [
+    0,
+    "keva: warning: --endpoints: 10.1 means the address 10.0.0.1\n",
+  ]);
+});
+
+const STATUS = { members: [{ id: "host1", reachable: true, status: { role: "leader" } }] };
 
 const OWN = ed25519.publicKey(privateKeyPem(new Uint8Array(32).fill(1)));
 const line = (bytes: Uint8Array, comment: string) => `${publicKeyLine({ bytes, comment })}\n`;

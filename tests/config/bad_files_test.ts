@@ -267,21 +267,9 @@ const BAD_FILES: Record<string, [file: string, ...problems: string[]]> = {
     "keva.toml:8: unknown key http.listen; listen belongs in [network]",
     "keva.toml:9: unknown key http.private_key; private_key belongs in [keys] or in [tls]",
   ],
-  "paths that only a shell understands": [
-    `${node()}[keys]\nprivate_key = "~/node.key"\nauthorized_keys = "\${HOME}/keys"\n` +
-    '[access]\npolicy = ["a.csv", "/etc/$NAME/b.csv"]',
-    'keva.toml:7: keys.private_key is "~/node.key": only a shell expands "~"; write the full path',
-    'keva.toml:8: keys.authorized_keys is "${HOME}/keys": only a shell expands "$"; write the full path',
-    'keva.toml:10: access.policy is "/etc/$NAME/b.csv": only a shell expands "$"; write the full path',
-  ],
-  "paths with quotes, spaces or line ends around them": [
-    `${node()}[keys]\nprivate_key = '"/etc/node.key"'\nauthorized_keys = "/etc/keys "\n` +
-    '[tls]\nclient_ca = "ca.pem\\r"',
-    'keva.toml:7: keys.private_key is ""/etc/node.key"": the quotes are part of the path; leave them out',
-    "keva.toml:8: keys.authorized_keys must be a path without control characters and surrounding " +
-    'spaces, not "/etc/keys "',
-    "keva.toml:10: tls.client_ca must be a path without control characters and surrounding spaces, " +
-    'not "ca.pem\\u{d}"',
+  "a path with a line end": [
+    `${node()}[tls]\nclient_ca = "ca.pem\\r"`,
+    'keva.toml:7: tls.client_ca must be a path without control characters, not "ca.pem\\u{d}"',
   ],
   "numbers that systems take for another address": [
     node({ address: '"3801"' }) + node({ address: '"010.0.0.1"' }) + node({ address: '"0x7f.1"' }),

@@ -1,4 +1,4 @@
-/** A command that cannot write its output fails and names the cause. */
+/** A command that cannot write its output fails and names the cause, unless the reader had enough. */
 
 import assert from "node:assert/strict";
 import { BINARY, clusterTest } from "./support/cluster.ts";
@@ -35,16 +35,36 @@ Deno.test({
   },
 });
 
-clusterTest("commands fail if their output is not read", { nodes: 1 }, async (test) => {
-  const { cluster } = test;
-  await cluster.start();
-  await cluster.keva(["put", "big"], new Uint8Array(1_000_000).fill(120));
-  const run = (script: string) => shell(script, cluster.directory);
-  assert.deepEqual(await run("keva get big > /dev/full"), { code: 1, stderr: FULL });
-  assert.deepEqual(await run("keva list > /dev/full"), { code: 1, stderr: FULL });
-  assert.deepEqual(await run("keva get big | head -c 1 > taken"), { code: 1, stderr: UNREAD });
-  assert.deepEqual(await run("keva export | true"), { code: 1, stderr: UNREAD });
-});
+clusterTest(
+  "only exports and backups fail if their output is not read",
+  { nodes: 1 },
+  async (test) => {
+    const { cluster } = test;
+    await cluster.start();
+    await cluster.keva(["put", "big"], new Uint8Array(1_000_000).fill(120));
+    const run = (script: string) => shell(script, cluster.directory);
+    assert.deepEqual(await run("keva get big > /dev/full"), { code: 1, stderr: FULL });
+    assert.deepEqual(await run("keva list > /dev/full"), { code: 1, stderr: FULL });
+    // The reader has ended before the command starts.
+    const unread = (command: string) => run(`exec 3> >(true); wait $!; ${command} >&3`);
+    const commands = [
+      "get big",
+      "list",
+      "get --prefix b",
+      "status",
+      "member list --watch",
+      "--help",
+    ];
+    for (const command of commands) {
+      assert.deepEqual(await unread(`keva ${command}`), { code: 0, stderr: "" }, command);
+    }
+    for (const command of ["export", "backup -"]) {
+      assert.deepEqual(await unread(`keva ${command}`), { code: 1, stderr: UNREAD }, command);
+    }
+    const script = await unread("printf 'get big\\nput after 1\\n' | keva shell");
+    assert.deepEqual([script.code, (await cluster.keva(["get", "after"])).code], [0, 0]);
+  },
+);
 
 clusterTest("keva watch ends if its output is not read", { nodes: 1 }, async (test) => {
   const { cluster } = test;

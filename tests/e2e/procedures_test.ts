@@ -282,7 +282,11 @@ clusterTest("docs/runbooks.md: upgrade to a new version", {
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
   const admin = new Operator(cluster, n1);
   const upgrade = "Upgrade to a new version";
+  const refused = await admin.try("keva backup before.snap");
+  assert.match(refused.stderr, /cannot make backups\. Save the items with "keva export/);
+  assert.match((await admin.type(runbooks.next(upgrade))).stderr, /^exported 1 item /);
   const status = runbooks.next(upgrade);
+  assert.match((await admin.try(status)).stdout, /^n1 +0\.1\.0\+level1 /m);
   for (const node of cluster.nodes) {
     await node.stop();
     node.binary = BINARY;
@@ -291,6 +295,7 @@ clusterTest("docs/runbooks.md: upgrade to a new version", {
       "all up",
       async () => (await admin.try(status)).stdout.includes("All 3 nodes are up"),
     );
+    if (node === n1) await admin.type("keva backup before.snap --endpoints host1:3801");
   }
   const state = runbooks.next(upgrade);
   await until(
@@ -404,7 +409,7 @@ clusterTest("docs/runbooks.md: the data directory belongs to another user", {
 Deno.test("docs/security.md and docs/runbooks.md: every command was run", () => {
   const left = [...security.left, ...runbooks.left].filter((command) =>
     !(user === undefined && command.startsWith("chown")) &&
-    !(release === undefined && /^keva (status|upgrade)/.test(command))
+    !(release === undefined && /^keva (status|upgrade|export --file before)/.test(command))
   );
   assert.deepEqual(left, []);
 });

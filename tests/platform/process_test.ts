@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { thisProcess } from "../../src/platform/mod.ts";
 
-function writeMuch(): Deno.ChildProcess {
+function writeMuch(method = "write"): Deno.ChildProcess {
   const script = fileURLToPath(new URL("./write_much.ts", import.meta.url));
-  const args = ["run", "--allow-all", "--no-check", script];
+  const args = ["run", "--allow-all", "--no-check", script, method];
   return new Deno.Command(Deno.execPath(), { args, stdout: "piped", stderr: "piped" }).spawn();
 }
 
@@ -14,16 +14,19 @@ Deno.test("thisProcess() stdout writes everything to a slow reader", async () =>
   assert.equal(stdout.length, 4096 * 1024);
 });
 
-Deno.test("thisProcess() stdout throws when its reader is gone", async () => {
-  const child = writeMuch();
-  const reader = child.stdout.getReader();
-  assert.ok(!(await reader.read()).done);
-  await reader.cancel();
-  const [status, stderr] = await Promise.all([child.status, new Response(child.stderr).text()]);
-  assert.deepEqual([status.code, stderr], [
-    1,
-    "OutputError: nobody reads standard output any more",
-  ]);
+Deno.test("thisProcess() stdout notes that its reader is gone, and only send() throws", async () => {
+  const outcomes = {
+    write: [0, "closed"],
+    send: [1, "OutputError: nobody reads standard output any more"],
+  };
+  for (const [method, outcome] of Object.entries(outcomes)) {
+    const child = writeMuch(method);
+    const reader = child.stdout.getReader();
+    assert.ok(!(await reader.read()).done);
+    await reader.cancel();
+    const [status, stderr] = await Promise.all([child.status, new Response(child.stderr).text()]);
+    assert.deepEqual([status.code, stderr], outcome);
+  }
 });
 
 Deno.test("thisProcess() env shows only variables with the prefix", () => {
