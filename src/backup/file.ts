@@ -1,7 +1,7 @@
 /** Loads and checks backups. */
 
 import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
-import { checkImage, type KvState, loadImage } from "../kv/mod.ts";
+import { checkImage, type KvState, loadImage, type RecordSource } from "../kv/mod.ts";
 import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
 import { type BackupStore, LeftoverError, StoreError } from "./store.ts";
 
@@ -16,6 +16,7 @@ export type CheckedBackup = Contents & {
   /** The number of items. */
   readonly size: number;
   readonly digest: string;
+  readonly records: RecordSource;
 };
 
 export type LoadOptions = {
@@ -59,10 +60,10 @@ export async function checkBackup(
     const summary = await checkImage(reader, options);
     if (!summary.ok) return summary;
     const { head, sizeBytes } = reader;
-    const { size } = summary.value;
+    const { size, recordSource: records } = summary.value;
     const digest = summary.value.digest();
     const fault = revisionFault(reader, summary.value);
-    return fault === undefined ? ok({ head, sizeBytes, size, digest }) : err(fault);
+    return fault === undefined ? ok({ head, sizeBytes, size, digest, records }) : err(fault);
   }, options.hash);
 }
 

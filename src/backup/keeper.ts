@@ -1,7 +1,10 @@
-/** Makes the scheduled backups of one cluster in their place, and deletes old ones. */
+/**
+ * Makes the scheduled backups of one cluster in their place, and deletes old ones. Other clusters may
+ * use the same place, also with the same name, so only files of this cluster's origin are touched.
+ */
 
-import { err, type Hash, ok, type Result } from "../base/mod.ts";
-import { checkBackup, listFiles, type LoadOptions, pathIn } from "./file.ts";
+import { err, type Hash, type Log, ok, type Result } from "../base/mod.ts";
+import { checkBackup, type CheckedBackup, listFiles, type LoadOptions, pathIn } from "./file.ts";
 import { type BackupName, backupName, clusterInName, parseBackupName } from "./name.ts";
 import { expiredBackups, type Keep } from "./retention.ts";
 import { saveBackup } from "./save.ts";
@@ -17,9 +20,14 @@ export type BackupPlan = {
 export type KeeperOptions = {
   readonly plan: BackupPlan;
   readonly hash: Hash;
+  readonly log: Log;
   readonly cluster: string;
-  /** The id of the cluster, in hexadecimal. */
-  readonly id: string;
+  /** The identity of the cluster, in hexadecimal. The names of its backups have its first digits. */
+  readonly origin: () => string;
+  /** What version 0.1.0 puts there instead. All clusters of one name have the same. */
+  readonly sharedId: string;
+  /** The origin that a backup contains. Backups of level 1 have none. */
+  readonly originIn: (backup: CheckedBackup) => string | undefined;
   readonly pause: LoadOptions["pause"];
 };
 
@@ -34,25 +42,29 @@ const ABANDONED_MS = 24 * 3_600_000;
 
 export class Keeper {
   readonly #options: KeeperOptions;
-  /** Backups that were read back, so that each is read only once. */
-  readonly #valid = new Set<string>();
+  /** Whether files with the shared id are of this cluster, so that each is read only once for that. */
+  readonly #isOwnByContent = new Map<string, boolean>();
+  #hasReportedOthers = false;
 
   constructor(options: KeeperOptions) {
     this.#options = options;
   }
 
+  /** Whether the file at `path` is named after the origin of this cluster. */
+  hasOwnName(path: string): boolean {
+    return this.#isNamedAfter(this.#options.origin(), path.slice(path.lastIndexOf("/") + 1));
+  }
+
   /** The newest backup of this cluster that can be restored. */
   async newest(): Promise<Result<StoredBackup | undefined, string>> {
-    const { plan: { store }, cluster, id } = this.#options;
+    const { store } = this.#options.plan;
     const names = await listFiles(store);
     if (!names.ok) return names;
     // The revision comes before the time, so the order of the names is that of the backups.
-    for (const file of names.value.toSorted().reverse()) {
-      const name = parseBackupName(file);
-      if (name?.cluster !== clusterInName(cluster) || !id.startsWith(name.id)) continue;
+    for (const file of names.value.filter((one) => this.hasOwnName(one)).sort().reverse()) {
       const valid = await this.#isValid(file);
       if (!valid.ok) return valid;
-      const { atMs, revision } = name;
+      const { atMs, revision } = parseBackupName(file) as BackupName;
       if (valid.value) return ok({ atMs, revision, path: pathIn(store, file) });
     }
     return ok(undefined);
@@ -66,22 +78,22 @@ export class Keeper {
       readonly chunks: AsyncIterable<Uint8Array>;
     },
   ): Promise<Result<StoredBackup, string>> {
-    const { plan: { store }, cluster, id, hash, pause } = this.#options;
-    const name = backupName({ cluster, id, revision, atMs });
+    const { plan: { store }, cluster, origin, hash, pause } = this.#options;
+    const name = backupName({ cluster, id: origin(), revision, atMs });
     const saved = await saveBackup(store, { name, chunks }, { hash, pause });
     if (!saved.ok) return err(saved.error.reason);
-    this.#valid.add(name);
     return ok({ revision, atMs, path: pathIn(store, name) });
   }
 
   /** Deletes the backups that are not kept any longer, and returns how many. */
   async prune(nowMs: number): Promise<Result<number, string>> {
-    const { plan: { store, keep }, cluster } = this.#options;
+    const { store, keep } = this.#options.plan;
     const names = await listFiles(store);
     if (!names.ok) return names;
-    for (const name of this.#valid) if (!names.value.includes(name)) this.#valid.delete(name);
+    const own = await this.#ownAmong(names.value, nowMs);
+    if (!own.ok) return own;
     const isValid = (name: string) => this.#isValid(name);
-    const expired = await expiredBackups(names.value, { cluster, keep, nowMs, isValid });
+    const expired = await expiredBackups(own.value, { keep, nowMs, isValid });
     if (!expired.ok) return expired;
     const all = [...expired.value, ...names.value.filter((name) => this.#isAbandoned(name, nowMs))];
     try {
@@ -93,20 +105,70 @@ export class Keeper {
     return ok(all.length);
   }
 
+  /** Files with the shared id are read only when they are old enough to be deleted. */
+  async #ownAmong(names: readonly string[], nowMs: number): Promise<Result<string[], string>> {
+    const { plan: { keep }, origin, sharedId } = this.#options;
+    const known = this.#isOwnByContent;
+    for (const name of known.keys()) if (!names.includes(name)) known.delete(name);
+    const own: string[] = [];
+    const others: string[] = [];
+    for (const file of names) {
+      const name = parseBackupName(file);
+      if (name?.cluster !== clusterInName(this.#options.cluster)) continue;
+      const isShared = this.#isNamedAfter(sharedId, file);
+      if (isShared && nowMs - name.atMs <= keep.allMs) continue;
+      if (isShared && !known.has(file)) {
+        const read = await this.#read(file);
+        if (!read.ok) return read;
+        known.set(file, read.value?.origin === origin());
+      }
+      (known.get(file) ?? this.hasOwnName(file) ? own : others).push(file);
+    }
+    this.#reportOthers(others);
+    return ok(own);
+  }
+
+  #reportOthers(files: readonly string[]): void {
+    const { plan: { store }, log } = this.#options;
+    if (files.length === 0 || this.#hasReportedOthers) return;
+    this.#hasReportedOthers = true;
+    log.warn("backups of another or an unknown owner are kept; delete them when nobody needs them", {
+      count: files.length,
+      example: pathIn(store, files[0] as string),
+    });
+  }
+
+  /** Reads the file every time, because it may have been damaged since it was last read. */
   async #isValid(name: string): Promise<Result<boolean, string>> {
-    if (this.#valid.has(name)) return ok(true);
-    const { plan: { store }, hash, pause } = this.#options;
+    const read = await this.#read(name);
+    if (!read.ok) return read;
+    const own = this.#options.origin();
+    return ok(read.value !== undefined && (read.value.origin ?? own) === own);
+  }
+
+  /** Undefined if the backup is damaged. */
+  async #read(
+    name: string,
+  ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
+    const { plan: { store }, hash, log, originIn, pause } = this.#options;
     const source = { path: pathIn(store, name), chunks: store.read(name) };
     const checked = await checkBackup(source, { hash, pause });
-    if (checked.ok) this.#valid.add(name);
-    else if (!checked.error.isDamaged) return err(checked.error.reason);
-    return ok(checked.ok);
+    if (checked.ok) return ok({ origin: originIn(checked.value) });
+    const { reason, isDamaged } = checked.error;
+    if (!isDamaged) return err(reason);
+    log.warn("damaged backup found", { reason });
+    return ok(undefined);
+  }
+
+  #isNamedAfter(id: string, file: string): boolean {
+    const name = parseBackupName(file);
+    return name?.cluster === clusterInName(this.#options.cluster) && id.startsWith(name.id);
   }
 
   /** Whether it is the unfinished file of a process that was killed. */
   #isAbandoned(name: string, nowMs: number): boolean {
-    if (!name.endsWith(TEMPORARY)) return false;
-    const of = parseBackupName(name.slice(0, -TEMPORARY.length));
-    return of?.cluster === clusterInName(this.#options.cluster) && nowMs - of.atMs > ABANDONED_MS;
+    const file = name.slice(0, -TEMPORARY.length);
+    if (!name.endsWith(TEMPORARY) || !this.hasOwnName(file)) return false;
+    return nowMs - (parseBackupName(file) as BackupName).atMs > ABANDONED_MS;
   }
 }

@@ -1,12 +1,12 @@
 /**
  * The names of backups, as in `shop-7f3a9c21-0000000000004711-20260131T201753Z.snap`: cluster, its
- * id, revision and time. They are unique, and in the order of their age for one cluster.
+ * origin, revision and time. They are unique, and in the order of their age for one cluster.
  */
 
 export type BackupName = {
   /** Letters, digits and `._-`; see {@link clusterInName}. */
   readonly cluster: string;
-  /** The first 8 hexadecimal digits of the cluster's id. */
+  /** The first 8 hexadecimal digits of the cluster's origin. */
   readonly id: string;
   readonly revision: number;
   /** Since 1970, in whole seconds. */

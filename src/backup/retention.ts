@@ -3,18 +3,16 @@
  * month.
  *
  * - A backup is deleted only if the one that is kept in its place can be restored.
- * - The newest one that can be restored is kept for ever, for each id that the cluster has had.
- * - Files of other clusters and other files are left alone.
+ * - The newest one that can be restored is kept for ever.
  */
 
 import { ok, type Result } from "../base/mod.ts";
-import { type BackupName, clusterInName, parseBackupName, timeText } from "./name.ts";
+import { type BackupName, parseBackupName, timeText } from "./name.ts";
 
 /** In milliseconds; 0: none of this kind is kept. */
 export type Keep = { readonly allMs: number; readonly daysMs: number; readonly monthsMs: number };
 
 export type RetentionOptions = {
-  readonly cluster: string;
   readonly keep: Keep;
   readonly nowMs: number;
   /** Whether the backup can be restored. An error: it could not be read now. */
@@ -23,30 +21,20 @@ export type RetentionOptions = {
 
 type Backup = BackupName & { readonly file: string };
 
-/** Which of `files` to delete. */
+/** Which of `files`, the backups of one cluster, to delete. */
 export async function expiredBackups(
   files: readonly string[],
-  options: RetentionOptions,
+  { isValid, ...rest }: RetentionOptions,
 ): Promise<Result<string[], string>> {
-  const cluster = clusterInName(options.cluster);
-  const backups = files.flatMap((file): Backup[] => {
-    const name = parseBackupName(file);
-    return name?.cluster === cluster ? [{ ...name, file }] : [];
-  });
-  const expired: string[] = [];
-  for (const ofId of Map.groupBy(backups, ({ id }) => id).values()) {
-    const found = await expiredOf(ofId, options);
-    if (!found.ok) return found;
-    expired.push(...found.value);
-  }
-  return ok(expired);
-}
-
-async function expiredOf(
-  backups: readonly Backup[],
-  options: RetentionOptions,
-): Promise<Result<string[], string>> {
-  const sorted = backups.toSorted((a, b) => a.atMs - b.atMs || a.revision - b.revision);
+  const verdicts = new Map<string, ReturnType<typeof isValid>>();
+  const readOnce = (file: string) => {
+    if (!verdicts.has(file)) verdicts.set(file, isValid(file));
+    return verdicts.get(file) as ReturnType<typeof isValid>;
+  };
+  const options = { ...rest, isValid: readOnce };
+  // A clock can be set back, but revisions only increase.
+  const sorted = files.map((file): Backup => ({ ...parseBackupName(file) as BackupName, file }))
+    .sort((a, b) => a.revision - b.revision || a.atMs - b.atMs);
   const expired: string[] = [];
   for (const [period, group] of Map.groupBy(sorted, (backup) => periodOf(backup, options))) {
     if (period === RECENT) continue;

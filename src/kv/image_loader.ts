@@ -26,7 +26,7 @@ import { readRecordBody, readRecordName } from "./records.ts";
 import { readRequestName } from "./requests.ts";
 import { ImageSummary } from "./image_summary.ts";
 import { KvState } from "./store.ts";
-import type { Item } from "./types.ts";
+import type { Item, RecordSource } from "./types.ts";
 
 /** Takes the content of an image. */
 type ImageTarget =
@@ -188,7 +188,7 @@ export class ImageCopy {
     const summary = finished.value;
     const { applied, size } = summary;
     summary.applied = this.#applied;
-    return ok({ applied, size, digest: summary.digest() });
+    return ok({ applied, size, digest: summary.digest(), records: summary.recordSource });
   }
 }
 
@@ -199,6 +199,7 @@ type CopiedImage = {
   readonly size: number;
   /** Of the copy. */
   readonly digest: string;
+  readonly records: RecordSource;
 };
 
 /** The blocks of an image, verified, and its digest once all were read. */

@@ -9,7 +9,7 @@ import { ItemsDigest } from "./digest.ts";
 import { digestedExpiry } from "./expiries.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
-import type { Item } from "./types.ts";
+import type { Item, RecordSource } from "./types.ts";
 
 export class ImageSummary {
   applied = 0;
@@ -29,6 +29,11 @@ export class ImageSummary {
     this.#expiries = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
+  }
+
+  get recordSource(): RecordSource {
+    const { records } = this;
+    return { record: (kind, name) => records.get(kind, name), records: (kind) => records.of(kind) };
   }
 
   restoreCounters(applied: number, timeMs: number): void {

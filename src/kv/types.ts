@@ -198,3 +198,10 @@ export type Outcome =
 
 /** The outcome of a command that is not about an earlier request. */
 export type FirstOutcome = Exclude<Outcome, { kind: "repeated" } | { kind: "requestReused" }>;
+
+/** The records of a state, or of an image that was only checked. */
+export type RecordSource = {
+  record(kind: RecordKind, name: string): StateRecord | undefined;
+  /** All records of one kind, ordered by name. */
+  records(kind: RecordKind): StateRecord[];
+};

@@ -30,7 +30,7 @@ export type BookEntry = Member & {
 };
 
 export type Book = {
-  /** A random id from the founding. It distinguishes clusters with the same name and era. */
+  /** The identity of the cluster; see `origin.ts`. */
   readonly origin: string;
   readonly revision: number;
   /** Ordered by name, without removed members. Empty: the reader of this book was removed. */

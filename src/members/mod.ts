@@ -11,5 +11,6 @@ export * from "./book.ts";
 export * from "./calls.ts";
 export * from "./invitation.ts";
 export * from "./list.ts";
+export * from "./origin.ts";
 export * from "./records.ts";
 export * from "./rules.ts";

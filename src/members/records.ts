@@ -13,7 +13,7 @@ import {
   limits,
   type PublicKeyBytes,
 } from "../base/mod.ts";
-import type { KvState, Mutation, StateRecord, Write } from "../kv/mod.ts";
+import type { KvState, Mutation, RecordSource, StateRecord, Write } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import {
   type Book,
@@ -56,7 +56,7 @@ export type BookChange = {
 };
 
 /** Null if there is none yet. A restored cluster has the book of the old one, which does not count. */
-export function storedBook(state: KvState, cluster: string): StoredBook | null {
+export function storedBook(state: RecordSource, cluster: string): StoredBook | null {
   const record = state.record(HEAD.of, HEAD.name);
   if (record === undefined) return null;
   const head = bodyOf(record, (reader) => ({ cluster: reader.text(), origin: reader.text() }));

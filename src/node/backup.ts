@@ -1,7 +1,7 @@
 /** The state at one moment as a snapshot file. */
 export type Backup = {
   readonly cluster: string;
-  /** The id of the cluster, in hexadecimal. */
+  /** The origin of the cluster, in hexadecimal. While it is being founded, the id of its name. */
   readonly clusterId: string;
   /** The last write that it contains. */
   readonly revision: number;

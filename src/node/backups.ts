@@ -10,6 +10,7 @@
 import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../backup/mod.ts";
 import { type Clock, hex, limits, type Log, type Result } from "../base/mod.ts";
 import type { Command, Outcome } from "../kv/mod.ts";
+import { storedBook } from "../members/mod.ts";
 import { memberIds, type NodeId, type Raft } from "../raft/mod.ts";
 import type { Applier } from "./applier.ts";
 import { BackupMaker } from "./backup_maker.ts";
@@ -30,8 +31,10 @@ import type { BackupStatus, Failure, LastBackup, NodeStatus } from "./types.ts";
 export type BackupsOptions = {
   readonly node: NodeOptions;
   readonly plan: BackupPlan;
-  /** The id of the cluster. */
+  /** The id that follows from the name of the cluster. */
   readonly cluster: Uint8Array;
+  /** Null while the cluster is being founded. Until then, nothing is done. */
+  readonly origin: () => string | null;
   readonly raft: Raft;
   readonly applier: Applier;
   readonly time: ClusterTime;
@@ -93,7 +96,16 @@ export class Backups {
     this.#clusterId = hex(options.cluster);
     this.#pace = new Pace(clock);
     const pause = () => this.#pause();
-    this.#keeper = new Keeper({ plan, hash, cluster, id: this.#clusterId, pause });
+    this.#keeper = new Keeper({
+      plan,
+      hash,
+      log,
+      cluster,
+      origin: () => options.origin() as string,
+      sharedId: this.#clusterId,
+      originIn: ({ head, records }) => storedBook(records, hex(head.cluster))?.origin,
+      pause,
+    });
     const nowMs = () => this.#nowMs();
     const parts = { clock, log, keeper: this.#keeper, snapshots, linearize };
     this.#maker = new BackupMaker({ ...parts, nowMs, pause });
@@ -135,7 +147,7 @@ export class Backups {
 
   async #look(): Promise<void> {
     const { raft, node: { self } } = this.#options;
-    if (raft.leader === null) return;
+    if (raft.leader === null || this.#options.origin() === null) return;
     if (raft.role === "leader") return await this.#lead();
     this.#task = undefined;
     this.#problem = undefined;
@@ -152,11 +164,23 @@ export class Backups {
   }
 
   #learn(last: LastBackup | undefined): void {
-    if (last !== undefined && isNewer(last, this.#learned)) this.#learned = last;
+    if (last !== undefined && this.#isOwn(last) && isNewer(last, this.#learned)) {
+      this.#learned = last;
+    }
+  }
+
+  /** Version 0.1.0 takes the backups that it finds for its own if the cluster has the same name. */
+  #isOwn({ by, path }: LastBackup): boolean {
+    return by !== "" || (this.#options.origin() !== null && this.#keeper.hasOwnName(path));
+  }
+
+  get #recorded(): LastBackup | undefined {
+    const recorded = recordedBackup(this.#options.applier.kv, this.#clusterId);
+    return recorded && this.#isOwn(recorded) ? recorded : undefined;
   }
 
   get #last(): LastBackup | undefined {
-    const recorded = recordedBackup(this.#options.applier.kv, this.#clusterId);
+    const recorded = this.#recorded;
     const learned = this.#learned;
     return learned !== undefined && isNewer(learned, recorded) ? learned : recorded;
   }
@@ -249,7 +273,7 @@ export class Backups {
     const { applier: { kv }, execute } = this.#options;
     const last = this.#learned;
     if (last === undefined || kv.level < SETTINGS_LEVEL) return;
-    if (!isNewer(last, recordedBackup(kv, this.#clusterId))) return;
+    if (!isNewer(last, this.#recorded)) return;
     // After a failure, the next look tries again.
     const command = recordBackupCommand(last, this.#clusterId);
     await execute(command, this.#clock.now() + limits.requestTimeoutMs);

@@ -139,7 +139,7 @@ export class NodeMetricsCollector {
     const { pendingSyncMs } = this.#options.directory.wal.status();
     const { unheard } = raft;
     const { clock, disk } = node.ports;
-    const { trouble, seedProblems } = members;
+    const { trouble, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
@@ -147,6 +147,7 @@ export class NodeMetricsCollector {
     return {
       id: node.self,
       version: node.version,
+      ...origin !== null && { clusterId: origin },
       level: kv.level,
       levelMax: level.max,
       role: isVoter ? role : "learner",

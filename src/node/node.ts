@@ -273,6 +273,7 @@ export class Node implements Replica {
       node: options,
       plan,
       cluster: directory.identity.cluster,
+      origin: () => this.#members.origin,
       raft: this.#raft,
       applier: this.#applier,
       time: this.#time,
@@ -345,7 +346,9 @@ export class Node implements Replica {
   backup(): Result<Backup, Failure> {
     if (this.#stopped) return err(failures.stopping(this.#raft.leader));
     const backup = this.#snapshots.backup();
-    if (backup !== null) return ok(backup);
+    if (backup !== null) {
+      return ok({ ...backup, clusterId: this.#members.origin ?? backup.clusterId });
+    }
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, this.#raft.leader));
   }

@@ -1,7 +1,6 @@
 /** Which old backups are deleted. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { backupName, parseBackupName } from "../../src/backup/name.ts";
 import { expiredBackups, type Keep } from "../../src/backup/retention.ts";
 import { err, ok } from "../../src/base/mod.ts";
@@ -11,12 +10,12 @@ const DAY_MS = 24 * HOUR_MS;
 const NOW_MS = Date.UTC(2026, 5, 15, 12, 30);
 const KEEP: Keep = { allMs: 48 * HOUR_MS, daysMs: 30 * DAY_MS, monthsMs: 365 * DAY_MS };
 
-function name(atMs: number, id = "aaaaaaaa", cluster = "shop"): string {
-  return backupName({ cluster, id, revision: atMs / 1000, atMs });
+function name(atMs: number, revision = atMs / 1000): string {
+  return backupName({ cluster: "shop", id: "aaaaaaaa", revision, atMs });
 }
 
-function hourly(count: number, id?: string): string[] {
-  return Array.from({ length: count }, (_, age) => name(NOW_MS - age * HOUR_MS, id));
+function hourly(count: number): string[] {
+  return Array.from({ length: count }, (_, age) => name(NOW_MS - age * HOUR_MS));
 }
 
 type Given = {
@@ -31,7 +30,6 @@ async function left(
 ): Promise<{ readonly left: string[]; readonly read: string[] }> {
   const read: string[] = [];
   const expired = await expiredBackups(files, {
-    cluster: "shop",
     keep,
     nowMs,
     isValid: (file) => {
@@ -73,16 +71,16 @@ Deno.test("backups that are made and deleted every hour leave the same as in one
   }
 });
 
-Deno.test("the newest backup that can be restored is kept for each id of the cluster", async () => {
-  const old = [900, 901, 902].map((days) => name(NOW_MS - days * DAY_MS, "bbbbbbbb"));
-  const own = hourly(3);
-  const whole = await left([...old, ...own]);
-  assert.deepEqual(whole.left, [old[0], ...own]);
-  assert.deepEqual((await left([...old, ...own], { damaged: [old[0] as string] })).left, [
-    old[1],
-    ...own,
-  ]);
-  assert.deepEqual((await left([...old, ...own], { damaged: old })).left, [...old, ...own]);
+Deno.test("the newest backup that can be restored is kept, however old it is", async () => {
+  const old = [900, 901, 902].map((days) => name(NOW_MS - days * DAY_MS));
+  assert.deepEqual((await left(old)).left, [old[0]]);
+  assert.deepEqual((await left(old, { damaged: [old[0] as string] })).left, [old[1]]);
+  assert.deepEqual((await left(old, { damaged: old })).left, old);
+});
+
+Deno.test("the backup with the highest revision is kept, also if its clock was years behind", async () => {
+  const files = [name(NOW_MS, 10), name(NOW_MS - 900 * DAY_MS, 20)];
+  assert.deepEqual((await left(files)).left, files);
 });
 
 Deno.test("a backup is deleted only if the one that is kept in its place can be restored", async () => {
@@ -97,22 +95,9 @@ Deno.test("a backup is deleted only if the one that is kept in its place can be 
 Deno.test("nothing is read while nothing can be deleted, and nothing is deleted after an error", async () => {
   assert.deepEqual((await left(hourly(40))).read, []);
   const failed = await expiredBackups(hourly(100), {
-    cluster: "shop",
     keep: KEEP,
     nowMs: NOW_MS,
     isValid: () => Promise.resolve(err("the store does not answer")),
   });
   assert.deepEqual(failed, err("the store does not answer"));
-});
-
-Deno.test("files of others are never deleted, whatever their names are", async () => {
-  const keep = { allMs: 1, daysMs: 0, monthsMs: 0 };
-  const others = [name(1_000, "aaaaaaaa", "shop2"), name(1_000, "aaaaaaaa", "my-shop"), "a.snap"];
-  await fc.assert(fc.asyncProperty(fc.array(fc.string()), async (names) => {
-    const foreign = [...others, ...names];
-    assert.deepEqual((await left([...foreign, ...hourly(2)], { keep })).left, [
-      ...foreign,
-      name(NOW_MS),
-    ]);
-  }));
 });

@@ -17,6 +17,7 @@ import {
   type MemberEvent,
   memberEvents,
   openInvitations,
+  originOfFounders,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import {
@@ -93,6 +94,12 @@ export class Members {
       members: this.#listed,
       invitations: open.map(({ name, expiresMs }) => ({ name, expiresMs })),
     };
+  }
+
+  /** The identity of the cluster. Null while it is being founded. */
+  get origin(): string | null {
+    const { node, book, raft } = this.#parts;
+    return book.newest?.origin ?? originOfFounders(node.ports.hash, raft.committedMembership);
   }
 
   get ids(): NodeId[] {

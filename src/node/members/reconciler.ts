@@ -4,7 +4,7 @@
  * next leader continues where this one stops.
  */
 
-import { hex, limits } from "../../base/mod.ts";
+import { limits } from "../../base/mod.ts";
 import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
   BOOK_LEVEL,
@@ -13,6 +13,7 @@ import {
   foundingCommand,
   isSettled,
   nextStep,
+  originOfFounders,
   type Step,
   type StoredBook,
 } from "../../members/mod.ts";
@@ -29,7 +30,6 @@ import { lackOf } from "../cluster_view.ts";
 import type { NodeStatus } from "../types.ts";
 import type { MemberParts } from "./parts.ts";
 
-const ORIGIN_BYTES = 16;
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
 /** A book has room for the keys that a founder may really have in use. */
@@ -120,7 +120,7 @@ export class Reconciler {
       keys: entry.keys.slice(-FOUNDER_KEYS_MAX),
       version: node.version,
     }));
-    const origin = hex(node.ports.random.bytes(ORIGIN_BYTES));
+    const origin = originOfFounders(node.ports.hash, raft.membership) as string;
     return this.#execute(foundingCommand(state(), { cluster: book.cluster, origin, entries }));
   }
 
