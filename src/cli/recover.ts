@@ -70,9 +70,10 @@ function report(
   { found, voters, missing, isComplete }: Recovery,
   { state }: RecoveredState,
 ): void {
-  for (const { path, id, last } of found) {
+  for (const { path, id, last, isHalted } of found) {
+    const doubt = isHalted ? "; it has stopped for good, and may lack writes" : "";
     stdout.write(
-      `${printableText(path)}: ${id}, up to revision ${last.index} of term ${last.term}\n`,
+      `${printableText(path)}: ${id}, up to revision ${last.index} of term ${last.term}${doubt}\n`,
     );
   }
   const names = missing.join(" and ");

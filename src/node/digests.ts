@@ -8,13 +8,17 @@
  * affected. It asks the leader for a snapshot to replace its state. If no digest has a majority, nobody
  * knows which nodes are wrong, so this is only reported.
  *
+ * A note in the data directory keeps a restart from ending this, because the node's own snapshot may
+ * be wrong too.
+ *
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
 
-import { type Clock, limits, type Log } from "../base/mod.ts";
+import { type Clock, type Disk, limits, type Log } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
 import type { Links, StateDigest } from "../peers/mod.ts";
 import { type Index, majority, memberIds, type NodeId, type Raft } from "../raft/mod.ts";
+import { readNote, removeNote, writeNote } from "../storage/mod.ts";
 
 export type DigestsOptions = {
   readonly clock: Clock;
@@ -22,8 +26,12 @@ export type DigestsOptions = {
   readonly self: NodeId;
   readonly raft: Raft;
   readonly links: Links;
+  /** The data directory. */
+  readonly place: { readonly disk: Disk; readonly path: string };
   /** The last applied index. */
   readonly applied: () => Index;
+  /** The index of the snapshot from which the next start begins. */
+  readonly storedSnapshot: () => Index;
   /** Whether the state is wrong has changed. */
   readonly onChange: () => void;
 };
@@ -58,9 +66,16 @@ export class Digests {
   #decidedAt: Index = 0;
   #dispute: Dispute | null = null;
   #requestAt = 0;
+  /** The note is needed until the log starts at this snapshot of the leader. */
+  #notedUntil: Index | null = null;
 
   constructor(options: DigestsOptions) {
     this.#options = options;
+    const note = readNote(options.place, "diverged");
+    if (note === undefined) return;
+    const index = Number.parseInt(note) || 0;
+    this.#wrong = { index, at: options.clock.now(), isReplaced: false };
+    options.log.warn("the data of this node was wrong before its start, and is replaced", { index });
   }
 
   /** The index at which a majority had another state than this node; null: its state is right. */
@@ -116,13 +131,18 @@ export class Digests {
     this.#decidedAt = Math.max(this.#decidedAt, index);
     if (this.#wrong === null || this.#wrong.isReplaced) return;
     this.#wrong.isReplaced = true;
+    this.#notedUntil = index;
     log.info("data replaced by that of the leader", { index });
     onChange();
   }
 
   tick(): void {
     this.#reportDispute();
-    if (this.wrongAt !== null) this.#requestState();
+    if (this.wrongAt !== null) return this.#requestState();
+    const { place, storedSnapshot } = this.#options;
+    if (this.#notedUntil === null || storedSnapshot() < this.#notedUntil) return;
+    this.#notedUntil = null;
+    removeNote(place, "diverged");
   }
 
   #add(from: NodeId, { index, digest }: StateDigest): void {
@@ -151,6 +171,7 @@ export class Digests {
     if (right === own) return;
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
+    void writeNote(this.#options.place, "diverged", `${index}: a majority had other data here`);
     log.error("the data of this node is wrong: a majority has other data", { index, own, right });
     onChange();
   }

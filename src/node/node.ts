@@ -38,7 +38,12 @@ import {
   Raft,
   type RaftStatus,
 } from "../raft/mod.ts";
-import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
+import {
+  type DataDirectory,
+  describeStorageError,
+  type StorageError,
+  writeNote,
+} from "../storage/mod.ts";
 import { Applier } from "./applier.ts";
 import { Backups } from "./backups.ts";
 import { ClusterTime } from "./cluster_time.ts";
@@ -112,6 +117,7 @@ export class Node implements Replica {
   #turnScheduled = false;
   #stopping = false;
   #stopped = false;
+  #noted: Promise<void> | undefined;
 
   constructor(options: NodeOptions, started: Started) {
     const { clock } = options.ports;
@@ -153,7 +159,9 @@ export class Node implements Replica {
       self: options.self,
       raft: this.#raft,
       links,
+      place: { disk: options.ports.disk, path: options.directory },
       applied: () => this.applied,
+      storedSnapshot: () => directory.wal.status().mark.index,
       onChange: () => this.#reviewOutage(),
     });
     this.#fullDisk = new FullDisk({
@@ -470,6 +478,10 @@ export class Node implements Replica {
     return this.#members.answerCall(request);
   }
 
+  async answers(peer: NodeId): Promise<boolean> {
+    return await this.#cluster.ask(peer) !== undefined;
+  }
+
   onPeerUp(peer: NodeId): void {
     this.#time.connected(peer);
     this.#digests.connected(peer);
@@ -554,6 +566,7 @@ export class Node implements Replica {
     this.#snapshots.close();
     const backups = this.#backups?.close();
     this.#links.close();
+    await this.#noted;
     await this.#book.close();
     await backups;
     await this.#directory.release();
@@ -564,6 +577,25 @@ export class Node implements Replica {
     if (this.#stopped) return;
     this.#options.ports.log.error("node halted", { reason });
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
+  }
+
+  #haltDamaged(finding: string): void {
+    this.#haltForGood(
+      `${finding}; with this data directory ${this.id} could make the cluster lose writes, so start ` +
+        `it on its newest one, or run "keva member replace ${this.id}"`,
+    );
+  }
+
+  /** A service manager would start the node again, and it would have forgotten the reason. */
+  #haltForGood(reason: string): void {
+    if (this.#stopped) return;
+    const { ports: { disk, log }, directory: path } = this.#options;
+    this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
+      if (written.ok) return;
+      const fields = { reason: written.error.reason };
+      log.error("the data directory was not marked as halted; do not start this node again", fields);
+    });
+    this.#halt(reason, { isPermanent: true });
   }
 
   // --- The loop ----------------------------------------------------------------------------------
@@ -585,7 +617,9 @@ export class Node implements Replica {
     if (this.#stopped) return;
     this.#writes.dispatch(this.id);
     const ready = this.#raft.take();
-    if (ready.halt !== null) return this.#halt(ready.halt);
+    if (ready.halt !== null) {
+      return this.#raft.isDamaged ? this.#haltDamaged(ready.halt) : this.#halt(ready.halt);
+    }
     if (this.#level.appended(ready.write?.entries ?? [])) this.#levelRaised();
     for (const message of ready.send) this.#send(message);
     if (ready.write) this.#directory.wal.append(ready.write);
@@ -609,6 +643,8 @@ export class Node implements Replica {
   #tick(): void {
     const now = this.#options.ports.clock.now();
     this.#collector.ticked(now);
+    const { copyRefusal } = this.#links;
+    if (copyRefusal !== null) return this.#haltDamaged(copyRefusal);
     this.#input(() => this.#raft.tick());
     this.#writes.tick();
     this.#input(() => this.#members.tick());

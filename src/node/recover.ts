@@ -8,12 +8,13 @@
 
 import { bytesEqual, err, type Hash, hex, limits, ok, type Result } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
-import { hasChangedMembers, storedBook } from "../members/mod.ts";
+import { decodeBook, hasChangedMembers, storedBook } from "../members/mod.ts";
 import { majority, type NodeId, type Position } from "../raft/mod.ts";
 import {
   type BackupReader,
   clusterOf,
   openStoppedDirectory,
+  readMembersFile,
   type StoppedDirectory,
   type StorageError,
 } from "../storage/mod.ts";
@@ -38,6 +39,8 @@ export type FoundNode = {
   readonly id: NodeId;
   /** The end of its log. */
   readonly last: Position;
+  /** The node has stopped for good, so it may lack writes that it has acknowledged. */
+  readonly isHalted: boolean;
 };
 
 export type Recovery = {
@@ -45,7 +48,7 @@ export type Recovery = {
   readonly found: readonly [FoundNode, ...FoundNode[]];
   /** The number of voters that the cluster had. */
   readonly voters: number;
-  /** The voters whose data directory is not among those found. */
+  /** The voters whose data directory is not among those found, or is halted. */
   readonly missing: readonly NodeId[];
   /**
    * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
@@ -64,8 +67,11 @@ export type Recovery = {
 type Opened = {
   readonly node: FoundNode;
   readonly cluster: Uint8Array;
-  /** The id of the data directory, in hexadecimal. */
+  /** Undefined: the directory has no address book. */
+  readonly origin: string | undefined;
+  /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
+  readonly voters: readonly string[];
   readonly release: () => void;
 };
 
@@ -80,22 +86,32 @@ export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery
   for (const path of new Set(paths)) {
     const one = openStoppedDirectory({ ...ports, path });
     if (!one.ok) return refuse(unreadable(path, one.error));
-    const { identity, release } = one.value;
-    const node = { path, id: identity.node, last: lastOf(one.value) };
-    const [first] = opened;
-    opened.push({ node, cluster: identity.cluster, id: hex(identity.directory), release });
-    if (first !== undefined && !bytesEqual(first.cluster, identity.cluster)) {
-      return refuse(`${path} and ${first.node.path} have the data of different clusters`);
+    const { identity, halted, release } = one.value;
+    const file = readMembersFile({ ...ports, path });
+    const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
+    const next = {
+      node: { path, id: identity.node, last: lastOf(one.value), isHalted: halted !== undefined },
+      cluster: identity.cluster,
+      origin: book?.ok ? book.value.origin : undefined,
+      id: hex(identity.directory),
+      voters: latestMembership(one.value).voters.map(({ directory }) => directory).filter(Boolean),
+      release,
+    };
+    const stranger = opened.find((other) => !isSameCluster(other, next));
+    opened.push(next);
+    if (stranger !== undefined) {
+      return refuse(`${path} and ${stranger.node.path} have the data of different clusters`);
     }
     // Only one log is kept, because each may be large.
-    if (best === undefined || isAhead(node.last, lastOf(best))) best = one.value;
+    if (best === undefined || isAhead(next.node.last, lastOf(best))) best = one.value;
   }
   if (best === undefined || lastOf(best).index === 0) {
     return refuse(`${paths.join(" and ")} has no data`);
   }
   const { voters } = latestMembership(best);
   const missing = voters.filter(({ id, directory }) =>
-    !opened.some((one) => one.node.id === id && (directory === "" || directory === one.id))
+    !opened.some((one) =>
+ one.node.id === id && !one.node.isHalted && (directory === "" || directory === one.id))
   );
   const found = opened.map(({ node }) => node).sort(({ last: a }, { last: b }) =>
     Number(isAhead(b, a)) - Number(isAhead(a, b))
@@ -114,6 +130,14 @@ export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
   });
+}
+
+/** Clusters of one name have the same id. Without address books, their members tell them apart. */
+function isSameCluster(one: Opened, other: Opened): boolean {
+  if (!bytesEqual(one.cluster, other.cluster)) return false;
+  if (one.origin !== undefined && other.origin !== undefined) return one.origin === other.origin;
+  if (one.voters.length === 0 || other.voters.length === 0) return true;
+  return [one.id, ...one.voters].some((id) => id === other.id || other.voters.includes(id));
 }
 
 function isNamed(name: string, { identity }: StoppedDirectory, hash: Hash): boolean {

@@ -46,7 +46,10 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
       onSpace: () => node?.onDiskSpace(),
     },
   });
-  if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
+  if (!opened.ok) {
+    const isPermanent = opened.error.code === "halted";
+    return err({ reason: describeStorageError(opened.error), ...isPermanent && { isPermanent } });
+  }
   const directory = opened.value;
   logRecovery(ports.log, directory);
   const found = await initialState(directory, options);
@@ -65,6 +68,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
       cluster: directory.identity.cluster,
       directory: directory.identity.directory,
       boot: directory.identity.boot,
+      process: 1 + ports.random.below(2 ** 32 - 1),
       levels: level,
     },
     listen: options.listen ?? peerAddressOf(ownLocation(options)),
@@ -72,6 +76,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
     onCall: (request) => node?.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.onMessage(from, message),
+    answers: (peer) => node?.answers(peer) ?? Promise.resolve(false),
     onUp: (peer) => node?.onPeerUp(peer),
     onDown: (peer) => node?.onPeerDown(peer),
   });

@@ -4,7 +4,8 @@
  *
  * ```
  * hello, welcome   kinds 1, 2: magic "KEVA", lowest and highest level u16, cluster id (16 bytes),
- *                  from, to: texts, data-directory id (16 bytes), boot counter u64
+ *                  from, to: texts, data-directory id (16 bytes), boot counter u64; if the lowest
+ *                  level is at least 3: process u32
  * refusal          kind 3: text
  * renewal          kind 7: like hello, when the peer moves an existing link to this connection
  * call             kind 8: like hello, with an empty `to`, for a call instead of a link (`call.ts`)
@@ -38,6 +39,7 @@ const WELCOME = 2;
 const REFUSAL = 3;
 const RENEWAL = 7;
 const CALL = 8;
+const PROCESS_LEVEL = 3;
 
 /** The identity of this node in its greetings. */
 export type SelfIdentity = {
@@ -48,6 +50,8 @@ export type SelfIdentity = {
   readonly directory: Uint8Array;
   /** How often a node was started on this data directory. */
   readonly boot: number;
+  /** Random and not 0. Copies of a data directory count the same starts, but differ in this. */
+  readonly process?: number;
   /** The level of the cluster, which may rise, and the highest that this node supports. */
   readonly levels: Levels;
 };
@@ -59,6 +63,8 @@ export type Greeting = {
   readonly to: NodeId;
   readonly directory: Uint8Array;
   readonly boot: number;
+  /** Absent below level 3. */
+  readonly process?: number;
 };
 
 export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
@@ -153,13 +159,14 @@ function encodeGreeting(hash: Hash, kind: number, self: SelfIdentity, to: NodeId
   writeFrame(writer, hash, kind, (body) => {
     body.raw(MAGIC).u16(self.levels.min).u16(self.levels.max).raw(self.cluster);
     body.text(self.id).text(to).raw(self.directory).u64(self.boot);
+    if (self.levels.min >= PROCESS_LEVEL) body.u32(self.process ?? 0);
   });
   return writer.finish();
 }
 
 function readGreeting(reader: ByteReader): Greeting {
   if (!bytesEqual(reader.raw(MAGIC.length), MAGIC)) throw new DecodeError("not a Keva node");
-  return {
+  const greeting = {
     levels: { min: reader.u16(), max: reader.u16() },
     cluster: reader.raw(ID_BYTES),
     from: reader.text(),
@@ -167,4 +174,6 @@ function readGreeting(reader: ByteReader): Greeting {
     directory: reader.raw(ID_BYTES),
     boot: reader.u64(),
   };
+  const process = greeting.levels.min >= PROCESS_LEVEL ? reader.u32() : 0;
+  return process === 0 ? greeting : { ...greeting, process };
 }

@@ -46,6 +46,8 @@ export type IncomingOptions = {
   readonly identities: PeerIdentities;
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
+  /** Why a later start of a peer cannot take the place of the one that is connected, or null. */
+  readonly refuseRival: (greeting: Greeting) => Promise<string | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   readonly onCall: (request: Called) => Promise<Uint8Array>;
   readonly onUp: (greeting: Greeting, key: PublicKeyBytes | null) => void;
@@ -214,7 +216,7 @@ export class IncomingLinks {
     const hello = decodeHello(frame.value);
     if (!hello.ok) return hello;
     if (isCall(frame.value)) return ok({ greeting: hello.value, purpose: "call" });
-    const refusal = this.#refuse(hello.value, key);
+    const refusal = await this.#refuse(hello.value, key);
     if (refusal !== null) {
       await stream.write(encodeRefusal(ports.hash, refusal));
       return err(refusal);
@@ -225,12 +227,13 @@ export class IncomingLinks {
   }
 
   /** Why the peer is refused, or null. */
-  #refuse(greeting: Greeting, key: PublicKeyBytes | null): string | null {
-    const { self, isPeer, identities, transport } = this.#options;
+  async #refuse(greeting: Greeting, key: PublicKeyBytes | null): Promise<string | null> {
+    const { self, isPeer, identities, transport, refuseRival } = this.#options;
     const fits = checkGreeting(greeting, self);
     if (!fits.ok) return fits.error;
     if (!isPeer(greeting.from)) return `${self.id} does not know a member ${shown(greeting.from)}`;
-    const reason = transport.refuse(greeting.from, key) ?? identities.admit(greeting);
+    const reason = transport.refuse(greeting.from, key) ?? await refuseRival(greeting) ??
+      identities.admit(greeting);
     if (reason !== null) {
       const fields = { peer: greeting.from, reason };
       this.#logSometimes(

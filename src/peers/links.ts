@@ -11,11 +11,12 @@ import {
   type Listener,
   type PublicKeyBytes,
   type Result,
+  sleep,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { call, type Called } from "./call.ts";
-import type { SelfIdentity } from "./handshake.ts";
-import { PeerIdentities, type Refuse } from "./peer_identities.ts";
+import type { Greeting, SelfIdentity } from "./handshake.ts";
+import { cloneRefusal, isCopyRefusal, PeerIdentities, type Refuse } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
 import { type LinkPorts, OutgoingLink } from "./outgoing.ts";
 import type { Refusal } from "./refusals.ts";
@@ -38,6 +39,8 @@ export type LinksOptions = {
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Returns the answer. Never rejects. */
   readonly onCall: (request: Called) => Promise<Uint8Array>;
+  /** Asks `peer` something over the links, and resolves to whether it has answered in time. */
+  readonly answers: (peer: NodeId) => Promise<boolean>;
   /** The link to `peer` is up, so messages can be sent. */
   readonly onUp: (peer: NodeId) => void;
   /**
@@ -85,6 +88,7 @@ export class Links {
       self,
       identities,
       isPeer: (id) => this.#outgoing.has(id),
+      refuseRival: (greeting) => this.#refuseRival(greeting),
       onMessage,
       onCall,
       // A peer that connects can also be reached, so dial it now instead of after the retry delay.
@@ -95,6 +99,24 @@ export class Links {
       onDown,
     });
     this.setPeers(peers);
+  }
+
+  /**
+   * A copy of a running node's data directory looks like its next start, but lacks what the node has
+   * acknowledged since. The lock of a directory admits one process, so an answer of the connected one
+   * to a question that is asked now proves that there are two directories.
+   */
+  async #refuseRival(greeting: Greeting): Promise<string | null> {
+    const { ports: { clock }, answers } = this.#options;
+    const { from } = greeting;
+    const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 2;
+    const hasRival = () => this.#identities.isLaterStart(greeting) && this.isConnected(from);
+    while (hasRival()) {
+      if (clock.now() >= giveUpAt) return `the links to an earlier process of ${from} are still open`;
+      if (await answers(from) && hasRival()) return cloneRefusal(from);
+      if (hasRival()) await sleep(clock, limits.reconnectDelayMsMin);
+    }
+    return null;
   }
 
   /** Dials new peers, and closes the links of those that are missing in `peers`. */
@@ -204,6 +226,14 @@ export class Links {
       if (refusal !== null) refusals.set(peer, refusal);
     }
     return refusals;
+  }
+
+  /** What a peer says that has seen another copy of this node's data directory run; else null. */
+  get copyRefusal(): string | null {
+    for (const [peer, { refusal }] of this.#outgoing) {
+      if (refusal !== null && isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
+    }
+    return null;
   }
 
   /**

@@ -4,8 +4,8 @@
  * on, so it is refused.
  *
  * Invariant P2: while this process runs, a peer keeps its data directory, and its boot counter
- * never decreases. After a restart the membership in the log, which `refuse` checks, gives the same
- * protection.
+ * rises with each of its processes. After a restart the membership in the log, which `refuse` checks,
+ * still protects the data directory.
  */
 
 import { bytesEqual, hex } from "../base/mod.ts";
@@ -16,6 +16,17 @@ import type { Greeting } from "./handshake.ts";
  * Why `id` with the data directory `directory` (in hex) is not a member; null when it may be one.
  */
 export type Refuse = (id: NodeId, directory: string) => string | null;
+
+const COPY_REFUSAL = / was at start \d+ of its data directory before| already runs in another process/;
+
+export function cloneRefusal(peer: NodeId): string {
+  return `${peer} already runs in another process, on a copy of its data directory`;
+}
+
+/** Whether a peer has refused this node because another copy of its data directory has run. */
+export function isCopyRefusal(reason: string): boolean {
+  return COPY_REFUSAL.test(reason);
+}
 
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
@@ -46,12 +57,18 @@ export class PeerIdentities {
       if (!bytesEqual(seen.directory, directory)) {
         return `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`;
       }
-      if (boot < seen.boot) {
+      if (boot <= seen.boot && !isSameProcess(seen, greeting)) {
         return `${from} was at start ${seen.boot} of its data directory before, now at ${boot}`;
       }
     }
     this.#seen.set(from, greeting);
     return null;
+  }
+
+  /** Whether `greeting` is from a later start of the data directory that was seen last. */
+  isLaterStart({ from, directory, boot }: Greeting): boolean {
+    const seen = this.#seen.get(from);
+    return seen !== undefined && bytesEqual(seen.directory, directory) && boot > seen.boot;
   }
 
   isMember({ from, directory }: Greeting): boolean {
@@ -68,4 +85,8 @@ export class PeerIdentities {
     const directory = this.directoryOf(peer);
     return directory !== undefined && this.#refuse(peer, directory) !== null;
   }
+}
+
+function isSameProcess(one: Greeting, other: Greeting): boolean {
+  return one.boot === other.boot && (one.process ?? other.process) === (other.process ?? one.process);
 }

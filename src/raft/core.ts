@@ -114,6 +114,8 @@ export class Core {
   isFull = false;
   /** Why this node has stopped for good. From then on it ignores all input. */
   halted: string | null = null;
+  /** It has stopped because its log cannot be trusted, which a restart does not change. */
+  isDamaged = false;
   /** Messages ignored because they were stale, misdirected or malformed. */
   ignored = 0;
   /**
@@ -294,6 +296,11 @@ export class Core {
 
   halt(reason: string): void {
     this.halted ??= reason;
+  }
+
+  haltDamaged(reason: string): void {
+    this.halt(reason);
+    this.isDamaged = true;
   }
 
   // --- Hard state -------------------------------------------------------------------------------

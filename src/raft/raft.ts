@@ -116,7 +116,8 @@ export class Raft {
       return;
     }
     if (claimsLeadership(message) && core.role === "leader") {
-      core.halt(`both ${core.id} and ${message.from} lead in term ${core.term}`);
+      // The two logs may have different entries at one position, which no comparison would find.
+      core.haltDamaged(`both ${core.id} and ${message.from} lead in term ${core.term}`);
       return;
     }
     this.#dispatch(message);
@@ -316,6 +317,11 @@ export class Raft {
   /** Whether the committed membership is still founding (R12). */
   get isFounding(): boolean {
     return isFounding(this.committedMembership);
+  }
+
+  /** Whether it has halted because its log cannot be trusted. The node must then never vote again. */
+  get isDamaged(): boolean {
+    return this.#core.isDamaged;
   }
 
   /** Whether a write is not durable yet. */

@@ -306,7 +306,7 @@ export function onHeartbeat(core: Core, message: Heartbeat): void {
   core.heardLeader(message.from);
   if (message.commit > core.log.last.index) {
     // The leader sends at most what this node has acknowledged in this term.
-    core.halt(
+    core.haltDamaged(
       `this node has acknowledged entries up to ${message.commit} to the leader ${message.from}, ` +
         `but its log ends at ${core.log.last.index}: acknowledged entries were lost here`,
     );

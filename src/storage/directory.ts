@@ -10,6 +10,7 @@ import { attempt, attemptAsync, type StorageError, storageError } from "./errors
 import { frameBytes } from "./frame.ts";
 import { clusterOf, identityPath, readIdentity, renewIdentity, writeIdentity } from "./identity.ts";
 import { emptyLog, initialise, joiningPath, lockDirectory, makeFolders } from "./initialise.ts";
+import { checkNotHalted } from "./notes.ts";
 import {
   type Decision,
   type FoundLog,
@@ -78,6 +79,8 @@ async function openLocked(options: OpenOptions): Promise<Result<Opened, StorageE
     const initialised = await attemptAsync(() => initialise(options, emptyLog(bootstrap)));
     if (!initialised.ok) return initialised;
   }
+  const mayRun = checkNotHalted(options);
+  if (!mayRun.ok) return mayRun;
   const before = readIdentity(options.disk, options.hash, identityPath(options.path));
   if (!before.ok) return before;
   assert(before.value !== undefined, "an initialised directory has an identity");

@@ -14,6 +14,8 @@ export type StorageErrorCode =
   | "used"
   /** A join was interrupted. */
   | "joining"
+  /** The node has found out that it must not run again. */
+  | "halted"
   /** Durable data has changed. */
   | "corrupt"
   /** A required file does not exist. */
@@ -50,6 +52,7 @@ const REMEDIES: Record<StorageErrorCode, string> = {
   foreign: "Point this node at its own data directory, or correct the cluster or the identity.",
   used: "Choose a new data directory, or move this one aside; nothing in it was changed.",
   joining: 'Repeat "keva join", or delete the data directory.',
+  halted: "See docs/runbooks.md, “A node has stopped for good”.",
   corrupt: RESTORE_FROM_PEERS,
   missing: RESTORE_FROM_PEERS,
   version: "Start the version of Keva that wrote this directory, or a newer one.",

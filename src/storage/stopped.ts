@@ -4,6 +4,7 @@ import { err, ok, type Result } from "../base/mod.ts";
 import type { Recovered } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
+import { readNote } from "./notes.ts";
 import { type DirectoryPlace, recoverContent } from "./recovery.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
@@ -11,6 +12,8 @@ export type StoppedDirectory = {
   readonly identity: Identity;
   readonly recovered: Recovered;
   readonly snapshots: SnapshotStore;
+  /** Why its node has stopped for good; undefined if it has not. */
+  readonly halted: string | undefined;
   /** Until then, no node can start on the directory. */
   release(): void;
 };
@@ -44,5 +47,6 @@ function readStopped(
   const found = recoverContent(place, identity.value);
   if (!found.ok) return found;
   const { state, snapshots } = found.value;
-  return ok({ identity: identity.value, recovered: state.recovered, snapshots });
+  const halted = readNote(place, "halted");
+  return ok({ identity: identity.value, recovered: state.recovered, snapshots, halted });
 }

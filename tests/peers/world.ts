@@ -91,6 +91,7 @@ export class World {
       onCall: ({ body }) => Promise.resolve(body),
       refuse,
       onMessage: (from, message) => void heard.push({ from, message }),
+      answers: () => Promise.resolve(false),
       onUp: (peer) => void events.push(`up ${peer}`),
       onDown: (peer) => void events.push(`down ${peer}`),
     });

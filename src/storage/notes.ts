@@ -1,0 +1,58 @@
+/**
+ * Notes that a node leaves in its data directory for its next start. Only the name of such a file
+ * counts, so that it also works on a full disk. Its text is for the operator.
+ */
+
+import { err, ok, printableText, type Result, utf8 } from "../base/mod.ts";
+import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import type { OpenOptions } from "./types.ts";
+
+type Place = Pick<OpenOptions, "disk" | "path">;
+
+/** `halted`: the node must not run again. `diverged`: its state differs from that of a majority. */
+export const NOTES = ["halted", "diverged"] as const;
+export type Note = typeof NOTES[number];
+
+const NOTE_BYTES_MAX = 4096;
+
+/** Undefined if there is no such note; empty if it has no text. */
+export function readNote({ disk, path }: Place, note: Note): string | undefined {
+  const read = attempt(() => disk.read(`${path}/${note}`, NOTE_BYTES_MAX));
+  if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
+  return read.error.code === "missing" ? undefined : "";
+}
+
+/** The file exists when this returns, so that the end of the process cannot prevent it. */
+export function writeNote(
+  { disk, path }: Place,
+  note: Note,
+  text: string,
+): Promise<Result<void, StorageError>> {
+  return attemptAsync(async () => {
+    const name = `${path}/${note}`;
+    if (disk.exists(name)) return;
+    const file = attempt(() => disk.open(name, "create"));
+    if (file.ok) {
+      attempt(() => file.value.writeAt(0, utf8(`${text}\n`)));
+      await attemptAsync(() => file.value.sync());
+      file.value.close();
+    } else if (note === "halted") {
+      // Without space or a free descriptor, a file can still be renamed. No start needs this one.
+      disk.rename(`${path}/LOCK`, name);
+    } else return;
+    await disk.syncDirectory(path);
+  });
+}
+
+/** If this fails or is lost, the note only makes the next start more careful than necessary. */
+export function removeNote({ disk, path }: Place, note: Note): void {
+  attempt(() => disk.remove(`${path}/${note}`));
+}
+
+/** Refuses a directory whose node has halted for good. */
+export function checkNotHalted(place: Place): Result<void, StorageError> {
+  const text = readNote(place, "halted");
+  if (text === undefined) return ok();
+  const reason = `this node has stopped for good${text === "" ? "" : `: ${text}`}`;
+  return err(storageError("halted", `${place.path}/halted`, reason));
+}
