@@ -44,7 +44,11 @@ export function rowsOf(rules: readonly Rule[]): Row[] {
   return rules.flatMap((rule) => {
     if (rule.kind === "role") return [];
     const { subject, prefix, actions, effect } = rule;
-    return actions.map((action): Row => [subject, prefix, action, effect]);
+    // Administrative commands look at the cluster before they change it.
+    const implied = effect === "allow" && actions.includes("admin") ? ["inspect" as const] : [];
+    return [...new Set([...actions, ...implied])].map((
+      action,
+    ): Row => [subject, prefix, action, effect]);
   });
 }
 

@@ -7,6 +7,7 @@
  * nor a role as a name. May import: base.
  */
 
+export { rowsOf } from "./casbin.ts";
 export { loadRuleEvaluator, type RuleEvaluator } from "./casbin.ts";
 export { type Bound, sameBounds } from "./key_range_permissions.ts";
 export { type CallerNames, Permissions } from "./permissions.ts";

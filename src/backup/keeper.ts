@@ -132,10 +132,13 @@ export class Keeper {
     const { plan: { store }, log } = this.#options;
     if (files.length === 0 || this.#hasReportedOthers) return;
     this.#hasReportedOthers = true;
-    log.warn("backups of another or an unknown owner are kept; delete them when nobody needs them", {
-      count: files.length,
-      example: pathIn(store, files[0] as string),
-    });
+    log.warn(
+      "backups of another or an unknown owner are kept; delete them when nobody needs them",
+      {
+        count: files.length,
+        example: pathIn(store, files[0] as string),
+      },
+    );
   }
 
   /** Reads the file every time, because it may have been damaged since it was last read. */

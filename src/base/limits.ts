@@ -78,6 +78,11 @@ export const limits = {
 
   /** Nodes of one cluster. More: the configuration or the new node is refused. */
   nodesMax: 100,
+  /**
+   * An administrative request without a stamp that may have waited longer in this node, and so may
+   * have been given up: 503, effect none.
+   */
+  adminWaitMsMax: 1_000,
   /** How long an invitation is valid, in cluster time. */
   invitationMs: 15 * 60 * 1000,
   /** Invitations that are remembered, also used and expired ones. More: the oldest is forgotten. */

@@ -11,7 +11,7 @@ import { bytesParameter, keyTarget } from "./key_target.ts";
 import { list } from "./list.ts";
 import { watchMembers } from "./members.ts";
 import { Nodes } from "./nodes.ts";
-import { type Answer, type Fetch, type Request, Transport } from "./transport.ts";
+import { type Answer, type Fetch, type Request, Stamp, Transport } from "./transport.ts";
 import type {
   BackupStream,
   Bytes,
@@ -308,13 +308,14 @@ export class KevaClient {
     options: CallOptions = {},
   ): Promise<NewToken> {
     const sent = jsonRequest({ name, roles });
-    const request = { method: "POST", target: "/v1/tokens", ...sent } as const;
+    const request = { method: "POST", target: "/v1/tokens", ...sent, asOf: new Stamp() } as const;
     return json(await this.#send(request, options)) as unknown as NewToken;
   }
 
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
     const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
-    return json(await this.#send({ method: "DELETE", target }, options)) as unknown as TokenChange;
+    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
+    return json(await this.#send(request, options)) as unknown as TokenChange;
   }
 
   /** All rules that apply on the node that answers. */
@@ -330,13 +331,20 @@ export class KevaClient {
       ...sent.headers,
       ...options.keepAdmin === true && { "keva-keep-admin": "true" },
     };
-    const request = { method: "POST", target: "/v1/policy", ...sent, headers } as const;
+    const request = {
+      method: "POST",
+      target: "/v1/policy",
+      ...sent,
+      headers,
+      asOf: new Stamp(),
+    } as const;
     return json(await this.#send(request, options)) as unknown as PolicyChange;
   }
 
   async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    return json(await this.#send({ method: "DELETE", target }, options)) as unknown as PolicyChange;
+    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
+    return json(await this.#send(request, options)) as unknown as PolicyChange;
   }
 
   /** Whether the policy allows an action, and which rule decides. */
@@ -360,7 +368,13 @@ export class KevaClient {
     options: CallOptions,
   ): Promise<T> {
     const named = withParameters(target, { name: encodeURIComponent(name) });
-    const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
+    const request = {
+      method,
+      target: named,
+      sendsTimeout: true,
+      isRepeatable: true,
+      asOf: new Stamp(),
+    };
     return json(await this.#send(request, options)) as T;
   }
 

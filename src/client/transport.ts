@@ -31,11 +31,23 @@ export type Request = {
   readonly idempotencyKey?: string | null;
   /** A change that does no harm if it happens twice. */
   readonly isRepeatable?: boolean;
+  /**
+   * For an administrative change. The first node answers with a stamp of the present, which all
+   * later attempts carry, so that one that arrives late changes nothing that is newer.
+   */
+  readonly asOf?: Stamp;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 };
+
+export class Stamp {
+  /** Nodes of earlier versions ignore it, and make the change at once. */
+  text = "now";
+}
+
+const AS_OF = "keva-as-of";
 
 export type Answer = {
   /** The node that answered. */
@@ -112,7 +124,8 @@ export class Transport {
   }
 
   #fields(request: Request): Record<string, string> {
-    return { ...request.headers, ...this.#credentials, ...keyField(request) };
+    const asOf = request.asOf && { [AS_OF]: request.asOf.text };
+    return { ...request.headers, ...this.#credentials, ...keyField(request), ...asOf };
   }
 
   /** Tries all endpoints again and again until one answers or the deadline is reached. */
@@ -191,6 +204,12 @@ export class Transport {
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
       });
       noteAnswer(call, endpoint);
+      const stamp = response.status === 412 ? response.headers.get(AS_OF) : null;
+      if (request.asOf !== undefined && stamp !== null) {
+        await response.arrayBuffer();
+        request.asOf.text = stamp;
+        return await this.#attempt(endpoint, request, deadline, receive);
+      }
       if (!response.ok) return await errorOf(response, isWrite);
       return await receive(endpoint, response, deadline);
     } catch (cause) {

@@ -149,7 +149,7 @@ export class ReplicatedData {
     invariant("S2", this.applied === 0 && this.size === 0, () => "restoring into a used state");
     this.applied = applied;
     this.timeMs = timeMs;
-    this.records.version = applied;
+    this.records.version = this.records.deletedAt = applied;
   }
 
   /** Sets the expiry time of a loaded item. False when the item is missing or already has one. */

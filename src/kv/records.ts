@@ -26,6 +26,8 @@ export type RecordName = { readonly of: RecordKind; readonly name: string };
 export class Records {
   /** The index of the last change. */
   version = 0;
+  /** No record was deleted after this index. */
+  deletedAt = 0;
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
   readonly #records = new Map<string, StateRecord>();
@@ -77,7 +79,7 @@ export class Records {
 
   delete(kind: RecordKind, name: string, index: number): boolean {
     const existed = this.#remove(keyOf(kind, name));
-    if (existed) this.version = index;
+    if (existed) this.version = this.deletedAt = index;
     return existed;
   }
 

@@ -130,6 +130,11 @@ export class KvState {
     return this.#data.records.version;
   }
 
+  /** No record was deleted after this index. It may differ between nodes. */
+  get recordDeletedAt(): number {
+    return this.#data.records.deletedAt;
+  }
+
   /** The outcome of the request `name`; undefined when it was not applied or is forgotten. */
   request(name: string): { readonly outcome: FirstOutcome; readonly timeMs: number } | undefined {
     const kept = this.#data.requests.get(utf8(name));

@@ -27,6 +27,9 @@ import {
 /** The first level with an address book. */
 export const BOOK_LEVEL = 2;
 
+/** The first level at which invitations have authors, and a cluster knows its predecessor. */
+export const ORIGIN_LEVEL = 3;
+
 const HEAD = { of: "setting", name: "members" } as const;
 
 export type StoredInvitation = {
@@ -38,6 +41,8 @@ export type StoredInvitation = {
   /** The public key that belongs to its secret; none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly usedBy: { readonly directory: string; readonly host: string } | null;
+  /** The record of the token that has made it. Without that record, it counts as withdrawn. */
+  readonly author?: { readonly name: string; readonly revision: number };
 };
 
 export type StoredBook = Book & {
@@ -46,7 +51,7 @@ export type StoredBook = Book & {
   /** The latest removed members, oldest first, with the revisions of their removals. */
   readonly removed: readonly (BookEntry & { readonly revision: number })[];
   /** Oldest first. Used and expired ones stay for a while, so that a refusal can say why. */
-  readonly invitations: readonly StoredInvitation[];
+  readonly invitations: readonly (StoredInvitation & { readonly revision: number })[];
 };
 
 /** New or changed parts of a book. */
@@ -68,9 +73,24 @@ export function storedBook(state: RecordSource, cluster: string): StoredBook | n
     revision: record.revision,
     entries: all.filter(({ goal }) => goal !== "removed").sort((a, b) => a.id < b.id ? -1 : 1),
     removed: all.filter(({ goal }) => goal === "removed"),
-    invitations: oldestFirst(state.records("invitation"))
-      .map((one) => ({ hash: one.name, ...bodyOf(one, readInvitation) })),
+    invitations: oldestFirst(state.records("invitation")).map((one) => {
+      const { author, ...body } = bodyOf(one, readInvitation);
+      const isRevoked = author && state.record("token", author.name)?.revision !== author.revision;
+      const rest = isRevoked ? { expiresMs: 0 } : author && { author };
+      return { hash: one.name, revision: one.revision, ...body, ...rest };
+    }),
   };
+}
+
+/** Whether `name` was invited, has joined, or has lost its invitation after `revision`. */
+export function hasChangedSince(
+  { invitations }: StoredBook,
+  name: NodeId,
+  revision: number,
+): boolean {
+  const later = invitations.filter((one) => one.revision > revision);
+  const mayBeForgotten = later.length >= limits.invitationsMax;
+  return mayBeForgotten || later.some((one) => one.name === name);
 }
 
 /**
@@ -112,7 +132,10 @@ export function changeCommand(book: StoredBook, change: BookChange): Write {
     const body = invitationBody(invitation);
     mutations.push({ kind: "setRecord", of: "invitation", name: invitation.hash, body });
   }
-  return { checks: [{ kind: "record", ...HEAD, revision: book.revision }], mutations };
+  const authors = invitations.flatMap(({ author }) =>
+    author === undefined ? [] : [{ kind: "record", of: "token", ...author } as const]
+  );
+  return { checks: [{ kind: "record", ...HEAD, revision: book.revision }, ...authors], mutations };
 }
 
 /** The invitations that can still be used at `nowMs`. */
@@ -125,10 +148,11 @@ export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
   return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
 }
 
-function invitationBody({ name, expiresMs, keys, usedBy }: StoredInvitation): Uint8Array {
+function invitationBody({ name, expiresMs, keys, usedBy, author }: StoredInvitation): Uint8Array {
   const writer = writeKeys(new ByteWriter().text(name).u64(expiresMs), keys);
   writer.u8(Number(usedBy !== null));
   if (usedBy !== null) writer.text(usedBy.directory).text(usedBy.host);
+  if (author !== undefined) writer.text(author.name).u64(author.revision);
   return writer.finish();
 }
 
@@ -138,6 +162,7 @@ function readInvitation(reader: ByteReader): Omit<StoredInvitation, "hash"> {
     expiresMs: reader.u64(),
     keys: readKeys(reader),
     usedBy: reader.flag() ? { directory: reader.text(), host: reader.text() } : null,
+    ...reader.remaining > 0 && { author: { name: reader.text(), revision: reader.u64() } },
   };
 }
 

@@ -75,7 +75,9 @@ export class Digests {
     if (note === undefined) return;
     const index = Number.parseInt(note) || 0;
     this.#wrong = { index, at: options.clock.now(), isReplaced: false };
-    options.log.warn("the data of this node was wrong before its start, and is replaced", { index });
+    options.log.warn("the data of this node was wrong before its start, and is replaced", {
+      index,
+    });
   }
 
   /** The index at which a majority had another state than this node; null: its state is right. */

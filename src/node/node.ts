@@ -52,6 +52,7 @@ import { Digests } from "./digests.ts";
 import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
 import { FullDisk, UNREQUESTED } from "./full_disk.ts";
+import { Hangs } from "./hangs.ts";
 import type { ClusterLevel } from "./cluster_level.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import { Members } from "./members/members.ts";
@@ -112,6 +113,7 @@ export class Node implements Replica {
   readonly #backups: Backups | undefined;
   readonly #digests: Digests;
   readonly #memory: MemoryReturn;
+  readonly #hangs: Hangs;
   readonly #ticker: Timer;
 
   #turnScheduled = false;
@@ -292,6 +294,7 @@ export class Node implements Replica {
       execute: (command, deadlineAt) => this.execute(command, deadlineAt),
     });
     this.#memory = new MemoryReturn(options.ports);
+    this.#hangs = new Hangs(clock, tickMs);
     directory.forgetRecovered();
     this.#ticker = clock.every(tickMs, () => this.#tick());
     this.#schedule();
@@ -390,6 +393,14 @@ export class Node implements Replica {
 
   get hasJoined(): boolean {
     return this.#book.hasJoined;
+  }
+
+  get origin(): string | null {
+    return this.#members.origin;
+  }
+
+  get hasHung(): boolean {
+    return this.#hangs.isRecent;
   }
 
   memberList(): MemberList {
@@ -593,7 +604,10 @@ export class Node implements Replica {
     this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
       if (written.ok) return;
       const fields = { reason: written.error.reason };
-      log.error("the data directory was not marked as halted; do not start this node again", fields);
+      log.error(
+        "the data directory was not marked as halted; do not start this node again",
+        fields,
+      );
     });
     this.#halt(reason, { isPermanent: true });
   }
@@ -643,6 +657,7 @@ export class Node implements Replica {
   #tick(): void {
     const now = this.#options.ports.clock.now();
     this.#collector.ticked(now);
+    this.#hangs.tick();
     const { copyRefusal } = this.#links;
     if (copyRefusal !== null) return this.#haltDamaged(copyRefusal);
     this.#input(() => this.#raft.tick());

@@ -111,7 +111,8 @@ export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery
   const { voters } = latestMembership(best);
   const missing = voters.filter(({ id, directory }) =>
     !opened.some((one) =>
- one.node.id === id && !one.node.isHalted && (directory === "" || directory === one.id))
+      one.node.id === id && !one.node.isHalted && (directory === "" || directory === one.id)
+    )
   );
   const found = opened.map(({ node }) => node).sort(({ last: a }, { last: b }) =>
     Number(isAhead(b, a)) - Number(isAhead(a, b))

@@ -57,6 +57,10 @@ export interface Replica {
   readonly id: NodeId;
   /** This node was invited, and is none of the founders. */
   readonly hasJoined: boolean;
+  /** The identity of its cluster. Null while that is being founded. */
+  readonly origin: string | null;
+  /** The process did not run until a moment ago, so requests that arrive now may be old. */
+  readonly hasHung: boolean;
   /**
    * Replicates and applies a command, and returns its outcome. `deadlineAt` is a time of
    * `Clock.now()`. Never rejects. The bytes in `command` must not change until the promise has
@@ -124,12 +128,20 @@ export type MemberList = {
   readonly invitations: readonly { readonly name: NodeId; readonly expiresMs: number }[];
 };
 
+export type MemberTerms = {
+  readonly deadlineAt: number;
+  /** Members and invitations that are newer than this revision are left alone. */
+  readonly asOf: number;
+  /** The name of the caller's token. An invitation ends when that is revoked. */
+  readonly author: string | null;
+};
+
 export interface MemberOperations {
-  invite(name: NodeId, deadlineAt: number): MemberAnswer<Invited>;
+  invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited>;
   /** Removes a member, or withdraws the invitation for this name. */
-  remove(name: NodeId, deadlineAt: number): MemberAnswer<Removed>;
+  remove(name: NodeId, terms: MemberTerms): MemberAnswer<Removed>;
   /** Removes a member that is down, and invites a node with the same name. */
-  replace(name: NodeId, deadlineAt: number): MemberAnswer<Invited & Removed>;
+  replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removed>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
 }
@@ -141,6 +153,7 @@ export type MemberError = Omit<Failure, "code"> & {
     | FailureCode
     | "memberUnknown"
     | "memberRefused"
+    | "outdated"
     | "upgradeIncomplete"
     | "recordsFull";
 };

@@ -112,7 +112,9 @@ export class Links {
     const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 2;
     const hasRival = () => this.#identities.isLaterStart(greeting) && this.isConnected(from);
     while (hasRival()) {
-      if (clock.now() >= giveUpAt) return `the links to an earlier process of ${from} are still open`;
+      if (clock.now() >= giveUpAt) {
+        return `the links to an earlier process of ${from} are still open`;
+      }
       if (await answers(from) && hasRival()) return cloneRefusal(from);
       if (hasRival()) await sleep(clock, limits.reconnectDelayMsMin);
     }

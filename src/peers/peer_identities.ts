@@ -17,7 +17,8 @@ import type { Greeting } from "./handshake.ts";
  */
 export type Refuse = (id: NodeId, directory: string) => string | null;
 
-const COPY_REFUSAL = / was at start \d+ of its data directory before| already runs in another process/;
+const COPY_REFUSAL =
+  / was at start \d+ of its data directory before| already runs in another process/;
 
 export function cloneRefusal(peer: NodeId): string {
   return `${peer} already runs in another process, on a copy of its data directory`;
@@ -88,5 +89,6 @@ export class PeerIdentities {
 }
 
 function isSameProcess(one: Greeting, other: Greeting): boolean {
-  return one.boot === other.boot && (one.process ?? other.process) === (other.process ?? one.process);
+  return one.boot === other.boot &&
+    (one.process ?? other.process) === (other.process ?? one.process);
 }

@@ -73,6 +73,7 @@ function serviceOf(
   return new Service({
     replica: node,
     clock: ports.clock,
+    log,
     valueBytesMax,
     requestTimeoutMs,
     keyRing,

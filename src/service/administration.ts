@@ -3,6 +3,7 @@
 import { assert, type Clock, err, ok, printableText, type Result } from "../base/mod.ts";
 import type { Backup, NodeMetrics, NodeStatus, Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
+import type { AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
 import type { KeyRing, KeysView } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
@@ -22,6 +23,7 @@ export type AdministrationOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly access: Access;
+  readonly gate: AdminGate;
   /** Absent: nodes do not authenticate each other. */
   readonly keyRing?: KeyRing | undefined;
   /** Absent: the routes for tokens must not be called. */
@@ -56,49 +58,55 @@ export class Administration {
 
   /** The state after all writes that were acknowledged before the call. It must be closed. */
   async backup(caller: Caller): Answer<Backup> {
-    const { access, replica, deadline } = this.#options;
-    const refuse = () => access.refuse(caller, "admin");
+    const { access, gate, replica, deadline } = this.#options;
     // Asked again, because rules may have changed meanwhile.
-    const refused = refuse() ?? await linearize(replica, deadline()) ?? refuse();
+    const refused = gate.admit(caller, { action: "backup" }) ??
+      await linearize(replica, deadline()) ?? access.refuse(caller, "admin");
     if (refused !== null) return err(refused);
     const backup = replica.backup();
     return backup.ok ? backup : err(readFailure(backup.error));
   }
 
   /** Gives the cluster the level of the new version. Its nodes cannot go back afterwards. */
-  async finishUpgrade(caller: Caller): Answer<FinishedUpgrade> {
-    const { access, deadline } = this.#options;
-    const refused = access.refuse(caller, "admin");
-    return refused === null ? await finishUpgrade(this.#options, deadline()) : err(refused);
+  finishUpgrade(caller: Caller): Answer<FinishedUpgrade> {
+    const { gate, deadline } = this.#options;
+    const action = { action: "upgrade finish" };
+    return gate.run(caller, action, () => finishUpgrade(this.#options, deadline()));
   }
 
   /**
    * Prepares this node for being stopped. `node` is its name, so that a wrong address drains no other
    * node.
    */
-  async drain(caller: Caller, node: string, options: RequestOptions = {}): Answer<DrainView> {
-    const { replica, deadline } = this.#options;
-    const refused = this.#refuseToManage(caller, node);
-    if (refused !== null) return err(refused);
-    const complete = await replica.drain(deadline(options));
-    return complete.ok
-      ? ok({ node, complete: complete.value })
-      : err(refusal("nodeNeeded", complete.error));
+  drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainView> {
+    const { replica, gate, deadline } = this.#options;
+    return gate.changeNode(caller, { action: "drain", subject: node, ...options }, async () => {
+      if (node !== replica.id) return this.#elsewhere(node);
+      const complete = await replica.drain(deadline(options));
+      return complete.ok
+        ? ok({ node, complete: complete.value })
+        : err(refusal("nodeNeeded", complete.error));
+    });
   }
 
   /** Returns a drained node to service. */
-  async endDrain(caller: Caller, node: string): Answer<{ readonly node: string }> {
-    const refused = this.#refuseToManage(caller, node);
-    if (refused !== null) return err(refused);
-    await this.#options.replica.endDrain();
-    return ok({ node });
+  endDrain(
+    caller: Caller,
+    node: string,
+    options: AdminOptions = {},
+  ): Answer<{ readonly node: string }> {
+    const { replica, gate } = this.#options;
+    const request = { action: "drain --undo", subject: node, ...options };
+    return gate.changeNode(caller, request, async () => {
+      if (node !== replica.id) return this.#elsewhere(node);
+      await replica.endDrain();
+      return ok({ node });
+    });
   }
 
-  #refuseToManage(caller: Caller, node: string): ServiceError | null {
-    const { access, replica } = this.#options;
-    const refused = access.refuse(caller, "admin");
-    if (refused !== null || node === replica.id) return refused;
-    return refusal("nodeElsewhere", `This is ${replica.id}, not ${printableText(node)}.`);
+  #elsewhere(node: string): Result<never, ServiceError> {
+    const { id } = this.#options.replica;
+    return err(refusal("nodeElsewhere", `This is ${id}, not ${printableText(node)}.`));
   }
 
   keys(caller: Caller): Result<KeysView, ServiceError> {
@@ -107,8 +115,8 @@ export class Administration {
   }
 
   async reloadKeys(caller: Caller): Promise<Result<void, ServiceError>> {
-    const { access, keyRing } = this.#options;
-    const refused = access.refuse(caller, "admin");
+    const { gate, keyRing } = this.#options;
+    const refused = gate.admit(caller, { action: "keys reload" });
     if (refused !== null) return err(refused);
     return await keyRing?.reload() ??
       err(refusal("keysAbsent", "The nodes have no keys to reload."));
@@ -123,22 +131,17 @@ export class Administration {
   createToken(
     caller: Caller,
     request: { readonly name: string; readonly roles: readonly string[] },
+    options: AdminOptions = {},
   ): Answer<NewToken> {
-    const { tokens } = this.#options;
-    return this.#administer(
-      caller,
-      tokens,
-      (tokens, until) => tokens.create(caller, request, until),
-    );
+    const { gate, tokens } = this.#options;
+    const action = { action: "token create", ...options };
+    return gate.change(caller, action, (terms) => given(tokens).create(caller, request, terms));
   }
 
-  revokeToken(caller: Caller, nameOrId: string): Answer<TokenChange> {
-    const { tokens } = this.#options;
-    return this.#administer(
-      caller,
-      tokens,
-      (tokens, until) => tokens.revoke(caller, nameOrId, until),
-    );
+  revokeToken(caller: Caller, nameOrId: string, options: AdminOptions = {}): Answer<TokenChange> {
+    const { gate, tokens } = this.#options;
+    const action = { action: "token revoke", ...options };
+    return gate.change(caller, action, (terms) => given(tokens).revoke(caller, nameOrId, terms));
   }
 
   listPolicy(caller: Caller): Answer<PolicyView> {
@@ -147,22 +150,24 @@ export class Administration {
   }
 
   /** `rule` in the form in which `listPolicy` returns it. */
-  addPolicy(caller: Caller, rule: string, options: PolicyAddOptions = {}): Answer<PolicyChange> {
-    const { policies } = this.#options;
-    return this.#administer(
+  addPolicy(
+    caller: Caller,
+    rule: string,
+    options: PolicyAddOptions & AdminOptions = {},
+  ): Answer<PolicyChange> {
+    const { gate, policies } = this.#options;
+    const action = { action: "policy add", ...options };
+    return gate.change(
       caller,
-      policies,
-      (policies, until) => policies.add(caller, rule, until, options),
+      action,
+      (terms) => given(policies).add(caller, rule, terms, options),
     );
   }
 
-  removePolicy(caller: Caller, rule: string): Answer<PolicyChange> {
-    const { policies } = this.#options;
-    return this.#administer(
-      caller,
-      policies,
-      (policies, until) => policies.remove(caller, rule, until),
-    );
+  removePolicy(caller: Caller, rule: string, options: AdminOptions = {}): Answer<PolicyChange> {
+    const { gate, policies } = this.#options;
+    const action = { action: "policy remove", ...options };
+    return gate.change(caller, action, (terms) => given(policies).remove(caller, rule, terms));
   }
 
   testPolicy(caller: Caller, question: PolicyQuestion): Answer<PolicyVerdict> {
@@ -182,7 +187,11 @@ export class Administration {
   ): Answer<T> {
     const refused = this.#options.access.refuse(caller, "admin");
     if (refused !== null) return err(refused);
-    assert(part !== undefined, "the service was started with what a request administers");
-    return await run(part, this.#options.deadline());
+    return await run(given(part), this.#options.deadline());
   }
+}
+
+function given<P>(part: P | undefined): P {
+  assert(part !== undefined, "the service was started with what a request administers");
+  return part;
 }

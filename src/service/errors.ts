@@ -42,6 +42,7 @@ export const retryAfterSeconds = {
   nodeElsewhere: null,
   memberUnknown: null,
   memberRefused: null,
+  outdated: null,
 
   // The request is valid, but this node or the cluster could not serve it.
   policyLoading: 1,
@@ -73,6 +74,8 @@ export type ServiceError = {
   readonly revision?: Revision;
   /** The request was sent before with the same idempotency key, and this was the answer then. */
   readonly replayed?: true;
+  /** With `outdated`: the stamp of the present, with which the request can be sent again. */
+  readonly asOf?: string;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;
 };

@@ -13,8 +13,16 @@ import {
   servesClients,
 } from "../base/mod.ts";
 import { type MemberEvent, memberEvents } from "../members/mod.ts";
-import type { Invited, MemberAnswer, MemberList, Removed, Replica } from "../node/mod.ts";
+import type {
+  Invited,
+  MemberAnswer,
+  MemberList,
+  MemberTerms,
+  Removed,
+  Replica,
+} from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
+import type { AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
 import type { ClusterView, RequestOptions } from "./types.ts";
 
@@ -23,15 +31,18 @@ export type MemberServiceOptions = {
   readonly clock: Clock;
   readonly access: Access;
   readonly clusterView: () => Promise<ClusterView>;
+  readonly gate: AdminGate;
   readonly deadline: (options?: RequestOptions) => number;
 };
 
-export type MemberRequest = RequestOptions & { readonly name: string };
+export type MemberRequest = AdminOptions & { readonly name: string };
 
 /** The list, and what has happened since the one before. */
 export type MemberUpdate = MemberList & { readonly events: readonly MemberEvent[] };
 
 type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
+
+const NO_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
 
 export class MemberService {
   readonly #options: MemberServiceOptions;
@@ -90,39 +101,59 @@ export class MemberService {
   }
 
   invite(caller: Caller, request: MemberRequest): Answer<Invited> {
-    return this.#change(caller, request, (members, until) => members.invite(request.name, until));
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member invite" },
+      (terms) => members.invite(request.name, terms),
+    );
   }
 
   replace(caller: Caller, request: MemberRequest): Answer<Invited & Removed> {
-    return this.#change(caller, request, (members, until) => members.replace(request.name, until));
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member replace" },
+      (terms) => members.replace(request.name, terms),
+    );
   }
 
   remove(caller: Caller, request: MemberRequest): Answer<Removed> {
-    return this.#change(caller, request, (members, until) => members.remove(request.name, until));
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member remove" },
+      (terms) => members.remove(request.name, terms),
+    );
   }
 
+  /** It needs no stamp, because the member must answer at the address now. */
   async move(caller: Caller, request: MemberRequest & { readonly to: string }): Answer<MemberList> {
+    const { gate, replica, deadline } = this.#options;
     const to = parseLocation(request.to);
     if (!to.ok) return err(refusal("parameterInvalid", `The new address ${to.error}.`));
-    return await this.#change(caller, request, async (members, until) => {
-      const moved = await members.move(request.name, to.value, until);
-      return moved.ok ? ok(this.#options.replica.memberList()) : moved;
+    if (!isNodeName(request.name)) return NO_NAME;
+    return await gate.run(caller, { action: "member move", subject: request.name }, async () => {
+      const moved = await replica.memberOperations.move(request.name, to.value, deadline(request));
+      return moved.ok ? ok(replica.memberList()) : err(writeFailure(moved.error));
     });
   }
 
   async #change<T>(
     caller: Caller,
-    request: MemberRequest,
-    run: (members: Replica["memberOperations"], deadlineAt: number) => MemberAnswer<T>,
+    request: MemberRequest & { readonly action: string },
+    run: (terms: MemberTerms) => MemberAnswer<T>,
   ): Answer<T> {
-    const { access, replica, deadline } = this.#options;
-    const refused = access.refuse(caller, "admin");
-    if (refused !== null) return err(refused);
-    if (!isNodeName(request.name)) {
-      return err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
-    }
-    const answer = await run(replica.memberOperations, deadline(request));
-    return answer.ok ? answer : err(writeFailure(answer.error));
+    if (!isNodeName(request.name)) return NO_NAME;
+    const author = caller.token === undefined ? null : caller.name;
+    return await this.#options.gate.change(
+      caller,
+      { ...request, subject: request.name },
+      async (terms) => {
+        const answer = await run({ ...terms, author });
+        return answer.ok ? answer : err(writeFailure(answer.error));
+      },
+    );
   }
 }
 

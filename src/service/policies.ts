@@ -10,6 +10,7 @@ import {
   isName,
   parseRule,
   roleSubject,
+  rowsOf,
   type Rule,
   ruleText,
   type SourcedRule,
@@ -28,6 +29,7 @@ import {
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "./access.ts";
+import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import type { PolicyInForce } from "./policy_in_force.ts";
@@ -96,15 +98,14 @@ export class Policies {
   async add(
     caller: Caller,
     text: string,
-    deadlineAt: number,
+    { asOf, deadlineAt }: ChangeTerms,
     { keepAdmin = false }: PolicyAddOptions = {},
   ): Answer<PolicyChange> {
     const { replica, required, policy } = this.#options;
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
     if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
+    if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
     if (replica.state.records("policy").length >= limits.policyRulesMax) {
       return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
     }
@@ -112,7 +113,7 @@ export class Policies {
       return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
     }
     const name = this.#nameOf(rule.value);
-    return this.#change(caller, rule.value, {
+    return await this.#change(caller, rule.value, {
       event: "policy rule added",
       check: { kind: "record", of: "policy", name, revision: 0 },
       mutation: { kind: "setRecord", of: "policy", name, body: utf8(ruleText(rule.value)) },
@@ -120,17 +121,22 @@ export class Policies {
     }, deadlineAt);
   }
 
-  async remove(caller: Caller, text: string, deadlineAt: number): Answer<PolicyChange> {
+  async remove(
+    caller: Caller,
+    text: string,
+    { asOf, deadlineAt }: ChangeTerms,
+  ): Answer<PolicyChange> {
     const { replica } = this.#options;
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
     const name = this.#nameOf(rule.value);
     const found = replica.state.records("policy").find((record) => record.name === name);
     const missing = refusal("policyMissing", "The cluster has no such rule.");
     if (found === undefined) return err(missing);
-    return this.#change(caller, rule.value, {
+    if (found.revision > asOf) {
+      return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
+    }
+    return await this.#change(caller, rule.value, {
       event: "policy rule removed",
       check: { kind: "record", of: "policy", name, revision: found.revision },
       mutation: { kind: "deleteRecord", of: "policy", name },
@@ -211,7 +217,6 @@ function view({ rule, source }: SourcedRule): { rule: string; source: string } {
   return { rule: ruleText(rule), source };
 }
 
-function says(rule: Rule, [subject, prefix, action, effect]: readonly string[]): boolean {
-  return rule.kind === "permission" && rule.subject === subject && rule.prefix === prefix &&
-    rule.actions.some((one) => one === action) && rule.effect === effect;
+function says(rule: Rule, row: readonly string[]): boolean {
+  return rowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
 }

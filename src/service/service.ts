@@ -16,6 +16,7 @@ import {
 import type { Replica } from "../node/mod.ts";
 import type { Command, FirstOutcome, Mutation } from "../kv/mod.ts";
 import { type Access, type Caller, type Credentials, openAccess } from "./access.ts";
+import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import { Administration, type AdministrationOptions } from "./administration.ts";
 import { sharedClusterView } from "./cluster_view.ts";
 import { checksOf, conditionFailed } from "./conditions.ts";
@@ -65,14 +66,17 @@ import {
 
 type KeyMutation = Extract<Mutation, { key: Uint8Array }>;
 
-export type ServiceOptions = Omit<AdministrationOptions, "access" | "deadline" | "clusterView"> & {
-  readonly clock: Clock;
-  readonly valueBytesMax?: number;
-  /** For requests without a timeout of their own. */
-  readonly requestTimeoutMs?: number;
-  /** Absent: everybody may do everything. */
-  readonly access?: Access | undefined;
-};
+export type ServiceOptions =
+  & Omit<AdministrationOptions, "access" | "deadline" | "clusterView" | "gate">
+  & Pick<AdminGateOptions, "log">
+  & {
+    readonly clock: Clock;
+    readonly valueBytesMax?: number;
+    /** For requests without a timeout of their own. */
+    readonly requestTimeoutMs?: number;
+    /** Absent: everybody may do everything. */
+    readonly access?: Access | undefined;
+  };
 
 export class Service {
   readonly valueBytesMax: number;
@@ -100,8 +104,9 @@ export class Service {
       clusterView: sharedClusterView(options.replica),
       deadline: (options = {}) => this.#deadline(options),
     };
-    this.admin = new Administration(parts);
-    this.members = new MemberService(parts);
+    const gate = new AdminGate(parts);
+    this.admin = new Administration({ ...parts, gate });
+    this.members = new MemberService({ ...parts, gate });
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
     this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;

@@ -21,6 +21,7 @@ import { isName } from "../access/mod.ts";
 import type { Revision } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import type { Caller } from "./access.ts";
+import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
 import { type Answer, refusal } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import { changeRecord, type RecordChange, settled } from "./record_change.ts";
@@ -73,12 +74,13 @@ export class Tokens {
   async create(
     caller: Caller,
     request: { readonly name: string; readonly roles: readonly string[] },
-    deadlineAt: number,
+    { asOf, deadlineAt }: ChangeTerms,
   ): Answer<NewToken> {
     const { replica, clock, random, log } = this.#options;
     const { name, roles } = request;
     const invalid = whatIsWrong(name, roles);
     if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+    if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
     const id = newTokenId(random);
     const token = newTokenText(id, random);
     const createdAtMs = clock.wallTime();
@@ -97,16 +99,23 @@ export class Tokens {
     return ok({ ...view(name, check), ...await settled(this.#options, revision), token });
   }
 
-  async revoke(caller: Caller, nameOrId: string, deadlineAt: number): Answer<TokenChange> {
+  async revoke(
+    caller: Caller,
+    nameOrId: string,
+    { asOf, deadlineAt }: ChangeTerms,
+  ): Answer<TokenChange> {
     const { replica, log } = this.#options;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
     const tokens = storedTokens(replica);
     const found = tokens.find(({ name }) => name === nameOrId) ??
       tokens.find(({ check }) => check.id === nameOrId);
     const missing = () => err(refusal("tokenMissing", "No token has this name or id."));
     if (found === undefined) return missing();
     const { name, check: { id } } = found;
+    if (found.revision > asOf) {
+      return err(
+        refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
+      );
+    }
     const changed = await changeRecord(replica, {
       check: { kind: "record", of: "token", name, revision: found.revision },
       mutation: { kind: "deleteRecord", of: "token", name },

@@ -139,6 +139,8 @@ export class FakeReplica implements Replica {
     return Promise.resolve();
   }
 
+  origin = "0123456789abcdef";
+  hasHung = false;
   readonly memberChanges = new ChangeNotifier();
 
   memberList(): MemberList {

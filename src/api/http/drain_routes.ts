@@ -3,6 +3,7 @@
 import * as z from "zod";
 import { ok, type Result } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
+import { asOfHeader, asOfIn } from "./as_of.ts";
 import type { HttpError } from "./errors.ts";
 import { timeout, timeoutOf, wrong } from "./parameters.ts";
 import type { Request } from "./request.ts";
@@ -29,6 +30,7 @@ export const drainRoutes: readonly Route[] = [
       "other nodes have all data. Otherwise nothing changes. A restart returns the node to service.",
     permission: "admin",
     handle: drain,
+    headers: asOfHeader,
     query: {
       ...node,
       timeout: { ...timeout, description: "How long to wait for the other nodes, in seconds." },
@@ -37,7 +39,7 @@ export const drainRoutes: readonly Route[] = [
       "The node can be stopped. `complete` are the other nodes that have all data.",
       json(z.strictObject({ node: z.string(), complete: z.array(z.string()) })),
     ),
-    errors: ["nodeNeeded", "nodeElsewhere"],
+    errors: ["nodeNeeded", "nodeElsewhere", "outdated", "timeout"],
   },
   {
     method: "DELETE",
@@ -47,14 +49,15 @@ export const drainRoutes: readonly Route[] = [
     description: "Lets a drained node serve clients again. Without a drain, nothing changes.",
     permission: "admin",
     handle: endDrain,
+    headers: asOfHeader,
     query: node,
     responses: success("The node serves clients.", json(z.strictObject({ node: z.string() }))),
-    errors: ["nodeElsewhere"],
+    errors: ["nodeElsewhere", "outdated", "timeout"],
   },
 ];
 
 async function drain(
-  _request: Request,
+  request: Request,
   service: Service,
   caller: Caller,
   { parameters }: Target,
@@ -63,18 +66,19 @@ async function drain(
   if (!name.ok) return problemResponse(name.error);
   const options = timeoutOf(parameters, service);
   if (!options.ok) return problemResponse(options.error);
-  return resultResponse(await service.admin.drain(caller, name.value, options.value));
+  const terms = { ...options.value, ...asOfIn(request) };
+  return resultResponse(await service.admin.drain(caller, name.value, terms));
 }
 
 async function endDrain(
-  _request: Request,
+  request: Request,
   service: Service,
   caller: Caller,
   { parameters }: Target,
 ): Promise<Response> {
   const name = nodeOf(parameters);
   if (!name.ok) return problemResponse(name.error);
-  return resultResponse(await service.admin.endDrain(caller, name.value));
+  return resultResponse(await service.admin.endDrain(caller, name.value, asOfIn(request)));
 }
 
 function nodeOf(parameters: Parameters): Result<string, HttpError> {

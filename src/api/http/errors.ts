@@ -116,6 +116,11 @@ const TABLE = {
   ),
   memberUnknown: row(404, "There is no such member", "Nothing was changed."),
   memberRefused: row(409, "The members cannot be changed in this way", "Nothing was changed."),
+  outdated: row(
+    412,
+    "The request needs a new stamp",
+    "If you still want the change, send it again with the Keva-As-Of of this answer.",
+  ),
   nodeElsewhere: row(
     421,
     "The request is for another node",

@@ -9,6 +9,7 @@ import {
   type MemberRequest,
   type Service,
 } from "../../service/mod.ts";
+import { asOfHeader, asOfIn } from "./as_of.ts";
 import type { HttpError } from "./errors.ts";
 import { timeout, timeoutOf, wrong } from "./parameters.ts";
 import type { Request } from "./request.ts";
@@ -91,6 +92,7 @@ export const memberRoutes: readonly Route[] = [
       revealed(await members.invite(caller, request))
     ),
     query,
+    headers: asOfHeader,
     responses: success("The invitation.", json(z.strictObject(invited))),
     errors,
   },
@@ -104,6 +106,7 @@ export const memberRoutes: readonly Route[] = [
     permission: "admin",
     handle: change((members, caller, request) => members.remove(caller, request)),
     query,
+    headers: asOfHeader,
     responses: success("The voters that remain.", json(z.strictObject(removed))),
     errors: [...errors, "memberUnknown"],
   },
@@ -112,12 +115,14 @@ export const memberRoutes: readonly Route[] = [
     path: "/v1/members/replace",
     id: "replaceMember",
     summary: "Remove a failed member and invite its successor",
-    description: "Refused while the member is up. The new node gets the same name.",
+    description: "Refused while the member is up, or is itself a successor that has not run yet. " +
+      "The new node gets the same name.",
     permission: "admin",
     handle: change(async (members, caller, request) =>
       revealed(await members.replace(caller, request))
     ),
     query,
+    headers: asOfHeader,
     responses: success("The invitation.", json(z.strictObject({ ...invited, ...removed }))),
     errors: [...errors, "memberUnknown"],
   },
@@ -151,14 +156,14 @@ function change(
     parameters: Parameters,
   ) => Promise<Result<unknown, HttpError>>,
 ): Handler {
-  return async (_request, service, caller, { parameters }) => {
+  return async (received, service, caller, { parameters }) => {
     const name = parameters.get("name");
     if (name === undefined) {
       return resultResponse(wrong("name is missing: it is the name of the member."));
     }
     const options = timeoutOf(parameters, service);
     if (!options.ok) return problemResponse(options.error);
-    const request = { name, ...options.value };
+    const request = { name, ...options.value, ...asOfIn(received) };
     return resultResponse(await run(service.members, caller, request, parameters));
   };
 }

@@ -3,6 +3,7 @@
 import * as z from "zod";
 import { err, ok, type Result, utf8 } from "../../base/mod.ts";
 import type { Caller, PolicyQuestion, Service } from "../../service/mod.ts";
+import { asOfHeader, asOfIn } from "./as_of.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { jsonBody } from "./json_body.ts";
 import type { Request } from "./request.ts";
@@ -70,6 +71,7 @@ export const policyRoutes: readonly Route[] = [
     handle: addPolicy,
     // Not a query parameter, because nodes of earlier versions refuse those that they do not know.
     headers: {
+      ...asOfHeader,
       "Keva-Keep-Admin": textParameter(
         "true: refuse a first rule that shuts out its author.",
         "true",
@@ -98,6 +100,7 @@ export const policyRoutes: readonly Route[] = [
     description: "Removes a rule that was added by POST.",
     permission: "admin",
     handle: removePolicy,
+    headers: asOfHeader,
     query: {
       rule: {
         ...textParameter("The rule as GET /v1/policy shows it.", "p, ci, app/, write"),
@@ -137,11 +140,12 @@ async function addPolicy(request: Request, service: Service, caller: Caller): Pr
   const keepAdmin = request.header("keva-keep-admin") === "true";
   const wanted = await parsed(ruleSchema, request.body, service);
   if (wanted === null) return resultResponse(NO_RULE);
-  return resultResponse(await service.admin.addPolicy(caller, wanted.rule, { keepAdmin }));
+  const options = { keepAdmin, ...asOfIn(request) };
+  return resultResponse(await service.admin.addPolicy(caller, wanted.rule, options));
 }
 
 async function removePolicy(
-  _request: Request,
+  request: Request,
   service: Service,
   caller: Caller,
   { parameters }: Target,
@@ -152,7 +156,7 @@ async function removePolicy(
       refusal("parameterInvalid", "rule is missing: it is the rule as GET /v1/policy shows it."),
     ));
   }
-  return resultResponse(await service.admin.removePolicy(caller, rule));
+  return resultResponse(await service.admin.removePolicy(caller, rule, asOfIn(request)));
 }
 
 async function testPolicy(request: Request, service: Service, caller: Caller): Promise<Response> {

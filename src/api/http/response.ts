@@ -66,6 +66,7 @@ export function problemResponse(
   if (error.code === "unauthenticated") headers["WWW-Authenticate"] = "Bearer";
   if (error.replayed === true) headers[REPLAYED] = "true";
   if (error.revision !== undefined) headers["Keva-Revision"] = String(error.revision);
+  if (error.asOf !== undefined) headers["Keva-As-Of"] = error.asOf;
   const problem = {
     type: `urn:keva:error:${error.code}`,
     title,

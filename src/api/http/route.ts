@@ -112,4 +112,4 @@ export const IDEMPOTENCY_ERRORS: readonly ErrorCode[] = [
   "idempotencyKeyReused",
 ];
 /** Of changes of tokens and policies. */
-export const RECORD_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, "recordsFull"];
+export const RECORD_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, "recordsFull", "outdated"];

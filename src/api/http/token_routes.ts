@@ -3,6 +3,7 @@
 import * as z from "zod";
 import { err, ok, type Result } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
+import { asOfHeader, asOfIn } from "./as_of.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { jsonBody } from "./json_body.ts";
 import type { Request } from "./request.ts";
@@ -52,6 +53,7 @@ export const tokenRoutes: readonly Route[] = [
     description: "Makes a token. Its text is in this answer and nowhere else.",
     permission: "admin",
     handle: createToken,
+    headers: asOfHeader,
     body: {
       type: "application/json",
       schema: wantedSchema,
@@ -71,6 +73,7 @@ export const tokenRoutes: readonly Route[] = [
     description: "Lets a token count no more, on any node.",
     permission: "admin",
     handle: revokeToken,
+    headers: asOfHeader,
     query: { name: { ...textParameter("The name or the id of the token.", "ci"), required: true } },
     responses: success(
       "It counts no more.",
@@ -88,14 +91,14 @@ async function listTokens(_request: Request, service: Service, caller: Caller): 
 async function createToken(request: Request, service: Service, caller: Caller): Promise<Response> {
   const wanted = await wantedToken(request.body, service);
   if (!wanted.ok) return problemResponse(wanted.error);
-  const created = await service.admin.createToken(caller, wanted.value);
+  const created = await service.admin.createToken(caller, wanted.value, asOfIn(request));
   if (!created.ok) return problemResponse(created.error);
   // Nothing else may reveal the text of a token.
   return jsonResponse({ ...created.value, token: created.value.token.reveal() });
 }
 
 async function revokeToken(
-  _request: Request,
+  request: Request,
   service: Service,
   caller: Caller,
   { parameters }: Target,
@@ -106,7 +109,7 @@ async function revokeToken(
       refusal("parameterInvalid", "name is missing: it is the name or the id of the token."),
     );
   }
-  return resultResponse(await service.admin.revokeToken(caller, name));
+  return resultResponse(await service.admin.revokeToken(caller, name, asOfIn(request)));
 }
 
 async function wantedToken(

@@ -103,8 +103,10 @@ export class AddressBook {
     if (state.recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = state.recordsVersion;
     const applied = storedBook(state, this.cluster);
-    if (applied === null || applied.revision === this.#applied?.revision) return;
-    this.#applied = applied;
+    if (applied === null) return;
+    const isSame = applied.revision === this.#applied?.revision;
+    this.#applied = applied; // also then, because a revoked token ends its invitations
+    if (isSame) return;
     if (!this.learn(applied)) this.onChange(); // the guests may have changed
   }
 

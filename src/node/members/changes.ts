@@ -1,7 +1,9 @@
 /**
  * The changes of members that operators and new nodes ask for. Any node serves them: it checks them
- * against the current address book, and writes them only if the book is still the same (M3). All of
- * them are safe to repeat.
+ * against the current address book, and writes them only if the book is still the same (M3).
+ *
+ * Invariant M6: a request changes no member or invitation that is newer than what its caller knew. So
+ * it does no harm if it arrives late, or twice.
  */
 
 import {
@@ -28,20 +30,29 @@ import {
   type BookEntry,
   changeCommand,
   entryOf,
+  hasChangedSince,
   invitationText,
   lists,
   openInvitations,
+  ORIGIN_LEVEL,
   refuseRemoval,
   SECRET_BYTES,
   type StoredBook,
   type StoredInvitation,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
-import type { Member, NodeId } from "../../raft/mod.ts";
+import { isVoter, type Member, type NodeId } from "../../raft/mod.ts";
 import { lackOf } from "../cluster_view.ts";
 import { ownLocation } from "../options.ts";
 import { failures } from "../submission.ts";
-import type { Invited, MemberAnswer, MemberError, MemberOperations, Removed } from "../types.ts";
+import type {
+  Invited,
+  MemberAnswer,
+  MemberError,
+  MemberOperations,
+  MemberTerms,
+  Removed,
+} from "../types.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
 import { probe } from "./probe.ts";
@@ -61,31 +72,46 @@ export class MemberChanges implements MemberOperations {
     this.#discovery = discovery;
   }
 
-  invite(name: NodeId, deadlineAt: number): MemberAnswer<Invited> {
-    return this.#invite(name, deadlineAt, (book) => {
-      const entry = entryOf(book, name);
-      if (entry === undefined || entry.goal === "leaving") return ok(null);
+  invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited> {
+    return this.#invite(name, terms, (book) => {
+      if (stayingEntry(book, name) === undefined) return ok(null);
       return refused(
         `${name} is a member already; choose another name, or run "keva member replace ${name}"`,
       );
     });
   }
 
-  async replace(name: NodeId, deadlineAt: number): MemberAnswer<Invited & Removed> {
-    const invited = await this.#invite(name, deadlineAt, async (book) => {
-      const isUp = entryOf(book, name)?.goal !== "leaving" && await this.#isUp(name);
-      if (!isUp) return await this.#planRemoval(book, name);
+  async replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removed> {
+    const invited = await this.#invite(name, terms, async (book) => {
+      const entry = stayingEntry(book, name);
+      if (entry === undefined) return await this.#planRemoval(book, name);
+      if (hasChangedSince(book, name, terms.asOf)) return newerThanRequest(name);
+      if (await this.#isUp(name)) {
+        return refused(
+          `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
+        );
+      }
+      if (!this.#isNewSuccessor(book, entry)) return await this.#planRemoval(book, name);
       return refused(
-        `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
+        `${name} was replaced already, and its successor has joined; start that node, or, if it is ` +
+          `lost too, run "keva member remove ${name}" and "keva member invite ${name}"`,
       );
     });
     if (!invited.ok) return invited;
-    return ok({ ...invited.value, ...await this.#untilRemoved(name, deadlineAt) });
+    return ok({ ...invited.value, ...await this.#untilRemoved(name, terms.deadlineAt) });
   }
 
-  async remove(name: NodeId, deadlineAt: number): MemberAnswer<Removed> {
+  /** A member records its version when it has all data. */
+  #isNewSuccessor({ removed }: StoredBook, { id, directory, version, goal }: BookEntry): boolean {
+    const isDue = goal === "voter" && !isVoter(this.#parts.raft.membership, id, directory);
+    return (version === "" || isDue) && removed.some((one) => one.id === id);
+  }
+
+  async remove(name: NodeId, { deadlineAt, asOf }: MemberTerms): MemberAnswer<Removed> {
     const changed = await this.#change(deadlineAt, async (book) => {
       const invitations = this.#withdrawn(book, name);
+      const hasTarget = invitations.length > 0 || stayingEntry(book, name) !== undefined;
+      if (hasTarget && hasChangedSince(book, name, asOf)) return newerThanRequest(name);
       return invitations.length > 0 ? ok({ invitations }) : await this.#planRemoval(book, name);
     });
     return changed.ok ? ok(await this.#untilRemoved(name, deadlineAt)) : changed;
@@ -121,7 +147,7 @@ export class MemberChanges implements MemberOperations {
   async admit(caller: Called, application: Application): MemberAnswer<Book> {
     const { node: { ports, self, clusterName }, clusterTimeMs } = this.#parts;
     const { id, directory, host } = caller;
-    const { secret, location, keys, version, isSpare } = application;
+    const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (book) => {
       const invitation = book.invitations.find((one) => one.hash === hash && one.name === id);
@@ -145,7 +171,7 @@ export class MemberChanges implements MemberOperations {
       }
       const goal = isSpare ? "spare" : "voter";
       return ok({
-        entries: [{ id, directory, goal, isFounder: false, location, keys, version }],
+        entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
         invitations: [{ ...invitation, usedBy: { directory, host } }],
       });
     });
@@ -154,18 +180,27 @@ export class MemberChanges implements MemberOperations {
   /** Stores an invitation together with the entries of `plan`. Earlier ones for the name end. */
   async #invite(
     name: NodeId,
-    deadlineAt: number,
+    { deadlineAt, asOf, author }: MemberTerms,
     plan: (book: StoredBook) => Plan | Promise<Plan>,
   ): MemberAnswer<Invited> {
-    const { node, era, clusterTimeMs } = this.#parts;
+    const { node, era, clusterTimeMs, state } = this.#parts;
     const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
     const secret = random.bytes(SECRET_BYTES);
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
-    const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null };
+    const token = author === null ? undefined : state().record("token", author);
+    const signed = token && state().level >= ORIGIN_LEVEL &&
+      { author: { name: token.name, revision: token.revision } };
+    const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null, ...signed };
     let expiresMs = 0;
     const changed = await this.#change(deadlineAt, async (book) => {
       const planned = await plan(book);
       if (!planned.ok) return planned;
+      if (hasChangedSince(book, name, asOf)) {
+        return failed("outdated", `The invitations for ${name} have changed since the request`);
+      }
+      if (token && state().record("token", token.name)?.revision !== token.revision) {
+        return refused("the token of this request was revoked");
+      }
       if (this.#contacts(book).length === 0) {
         return refused(
           "no member has an address that a new node could reach; set one in keva.toml, and put " +
@@ -294,7 +329,9 @@ function refuseInvitation(invitation: StoredInvitation, nowMs: number): string |
       `run "keva member remove ${name}"`;
   }
   if (nowMs < expiresMs) return null;
-  const ended = expiresMs === 0 ? "was withdrawn, or replaced by a newer one" : "has expired";
+  const ended = expiresMs === 0
+    ? "was withdrawn, replaced by a newer one, or made with a token that was revoked"
+    : "has expired";
   return `this invitation ${ended}; ${inviteAgain(name)}`;
 }
 
@@ -314,6 +351,18 @@ function refuseNewcomer(
   if (owner === undefined) return null;
   return `${hostAndPort(host, peerPort)} is the address of ${owner.id}; choose another one, or ` +
     `remove ${owner.id} first`;
+}
+
+function stayingEntry(book: Book, name: NodeId): BookEntry | undefined {
+  const entry = entryOf(book, name);
+  return entry?.goal === "leaving" ? undefined : entry;
+}
+
+function newerThanRequest(name: NodeId): Result<never, MemberError> {
+  return refused(
+    `${name} was invited or has joined after this request was made; look at "keva member list" ` +
+      "before you repeat it",
+  );
 }
 
 function inviteAgain(name: NodeId): string {

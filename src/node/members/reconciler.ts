@@ -132,7 +132,7 @@ export class Reconciler {
       this.#mark = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
     }
     const statuses = await Promise.all(book.entries.map(({ id }) => ask(id)));
-    if (!this.#isCurrent || this.#parts.book.applied !== book) return;
+    if (!this.#isCurrent || this.#parts.book.applied?.revision !== book.revision) return;
     const those = (holds: (entry: BookEntry, status: NodeStatus) => boolean) =>
       new Set(book.entries.flatMap((entry, at) => {
         const status = statuses[at];

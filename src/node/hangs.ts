@@ -1,0 +1,33 @@
+/** Notices that the process has not run for a while, as after SIGSTOP. Requests queue up meanwhile. */
+
+import { type Clock, limits } from "../base/mod.ts";
+
+/** The time in which a node reads what has queued up in its sockets. */
+const BACKLOG_MS = 1_000;
+
+export class Hangs {
+  readonly #clock: Clock;
+  readonly #tickMs: number;
+  #tickedAt: number;
+  #backlogUntil = 0;
+
+  constructor(clock: Clock, tickMs: number) {
+    this.#clock = clock;
+    this.#tickMs = tickMs;
+    this.#tickedAt = clock.now();
+  }
+
+  /** True before the first tick after a hang too, because a request may be read sooner. */
+  get isRecent(): boolean {
+    return this.#isOverdue || this.#clock.now() < this.#backlogUntil;
+  }
+
+  tick(): void {
+    if (this.#isOverdue) this.#backlogUntil = this.#clock.now() + BACKLOG_MS;
+    this.#tickedAt = this.#clock.now();
+  }
+
+  get #isOverdue(): boolean {
+    return this.#clock.now() > this.#tickedAt + this.#tickMs + limits.adminWaitMsMax;
+  }
+}

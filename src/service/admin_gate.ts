@@ -1,0 +1,159 @@
+/**
+ * What every administrative action passes: it needs the permission admin, is logged with its caller,
+ * and does not act on things that came into being after it was sent.
+ *
+ * A request can wait for any time in a proxy or in the socket of a frozen node, while its caller has
+ * long repeated it elsewhere and gone on. So a client first asks for a stamp of the present, and sends
+ * it with the change. For clients that do not, this node makes the stamp when the request arrives, and
+ * refuses requests that may have waited here.
+ */
+
+import { type Clock, err, limits, type Log } from "../base/mod.ts";
+import type { Revision } from "../kv/mod.ts";
+import type { Replica } from "../node/mod.ts";
+import type { Access, Caller } from "./access.ts";
+import { type Answer, refusal, type ServiceError } from "./errors.ts";
+import { linearize } from "./linearize.ts";
+import type { RequestOptions } from "./types.ts";
+
+export type AdminGateOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly access: Access;
+  /** Absent: actions are not logged. */
+  readonly log?: Log | undefined;
+  /** When a request that begins now times out, on the scale of Clock.now(). */
+  readonly deadline: (options?: RequestOptions) => number;
+};
+
+export type AdminOptions = RequestOptions & {
+  /** A stamp from an error `outdated`. Any other text asks for one. */
+  readonly asOf?: string | undefined;
+};
+
+/** For the log: the command, and what it is about. */
+export type AdminAction = { readonly action: string; readonly subject?: string };
+
+export type ChangeTerms = {
+  /** The caller knew the cluster up to this revision. */
+  readonly asOf: Revision;
+  readonly deadlineAt: number;
+};
+
+const WAITED = refusal(
+  "timeout",
+  "This node has hung, so the request may be old, and was not carried out.",
+);
+
+/** For a change that adds something. It may be sent again with a new stamp, if it is still wanted. */
+export const OUTDATED = refusal("outdated", "The cluster has changed since the request was made.");
+
+export class AdminGate {
+  readonly #options: AdminGateOptions;
+  /** Stamps of an earlier process do not count. */
+  readonly #localScope: string;
+  #localChanges = 0;
+
+  constructor(options: AdminGateOptions) {
+    this.#options = options;
+    this.#localScope = `${options.replica.id}.${Math.floor(options.clock.wallTime())}`;
+  }
+
+  /** Why the caller may not do it, or null. Then the action is logged. */
+  admit(caller: Caller, action: AdminAction): ServiceError | null {
+    const refused = this.#refuse(caller, action);
+    if (refused === null) this.#options.log?.info("administration", fieldsOf(caller, action));
+    return refused;
+  }
+
+  /** For a change that checks by itself whether it still fits. */
+  async run<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
+    const refused = this.#refuse(caller, action) ?? (this.#options.replica.hasHung ? WAITED : null);
+    return refused === null ? await this.#logged(caller, action, act) : err(refused);
+  }
+
+  /** For a change of the cluster. `act` must compare what it changes with `asOf`. */
+  async change<T>(
+    caller: Caller,
+    request: AdminAction & AdminOptions,
+    act: (terms: ChangeTerms) => Answer<T>,
+  ): Answer<T> {
+    const { replica, clock, deadline } = this.#options;
+    const hasStamp = request.asOf !== undefined;
+    const early = this.#refuse(caller, request) ?? (!hasStamp && replica.hasHung ? WAITED : null);
+    if (early !== null) return err(early);
+    const deadlineAt = deadline(request);
+    const atArrival = replica.state.applied;
+    const lateAt = clock.now() + limits.adminWaitMsMax;
+    while (true) {
+      // The permission is checked again, because this node may not have known of a revocation.
+      const refused = await linearize(replica, deadlineAt) ?? this.#refuse(caller, request);
+      if (refused !== null) return err(refused);
+      const scope = replica.origin ?? "new";
+      const own = clock.now() < lateAt ? replica.state.applied : atArrival;
+      const asOf = hasStamp ? countIn(request.asOf, scope) : own;
+      const answer = asOf === undefined
+        ? err(OUTDATED)
+        : await this.#logged(caller, request, () => act({ asOf, deadlineAt }));
+      if (answer.ok || answer.error.code !== "outdated") return answer;
+      if (hasStamp) return err({ ...answer.error, asOf: `${scope}.${replica.state.applied}` });
+      if (clock.now() >= lateAt) return err(WAITED);
+    }
+  }
+
+  /** For a change of this node alone. It is outdated by every other one. */
+  async changeNode<T>(
+    caller: Caller,
+    request: AdminAction & AdminOptions,
+    act: () => Answer<T>,
+  ): Answer<T> {
+    const counted = () => {
+      this.#localChanges++;
+      return act();
+    };
+    if (request.asOf === undefined) return await this.run(caller, request, counted);
+    const refused = this.#refuse(caller, request);
+    if (refused !== null) return err(refused);
+    const asOf = `${this.#localScope}.${this.#localChanges}`;
+    if (request.asOf !== asOf) return err({ ...OUTDATED, asOf });
+    return await this.#logged(caller, request, counted);
+  }
+
+  /** Strangers are not logged, so that they cannot fill the log. */
+  #refuse(caller: Caller, action: AdminAction): ServiceError | null {
+    const { access, log } = this.#options;
+    const refused = access.refuse(caller, "admin");
+    if (refused?.code === "forbidden") log?.warn("administration denied", fieldsOf(caller, action));
+    return refused;
+  }
+
+  /** Logs first, so that the end of the process cannot leave an action without its caller. */
+  async #logged<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
+    const { log } = this.#options;
+    const fields = fieldsOf(caller, action);
+    log?.info("administration", fields);
+    const answer = await act();
+    if (answer.ok) return answer;
+    const { code, effect } = answer.error;
+    log?.info("administration failed", { ...fields, code, effect });
+    return answer;
+  }
+}
+
+/** Undefined if `stamp` is none of this scope. */
+function countIn(stamp: string, scope: string): number | undefined {
+  const [, given, count] = /^(.*)\.(\d{1,16})$/.exec(stamp) ?? [];
+  return given === scope ? Number(count) : undefined;
+}
+
+function fieldsOf(
+  { name, token }: Caller,
+  { action, subject }: AdminAction,
+): Record<string, string> {
+  return {
+    action,
+    ...subject !== undefined && { subject },
+    by: name ?? "nobody",
+    ...token !== undefined && { tokenId: token },
+  };
+}
