@@ -1,7 +1,7 @@
 /** Copies the data of a backup for a new cluster. No item is kept in memory. */
 
 import { err, type Hash, ok, type Result } from "../base/mod.ts";
-import { ImageCopy } from "../kv/mod.ts";
+import { ImageCopy, type RecordSource } from "../kv/mod.ts";
 import {
   type BackupReader,
   type BackupSource,
@@ -38,9 +38,10 @@ export type CopyOptions = LoadOptions & {
 
 /** The blocks of the new image. Each one is checked before it is returned. */
 export class BackupCopy {
-  /** The number of items. Known at the end, like `digest`. */
+  /** The number of items. Known at the end, like `digest` and `records`. */
   size = 0;
   digest = "";
+  records: RecordSource | undefined;
   readonly #reader: BackupReader;
   readonly #options: CopyOptions;
   readonly #image: ImageCopy;
@@ -71,6 +72,7 @@ export class BackupCopy {
     if (!copied.ok) return copied.error;
     this.size = copied.value.size;
     this.digest = copied.value.digest;
+    this.records = copied.value.records;
     return revisionFault(this.#reader, copied.value);
   }
 }

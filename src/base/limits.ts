@@ -85,6 +85,8 @@ export const limits = {
   adminWaitMsMax: 1_000,
   /** How long an invitation is valid, in cluster time. */
   invitationMs: 15 * 60 * 1000,
+  /** How long a restored cluster admits the nodes that had joined the old one. Later: refused. */
+  returnMs: 24 * 60 * 60 * 1000,
   /** Invitations that are remembered, also used and expired ones. More: the oldest is forgotten. */
   invitationsMax: 128,
   /**

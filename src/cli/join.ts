@@ -11,7 +11,7 @@ import {
   type Timer,
 } from "../base/mod.ts";
 import { type Config, listenHost, type LoadedConfig, usualDirectory } from "../config/mod.ts";
-import { privateKeyPem, publicKeyLine } from "../keys/mod.ts";
+import { privateKeyPem } from "../keys/mod.ts";
 import { type Invitation, parseInvitation } from "../members/mod.ts";
 import { joinCluster } from "../node/mod.ts";
 import {
@@ -140,7 +140,7 @@ async function join(
   const isWritten = named !== undefined || context.ports.disk.exists(configFile);
   const { loaded, text } = isWritten
     ? { loaded: readConfig(context, choice), text: undefined }
-    : await newConfig(context, invitation, { ...options, ...choice });
+    : newConfig(context, invitation, { ...options, ...choice });
   const { config } = await reachable(context, chooseNode(context, loaded, choice));
   checkJoinConfig(config, invitation);
   const location = { ...config.self, host: config.self.address };
@@ -170,19 +170,14 @@ async function join(
   return choice;
 }
 
-async function newConfig(
+function newConfig(
   context: Context,
   invitation: Invitation,
-  { listen, configFile: path, workingDirectory, set }: JoinChoice & Joined,
-): Promise<{ readonly loaded: LoadedConfig; readonly text: string }> {
-  const node = { invitation, location: listen ?? usualLocation(invitation), publicKey: undefined };
-  // Flags and variables may say where the key is.
+  { listen, configFile: path, set }: JoinChoice & Joined,
+): { readonly loaded: LoadedConfig; readonly text: string } {
+  const node = { invitation, location: listen ?? usualLocation(invitation) };
   const first = parseConfig(context, { path, text: joinConfigText(node) }, set);
-  const key = hasKeys(invitation)
-    ? await ownKey(context, { ...first.config, workingDirectory })
-    : undefined;
-  const publicKey = key && publicKeyLine({ bytes: key.key, comment: invitation.name });
-  const text = joinConfigText({ ...node, publicKey }, flagsOf(first));
+  const text = joinConfigText(node, flagsOf(first));
   return { loaded: parseConfig(context, { path, text }, set), text };
 }
 

@@ -13,18 +13,17 @@ import type { Invitation } from "../members/mod.ts";
 import { CommandError } from "./error.ts";
 
 const HEADER = "# Written by keva join, with the settings of the inviting node.\n" +
-  "# The other members are in the cluster's address book. keva.toml.example explains all settings.\n";
+  "# Other members and all public keys are in the cluster's address book.\n" +
+  "# keva.toml.example explains all settings.\n";
 
 export type NewNode = {
   readonly invitation: Invitation;
   readonly location: Location;
-  /** As in `keva.toml`. Undefined in a cluster without keys. */
-  readonly publicKey: string | undefined;
 };
 
 /** A `keva.toml` with this node alone. `flags` replace the settings of the invitation. */
 export function joinConfigText(
-  { invitation, location, publicKey }: NewNode,
+  { invitation, location }: NewNode,
   flags: Readonly<Record<string, string>> = {},
 ): string {
   const { name, clusterName, contacts } = invitation;
@@ -34,6 +33,8 @@ export function joinConfigText(
     "cluster.seeds": seeds.join(","),
     ...invitation.settings,
     "cluster.may_found": "false",
+    // An empty list switches keys on. They are all in the address book, and a copy would go stale.
+    ...hasKeys(invitation) && { "keys.authorized_keys": "/dev/null" },
     ...flags,
   };
   const tables: Record<string, unknown> = {};
@@ -48,7 +49,6 @@ export function joinConfigText(
     keva_port: location.peerPort,
     user_port: location.userPort,
     wait_time: values["wait_time"],
-    public_key: publicKey,
   };
   return `${HEADER}\n${stringify({ ...tables, node: [node] })}`;
 }

@@ -116,7 +116,7 @@ export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Pr
   return await createKey(context, directoryOf(path), path);
 }
 
-function keyPath({ keys, workingDirectory }: KeyPlace): string {
+export function keyPath({ keys, workingDirectory }: KeyPlace): string {
   return keys.privateKey ?? `${workingDirectory}/${KEY_FILE}`;
 }
 

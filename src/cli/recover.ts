@@ -21,7 +21,10 @@ most advanced one is used, and the output says whether others may have had later
 
 With a file, the result is a backup: restore it for all nodes of the new cluster, see "keva restore". With
 a directory, it is the data directory of a new cluster with a single node, which needs a configuration
-without the other nodes. Old nodes that come back cannot join either of them.
+without the other nodes.
+
+Keep the old nodes off: a majority of them would be a second cluster. They stop by themselves only if
+they reach a new node at its old address, with its old key.
 
 Examples:
   keva recover /var/lib/keva /mnt/host2/keva --to recovered.snap
@@ -59,6 +62,10 @@ export function recoverCommand(context: Context) {
           const node = recovery.found[0].id;
           await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
         });
+        context.stdout.write(
+          "Keep all nodes off that still have the old data, until it is moved aside. If they " +
+            "cannot reach and verify the new cluster, they form a second cluster.\n",
+        );
       } finally {
         recovery.close();
       }
@@ -142,6 +149,7 @@ async function toDirectory(
       self: node,
       clusterName: cluster,
       members: [{ id: node }],
+      asConfigured: true,
       directory,
       ...hooks,
     }, backupOf(context, recovered)));

@@ -3,12 +3,15 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { printableText } from "../base/mod.ts";
-import { restoreNode } from "../node/mod.ts";
+import { listText, printableText } from "../base/mod.ts";
+import { type Config, isKeyed } from "../config/mod.ts";
+import { type RestoredNode, restoreNode } from "../node/mod.ts";
 import { chooseNode, readConfig } from "./config_file.ts";
 import type { Context } from "./context.ts";
 import { countOf } from "./counter.ts";
 import { Interruption } from "./interruption.ts";
+import { hasKey } from "./key_file.ts";
+import { keyPath } from "./node_keys.ts";
 import {
   configFileOption,
   nodeIdentityOption,
@@ -20,6 +23,9 @@ import { restorable, restoring } from "./stored_backup.ts";
 const EPILOGUE = `
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
 start all nodes. Nodes of the old cluster cannot join them, even if both clusters have the same name.
+
+The nodes in keva.toml found the new cluster. A node that had joined the old one is restored with its own
+keva.toml and key, and the founders admit it again when it starts. The output names all members.
 
 Nothing is restored over existing data. Items, tokens, policy and remembered requests are kept. Revisions
 continue 1,000,000,000,000 higher, and watches from before get a reset.
@@ -38,6 +44,10 @@ export function restoreCommand(context: Context) {
     .addOption(configFileOption())
     .addOption(nodeIdentityOption())
     .addOption(workingDirectoryOption())
+    .option(
+      "--as-configured",
+      "let the nodes in keva.toml found the cluster, also one that had joined",
+    )
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, options) => {
@@ -57,18 +67,52 @@ export function restoreCommand(context: Context) {
             ports: context.ports,
             self: config.self.identity,
             clusterName: config.cluster.name,
-            members: config.nodes.map(({ identity }) => ({ id: identity })),
+            members: config.nodes.map((node) => ({
+              id: node.identity,
+              location: { ...node, host: node.address },
+            })),
+            isOfJoinedNode: config.cluster.mayFound === false &&
+              Boolean(config.cluster.seeds?.length),
+            asConfigured: options.asConfigured === true,
             directory: config.workingDirectory,
             ...hooks,
           }, backup));
-        const others = config.nodes.filter((node) => node.identity !== config.self.identity);
-        const rest = others.map(({ identity }) => identity).join(", ");
-        context.stdout.write(
-          `Restored ${countOf(restored.size)} to ${printableText(config.workingDirectory)}, for ` +
-            `${config.self.identity} of the new cluster ${config.cluster.name}.\n` +
-            `Its revisions continue after ${restored.revision}.\n` +
-            (rest === "" ? "" : `Restore the same file for ${rest} too, then start all nodes.\n`),
-        );
+        context.stdout.write(resultText(context, config, restored));
       });
     });
+}
+
+function resultText(context: Context, config: Config, restored: RestoredNode): string {
+  const { self: { identity: self }, cluster: { name }, workingDirectory } = config;
+  const { size, revision, founders, returning, leftOut } = restored;
+  const path = printableText(workingDirectory);
+  const members = [...founders, ...returning];
+  const others = members.filter((id) => id !== self);
+  const lacksKey = isKeyed(config) && !hasKey(context, keyPath(config));
+  const lines = [
+    founders.includes(self)
+      ? `Restored ${countOf(size)} to ${path}, for ${self} of the new cluster ${name}.`
+      : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
+        countOf(size)
+      } from the leader.`,
+    `Its revisions continue after ${revision}.`,
+    `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${
+      members.join(", ")
+    }.`,
+    returning.length > 0 &&
+    `It is founded by ${listText(founders)}, and adds ${
+      listText(returning)
+    } within a day, at the first start.`,
+    leftOut.length > 0 &&
+    `It does not have ${
+      listText(leftOut)
+    } of the old cluster; another keva.toml would make a second cluster there.`,
+    lacksKey &&
+    `Put the key of ${self} into ${
+      printableText(keyPath(config))
+    }, or the others will not know it.`,
+    others.length > 0 &&
+    `Restore the same file for ${others.join(", ")} too, then start all nodes.`,
+  ];
+  return lines.flatMap((line) => line === false ? [] : [`${line}\n`]).join("");
 }

@@ -12,5 +12,7 @@ export * from "./calls.ts";
 export * from "./invitation.ts";
 export * from "./list.ts";
 export * from "./origin.ts";
+export * from "./predecessor.ts";
 export * from "./records.ts";
+export * from "./restored.ts";
 export * from "./rules.ts";

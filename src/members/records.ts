@@ -10,10 +10,13 @@ import {
   type ByteReader,
   ByteWriter,
   decode,
+  type Hash,
+  hex,
   limits,
   type PublicKeyBytes,
+  utf8,
 } from "../base/mod.ts";
-import type { KvState, Mutation, RecordSource, StateRecord, Write } from "../kv/mod.ts";
+import type { Mutation, RecordSource, StateRecord, Write } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import {
   type Book,
@@ -62,10 +65,20 @@ export type BookChange = {
 
 /** Null if there is none yet. A restored cluster has the book of the old one, which does not count. */
 export function storedBook(state: RecordSource, cluster: string): StoredBook | null {
+  const book = anyBook(state);
+  return book?.cluster === cluster ? book : null;
+}
+
+/** The book that a restored cluster has from its backup, until it writes its own. */
+export function inheritedBook(state: RecordSource, cluster: string): StoredBook | null {
+  const book = anyBook(state);
+  return book?.cluster === cluster ? null : book;
+}
+
+function anyBook(state: RecordSource): StoredBook | null {
   const record = state.record(HEAD.of, HEAD.name);
   if (record === undefined) return null;
   const head = bodyOf(record, (reader) => ({ cluster: reader.text(), origin: reader.text() }));
-  if (head.cluster !== cluster) return null;
   const all = oldestFirst(state.records("member"))
     .map((one) => ({ ...bodyOf(one, readBookEntry), revision: one.revision }));
   return {
@@ -93,24 +106,24 @@ export function hasChangedSince(
   return mayBeForgotten || later.some((one) => one.name === name);
 }
 
-/**
- * The next command on the way to the first book of a cluster. In a restored cluster, the first
- * commands delete the records of the old one.
- */
+/** Writes the first book of a cluster. In a restored one, it replaces the records of the old one. */
 export function foundingCommand(
-  state: KvState,
-  book: Pick<StoredBook, "cluster" | "origin" | "entries">,
+  state: RecordSource,
+  book: Pick<StoredBook, "cluster" | "origin"> & Required<BookChange>,
 ): Write {
   const revision = state.record(HEAD.of, HEAD.name)?.revision ?? 0;
-  const old = [...state.records("member"), ...state.records("invitation")];
-  if (old.length === 0) {
-    return changeCommand({ ...book, revision, removed: [], invitations: [] }, book);
-  }
-  return {
-    checks: [{ kind: "record", ...HEAD, revision }],
-    mutations: old.slice(0, limits.operationsPerCommandMax - 1)
-      .map(({ kind, name }) => ({ kind: "deleteRecord", of: kind, name })),
-  };
+  const deletions = [...state.records("member"), ...state.records("invitation")]
+    .map(({ kind, name }) => ({ kind: "deleteRecord", of: kind, name } as const));
+  const { checks, mutations } = changeCommand(
+    { ...book, revision, removed: [], invitations: [] },
+    book,
+  );
+  return { checks, mutations: [...deletions, ...mutations] };
+}
+
+/** The name of the invitation for a node that returns after a restore. No secret has this hash. */
+export function returnHash(hash: Hash, name: NodeId): string {
+  return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
 
 /** Also deletes the oldest removed members and invitations above their limits. */

@@ -134,17 +134,22 @@ export class Digests {
     if (this.#wrong === null || this.#wrong.isReplaced) return;
     this.#wrong.isReplaced = true;
     this.#notedUntil = index;
+    this.snapshotStored();
     log.info("data replaced by that of the leader", { index });
     onChange();
   }
 
   tick(): void {
     this.#reportDispute();
-    if (this.wrongAt !== null) return this.#requestState();
+    if (this.wrongAt !== null) this.#requestState();
+  }
+
+  /** The log starts at another snapshot now. */
+  snapshotStored(): void {
     const { place, storedSnapshot } = this.#options;
     if (this.#notedUntil === null || storedSnapshot() < this.#notedUntil) return;
     this.#notedUntil = null;
-    removeNote(place, "diverged");
+    void removeNote(place, "diverged");
   }
 
   #add(from: NodeId, { index, digest }: StateDigest): void {
@@ -173,6 +178,7 @@ export class Digests {
     if (right === own) return;
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
+    this.#notedUntil = null;
     void writeNote(this.#options.place, "diverged", `${index}: a majority had other data here`);
     log.error("the data of this node is wrong: a majority has other data", { index, own, right });
     onChange();

@@ -11,7 +11,7 @@
 export { joinCluster } from "./members/join.ts";
 export type { NodeMember, Ports } from "./options.ts";
 export { openRecovery, type RecoveredState, type Recovery } from "./recover.ts";
-export { restoreNode, type RestoreOptions } from "./restore.ts";
+export { type RestoredNode, restoreNode, type RestoreOptions } from "./restore.ts";
 export { type StartError, startNode } from "./start.ts";
 export type { Node } from "./node.ts";
 export type * from "./types.ts";

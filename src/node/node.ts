@@ -513,7 +513,9 @@ export class Node implements Replica {
     this.#input(() => this.#raft.stored(last.id));
     for (const write of writes) {
       for (const message of write.thenSend) this.#send(message);
-      if (write.snapshot) void this.#snapshots.marked(write.snapshot.position.index);
+      if (!write.snapshot) continue;
+      void this.#snapshots.marked(write.snapshot.position.index);
+      this.#digests.snapshotStored();
     }
     this.#writes.dispatch(this.id);
   }

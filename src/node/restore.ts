@@ -2,21 +2,32 @@
  * Makes the data directory of a node of a new cluster, which begins with the data of a backup.
  *
  * Each node of the new cluster can do so with the same file: the results differ only in the ids of
- * the directories. As in any new cluster, all nodes must be there for the first election.
+ * the directories. As in any new cluster, all founders must be there for the first election.
  */
 
 import { BackupCopy, type BackupFault, readBackup, type RestorableBackup } from "../backup/mod.ts";
-import { ByteWriter, err, type Hash, ok, type Result } from "../base/mod.ts";
-import type { NodeId } from "../raft/mod.ts";
-import { type BackupReader, describeStorageError, restoreDataDirectory } from "../storage/mod.ts";
+import { ByteWriter, err, type Hash, hex, ok, type Result } from "../base/mod.ts";
+import {
+  type Book,
+  type Configured,
+  encodeBook,
+  provisionalBook,
+  type RestoredMembers,
+  restoredMembers,
+  storedBook,
+} from "../members/mod.ts";
+import {
+  type BackupReader,
+  describeStorageError,
+  restoreDataDirectory,
+  type RestoredRole,
+} from "../storage/mod.ts";
 import type { Ports } from "./options.ts";
 import { bootstrapMembership, clusterId, type StartError } from "./start.ts";
 
-export type RestoreOptions = {
+export type RestoreOptions = Configured & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
-  readonly self: NodeId;
   readonly clusterName: string;
-  readonly members: readonly { readonly id: NodeId }[];
   readonly directory: string;
   /** Called after each block. If it throws, what was written is removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
@@ -24,7 +35,7 @@ export type RestoreOptions = {
   readonly onLeft?: (path: string) => void;
 };
 
-export type RestoredNode = {
+export type RestoredNode = RestoredMembers & {
   /** The number of items. */
   readonly size: number;
   /** The new cluster continues after it. */
@@ -58,12 +69,35 @@ export async function restoreNode(
     const place = { ...ports, path: directory, cluster, era, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
     const image = new BackupCopy(reader, { backup, revision, hash, pause });
-    const state = { ref, level: reader.head.level, image, onLeft };
-    const restored = await restoreDataDirectory(place, state);
-    if (restored.ok) return ok({ size: image.size, revision });
+    const oldBook = () =>
+      image.records ? storedBook(image.records, hex(reader.head.cluster)) : null;
+    const restored = await restoreDataDirectory(place, {
+      ref,
+      level: reader.head.level,
+      image,
+      onLeft,
+      role: () => roleOf(options, oldBook()),
+    });
+    if (restored.ok) {
+      const known = restoredMembers(oldBook(), options);
+      return known.ok ? ok({ ...known.value, size: image.size, revision }) : refused(known.error);
+    }
     const { error } = restored;
     return "isDamaged" in error ? err(error) : refused(describeStorageError(error));
   }, hash);
+}
+
+function roleOf(options: RestoreOptions, old: Book | null): Result<RestoredRole, BackupFault> {
+  const { self, ports: { random } } = options;
+  const members = restoredMembers(old, options);
+  if (!members.ok) return refused(members.error);
+  const { founders } = members.value;
+  if (old === null || founders.includes(self)) {
+    return ok({ kind: "founder", membership: bootstrapMembership(founders.map((id) => ({ id }))) });
+  }
+  const id = random.bytes(ID_BYTES);
+  const book = encodeBook(provisionalBook(old, { id: self, directory: hex(id) }, options));
+  return ok({ kind: "joiner", joined: { id, book } });
 }
 
 function refused(reason: string): Result<never, BackupFault> {

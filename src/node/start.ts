@@ -14,15 +14,21 @@ import {
   type Result,
   utf8,
 } from "../base/mod.ts";
-import { BOOK_LEVEL } from "../members/mod.ts";
+import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../peers/mod.ts";
 import { decodeMembership, isFounding, type Membership, type NodeId } from "../raft/mod.ts";
-import { type DataDirectory, describeStorageError, openDataDirectory } from "../storage/mod.ts";
+import {
+  type DataDirectory,
+  describeStorageError,
+  openDataDirectory,
+  writeNote,
+} from "../storage/mod.ts";
 import { loadSnapshot } from "./applier.ts";
 import { ClusterLevel, levelMismatch } from "./cluster_level.ts";
 import { AddressBook } from "./members/address_book.ts";
 import { Node, type Started } from "./node.ts";
 import { type NodeOptions, ownLocation, type Permanence } from "./options.ts";
+import { refuseFounding, refuseSuccession } from "./second_cluster.ts";
 
 /** Why a node did not start, and what to do. */
 export type StartError = { readonly reason: string } & Permanence;
@@ -37,7 +43,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     path: options.directory,
     cluster: clusterId(ports.hash, options.clusterName),
     node: options.self,
-    bootstrap: options.mayFound === false ? null : bootstrapMembership(options.members),
+    bootstrap: refuseFounding(options) ?? bootstrapMembership(options.members),
     settings: { segmentBytes: options.storage.segmentBytes },
     events: {
       onStored: (writes) => node?.onStored(writes),
@@ -76,6 +82,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
     onCall: (request) => node?.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.onMessage(from, message),
+    isPredecessor: (cluster) => book.predecessor?.cluster === cluster,
     answers: (peer) => node?.answers(peer) ?? Promise.resolve(false),
     onUp: (peer) => node?.onPeerUp(peer),
     onDown: (peer) => node?.onPeerDown(peer),
@@ -122,15 +129,26 @@ async function initialState(
   const book = new AddressBook(options, directory.identity, kv.value);
   if (book.newest !== null) level.raise(BOOK_LEVEL); // the log of a new member does not show it yet
   if (book.removal !== null) return err({ reason: book.removal, isPermanent: true });
+  const old = inheritedBook(kv.value, book.cluster);
   const mismatch = levelMismatch(level) ??
-    (book.newest === null ? membershipMismatch(directory, options) : null);
-  return mismatch === null ? ok({ kv: kv.value, level, book }) : err({ reason: mismatch });
+    (book.newest === null ? membershipMismatch(directory, options, old) : null);
+  if (mismatch !== null) return err({ reason: mismatch });
+  const isUnfounded = old !== null && book.newest === null &&
+    isFounding(latestMembership(directory));
+  const reason = isUnfounded
+    ? await refuseSuccession(options, { old, identity: directory.identity })
+    : null;
+  if (reason === null) return ok({ kv: kv.value, level, book });
+  // Otherwise a later start, while the old cluster is down for a moment, would replace it.
+  await writeNote({ disk: options.ports.disk, path: options.directory }, "halted", reason);
+  return err({ reason, isPermanent: true });
 }
 
 /** Without an address book, only the configuration has the addresses of the members. */
 function membershipMismatch(
   directory: DataDirectory,
   { self, members, keys }: NodeOptions,
+  old: StoredBook | null,
 ): string | null {
   if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
     return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
@@ -140,7 +158,9 @@ function membershipMismatch(
   // Then there is a book in the log or on other nodes, and only its file is missing.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
-  const configured = members.map(({ id }) => id).sort();
+  // After a restore, founders that had been replaced are admitted later.
+  const configured = members.map(({ id }) => id)
+    .filter((id) => known.includes(id) || entryOf(old, id)?.isFounder !== false).sort();
   if (known.join() === configured.join()) return null;
   return `the configuration lists the nodes ${configured.join(", ")}, but this data directory ` +
     `belongs to a cluster of ${known.join(", ")}: list the same nodes, or use another directory`;

@@ -36,6 +36,8 @@ const BODY = 9;
 
 /** What the other side of a call has sent. Only its key is proven. */
 export type Called = Member & {
+  /** The id of its cluster, in hexadecimal. */
+  readonly cluster: string;
   readonly key: PublicKeyBytes | null;
   readonly host: string;
   readonly body: Uint8Array;
@@ -71,18 +73,26 @@ export async function call(
 
 export type IncomingCall = Dialed & { readonly stream: FrameStream; readonly greeting: Greeting };
 
+export type Predecessors = {
+  /** Whether the cluster with this id, in hexadecimal, may call although it is another one. */
+  readonly isPredecessor?: ((cluster: string) => boolean) | undefined;
+};
+
 /** Serves a call whose greeting has arrived. */
 export async function serveCall(
-  { ports, self }: Side,
+  { ports, self, isPredecessor }: Side & Predecessors,
   incoming: IncomingCall,
   answer: (request: Called) => Promise<Uint8Array>,
 ): Promise<void> {
   const { stream, greeting } = incoming;
   // A caller does not know which node is at a seed.
-  const fits = checkGreeting({ ...greeting, to: self.id }, self);
+  const isOld = isPredecessor?.(hex(greeting.cluster)) === true;
+  const fits = isOld ? ok() : checkGreeting({ ...greeting, to: self.id }, self);
+  // The old cluster may have a lower level.
+  const shown = isOld ? { ...self, levels: greeting.levels } : self;
   await stream.withDeadline(async () => {
     if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));
-    await stream.write(encodeWelcome(ports.hash, self, greeting.from));
+    await stream.write(encodeWelcome(ports.hash, shown, greeting.from));
     stream.raiseLimit(limits.callBytesMax);
     const request = await receive(stream, greeting, incoming);
     if (!request.ok) return request;
@@ -94,14 +104,15 @@ export async function serveCall(
 
 async function receive(
   stream: FrameStream,
-  { from, directory }: Greeting,
+  { from, directory, cluster }: Greeting,
   { key, connection }: Dialed,
 ): Promise<Result<Called, string>> {
   const frame = await stream.next();
   if (!frame.ok) return err(frame.error.reason);
   const { kind, body } = frame.value;
   if (kind !== BODY) return err("unexpected frame");
-  return ok({ id: from, directory: hex(directory), key, host: connection.remote.host, body });
+  const { host } = connection.remote;
+  return ok({ id: from, directory: hex(directory), cluster: hex(cluster), key, host, body });
 }
 
 function bodyFrame(hash: Hash, bytes: Uint8Array): Uint8Array {

@@ -18,7 +18,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { type Called, serveCall } from "./call.ts";
+import { type Called, type Predecessors, serveCall } from "./call.ts";
 import { decodeMessage } from "./codec.ts";
 import { encodeBare, MOVED, PING, PONG } from "./frame.ts";
 import { Liveness } from "./liveness.ts";
@@ -40,7 +40,7 @@ import { FrameStream, type StreamEnd } from "./stream.ts";
 import type { Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
-export type IncomingOptions = {
+export type IncomingOptions = Predecessors & {
   readonly ports: LinkPorts;
   readonly self: SelfIdentity;
   readonly identities: PeerIdentities;

@@ -14,7 +14,7 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { call, type Called } from "./call.ts";
+import { call, type Called, type Predecessors } from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import { cloneRefusal, isCopyRefusal, PeerIdentities, type Refuse } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
@@ -27,7 +27,7 @@ import type { PeerMessage } from "./types.ts";
 /** The addresses at which each peer may be, the most likely one first. */
 export type Peers = ReadonlyMap<NodeId, readonly Address[]>;
 
-export type LinksOptions = {
+export type LinksOptions = Predecessors & {
   readonly ports: LinkPorts;
   readonly transport: Transport;
   readonly self: SelfIdentity;
@@ -88,6 +88,7 @@ export class Links {
       self,
       identities,
       isPeer: (id) => this.#outgoing.has(id),
+      isPredecessor: options.isPredecessor,
       refuseRival: (greeting) => this.#refuseRival(greeting),
       onMessage,
       onCall,
@@ -109,12 +110,9 @@ export class Links {
   async #refuseRival(greeting: Greeting): Promise<string | null> {
     const { ports: { clock }, answers } = this.#options;
     const { from } = greeting;
-    const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 2;
+    const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 3;
     const hasRival = () => this.#identities.isLaterStart(greeting) && this.isConnected(from);
-    while (hasRival()) {
-      if (clock.now() >= giveUpAt) {
-        return `the links to an earlier process of ${from} are still open`;
-      }
+    while (hasRival() && clock.now() < giveUpAt) {
       if (await answers(from) && hasRival()) return cloneRefusal(from);
       if (hasRival()) await sleep(clock, limits.reconnectDelayMsMin);
     }

@@ -72,10 +72,7 @@ async function openLocked(options: OpenOptions): Promise<Result<Opened, StorageE
       return err(storageError("joining", options.path, "this node has not joined its cluster yet"));
     }
     const { bootstrap } = options;
-    if (bootstrap === null) {
-      const reason = "there is no data, and cluster.may_found is false";
-      return err(storageError("missing", options.path, reason));
-    }
+    if (typeof bootstrap === "string") return err(storageError("missing", options.path, bootstrap));
     const initialised = await attemptAsync(() => initialise(options, emptyLog(bootstrap)));
     if (!initialised.ok) return initialised;
   }

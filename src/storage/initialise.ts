@@ -10,7 +10,7 @@ import { FrameWriter } from "./frame.ts";
 import { clusterOf, ERA_LEVEL, NO_ERA, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
 import { membersFileBytes, membersPath } from "./members_file.ts";
-import { NOTES, removeNote } from "./notes.ts";
+import { NOTES } from "./notes.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
 import type { OpenOptions } from "./types.ts";
 
@@ -57,7 +57,7 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
   const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
   makeFolders(disk, path);
   // Notes and an address book may be left from data that was deleted by hand.
-  for (const note of NOTES) removeNote(options, note);
+  for (const note of NOTES) disk.remove(`${path}/${note}`);
   if (joined === undefined) disk.remove(membersPath(path));
   else await writeDurably(disk, membersPath(path), membersFileBytes(hash, joined.book));
   const directory = joined?.id ?? random.bytes(ID_BYTES);

@@ -30,7 +30,7 @@ export {
 } from "./inspect.ts";
 export { type JoiningDirectory, openJoiningDirectory } from "./joining.ts";
 export { readMembersFile, writeMembersFile } from "./members_file.ts";
-export { checkUnused, restoreDataDirectory } from "./restore.ts";
+export { checkUnused, restoreDataDirectory, type RestoredRole } from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";
 export { digestAtEnd, snapshotFrames, TRAILER_BYTES } from "./snapshot_file.ts";
 export { openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";

@@ -44,9 +44,12 @@ export function writeNote(
   });
 }
 
-/** If this fails or is lost, the note only makes the next start more careful than necessary. */
-export function removeNote({ disk, path }: Place, note: Note): void {
-  attempt(() => disk.remove(`${path}/${note}`));
+/** If this fails, the note only makes the next start more careful than necessary. */
+export async function removeNote({ disk, path }: Place, note: Note): Promise<void> {
+  await attemptAsync(() => {
+    disk.remove(`${path}/${note}`);
+    return disk.syncDirectory(path);
+  });
 }
 
 /** Refuses a directory whose node has halted for good. */

@@ -3,11 +3,17 @@
  * last, as in `initialise.ts`.
  */
 
-import { err, ok, type Result } from "../base/mod.ts";
-import type { SnapshotRef } from "../raft/mod.ts";
+import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
+import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { clusterOf, identityPath } from "./identity.ts";
-import { initialise, lockDirectory, makeFolders, type NewDirectory } from "./initialise.ts";
+import {
+  emptyLog,
+  initialise,
+  lockDirectory,
+  makeFolders,
+  type NewDirectory,
+} from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
 import { segmentName, TEMPORARY } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
@@ -28,7 +34,15 @@ export type RestoredState<E> = {
   };
   /** Called after a failure with each file that could not be removed. */
   readonly onLeft?: (path: string) => void;
+  /** Called when the image was read, because it depends on the records at its end. */
+  role(): Result<RestoredRole, E>;
 };
+
+export type RestoredRole =
+  /** The voters of the new cluster, which may differ from those in `ref`. */
+  | { readonly kind: "founder"; readonly membership: Membership }
+  /** The node keeps no data, because it gets all from the leader. */
+  | { readonly kind: "joiner"; readonly joined: NonNullable<NewDirectory["joined"]> };
 
 /**
  * Refuses a directory with data. After any other failure, what was written is removed, also if
@@ -71,9 +85,10 @@ export function isUsed({ disk, path }: Place): boolean {
 
 async function restore<E>(
   options: NewDirectory,
-  { ref, level, image }: RestoredState<E>,
+  state: RestoredState<E>,
 ): Promise<Result<void, StorageError | E>> {
   const { disk, path } = options;
+  const { ref, level } = state;
   const made = attempt(() => makeFolders(disk, path));
   if (!made.ok) return made;
   const snapshots = new SnapshotFiles({
@@ -83,18 +98,58 @@ async function restore<E>(
     incomingPath: `${path}/incoming`,
     isOffline: true,
   });
-  const writer = snapshots.create(ref, level);
-  if (!writer.ok) return writer;
-  try {
-    const copied = await copy(image, writer.value);
-    if (!copied.ok) return copied;
-  } finally {
-    writer.value.abort();
+  const written = await writeSnapshot(snapshots, state);
+  if (!written.ok) return written;
+  const role = state.role();
+  if (!role.ok) return role;
+  if (role.value.kind === "joiner") {
+    const { joined } = role.value;
+    return await attemptAsync(async () => {
+      disk.remove(`${path}/snapshots/${snapshotName(ref.position)}`);
+      await disk.syncDirectory(`${path}/snapshots`);
+      await initialise({ ...options, joined }, emptyLog({ voters: [], learners: [] }));
+    });
+  }
+  const mark = { ...ref, membership: role.value.membership };
+  if (!bytesEqual(encodeMembership(mark.membership), encodeMembership(ref.membership))) {
+    const rewritten = await rewriteSnapshot(snapshots, mark, level);
+    if (!rewritten.ok) return rewritten;
   }
   const { index, term } = ref.position;
   const hard = { term, vote: null, commit: index };
-  const start = { hard, mark: ref, last: ref.position };
+  const start = { hard, mark, last: ref.position };
   return await attemptAsync(() => initialise({ ...options, level }, start));
+}
+
+/** The membership is in the first frame, on which the checks of all others depend. */
+async function rewriteSnapshot(
+  snapshots: SnapshotFiles,
+  ref: SnapshotRef,
+  level: number,
+): Promise<Result<void, StorageError>> {
+  const opened = snapshots.open(ref.position);
+  if (!opened.ok) return opened;
+  const reader = opened.value;
+  const image = {
+    next: () => Promise.resolve(reader.next()),
+    get digest() {
+      return reader.digest ?? "";
+    },
+  };
+  return await writeSnapshot(snapshots, { ref, level, image }).finally(() => reader.close());
+}
+
+async function writeSnapshot<E>(
+  snapshots: SnapshotFiles,
+  { ref, level, image }: Omit<RestoredState<E>, "role">,
+): Promise<Result<void, StorageError | E>> {
+  const writer = snapshots.create(ref, level);
+  if (!writer.ok) return writer;
+  try {
+    return await copy(image, writer.value);
+  } finally {
+    writer.value.abort();
+  }
 }
 
 async function copy<E>(

@@ -49,8 +49,8 @@ export type OpenOptions = {
   /** 16 bytes, made from the name of the cluster only. */
   readonly cluster: Uint8Array;
   readonly node: NodeId;
-  /** The initial membership. Used only when the directory is created. Null: it must exist. */
-  readonly bootstrap: Membership | null;
+  /** The initial membership. Used only when the directory is created. A text: why it must exist. */
+  readonly bootstrap: Membership | string;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
 };

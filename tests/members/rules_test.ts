@@ -79,7 +79,9 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   const state = new KvState(nativeHash());
   const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write)).kind;
   const book = () => storedBook(state, "old") as StoredBook;
-  apply(foundingCommand(state, { cluster: "old", origin: "1", entries: [entry("a")] }));
+  apply(
+    foundingCommand(state, { cluster: "old", origin: "1", entries: [entry("a")], invitations: [] }),
+  );
   const first = book();
   for (let count = 0; count < 2 * limits.removedMembersMax; count++) {
     apply(changeCommand(book(), { entries: [entry(`gone${count}`, "removed")] }));
@@ -90,11 +92,13 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   assert.equal(book().removed[0]?.id, `gone${limits.removedMembersMax}`);
 
   const entries = Array.from({ length: limits.nodesMax }, (_, at) => entry(`new${at}`));
-  while (storedBook(state, "new") === null) {
-    assert.equal(
-      apply(foundingCommand(state, { cluster: "new", origin: "2", entries })),
-      "applied",
-    );
-  }
+  const founding = foundingCommand(state, {
+    cluster: "new",
+    origin: "2",
+    entries,
+    invitations: [],
+  });
+  assert.equal(apply(founding), "applied");
+  assert.equal(storedBook(state, "new")?.origin, "2");
   assert.equal(state.records("member").length, limits.nodesMax);
 });

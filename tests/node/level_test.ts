@@ -1,6 +1,7 @@
 /** The level of a cluster whose nodes have different versions. */
 
 import assert from "node:assert/strict";
+import { LEVELS } from "../../src/base/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 
 function levels(cluster: SimCluster): number[] {
@@ -21,7 +22,8 @@ async function withOldNode(leads = false): Promise<SimCluster> {
   await cluster.ready();
   while ((await cluster.leader() === "n3") !== leads) {
     const leader = await cluster.leader();
-    await cluster.stop(leader); // hands leadership over
+    cluster.kill(leader);
+    await cluster.leader();
     await cluster.start(leader);
     await cluster.ready();
   }
@@ -31,7 +33,7 @@ async function withOldNode(leads = false): Promise<SimCluster> {
 Deno.test("a new cluster has the highest level that all its nodes support", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   await cluster.put("n1", "a", "1");
-  await cluster.clock.until(() => levels(cluster).every((level) => level === 2));
+  await cluster.clock.until(() => levels(cluster).every((level) => level === LEVELS.max));
   const mixed = await withOldNode();
   await mixed.put("n1", "a", "1");
   await mixed.clock.advance(5_000);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { LEVELS, limits, type Result, utf8 } from "../../src/base/mod.ts";
 import { invitationText, parseInvitation } from "../../src/members/mod.ts";
-import type { MemberAnswer, MemberOperations } from "../../src/node/mod.ts";
+import type { MemberAnswer, MemberOperations, MemberTerms } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import type { Member } from "../../src/raft/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../support/sim_cluster.ts";
@@ -18,13 +18,13 @@ class Operator {
     return new Operator(await SimCluster.started(options));
   }
 
-  ask<T>(run: (members: MemberOperations, deadlineAt: number) => MemberAnswer<T>): MemberAnswer<T> {
+  ask<T>(run: (members: MemberOperations, terms: MemberTerms) => MemberAnswer<T>): MemberAnswer<T> {
     const { cluster, at } = this;
-    return cluster.wait(run(cluster.node(at).memberOperations, cluster.clock.now() + 20_000));
+    return cluster.wait(run(cluster.node(at).memberOperations, cluster.terms()));
   }
 
   async invite(name: string, how: "invite" | "replace" = "invite"): Promise<string> {
-    return valueOf(await this.ask((members, until) => members[how](name, until))).invitation
+    return valueOf(await this.ask((members, terms) => members[how](name, terms))).invitation
       .reveal();
   }
 
@@ -43,7 +43,7 @@ class Operator {
   }
 
   remove(name: string): ReturnType<MemberOperations["remove"]> {
-    return this.ask((members, until) => members.remove(name, until));
+    return this.ask((members, terms) => members.remove(name, terms));
   }
 
   /** Restarts nodes on other ports. */
@@ -122,7 +122,9 @@ bothTest("a lost node is replaced under its name, but not one that is up", 3, as
   const leader = await cluster.leader();
   const [asked, other] = cluster.ids.filter((id) => id !== leader) as [string, string];
   cluster.network.partition([asked], [other]);
-  const refused = await cluster.wait(cluster.node(asked).memberOperations.replace(other, Infinity));
+  const refused = await cluster.wait(
+    cluster.node(asked).memberOperations.replace(other, cluster.terms(Infinity)),
+  );
   assert.match(reasonOf(refused), /^n\d is up; stop it first/);
   cluster.network.heal();
   operator.cluster.scrap("n3");
@@ -253,7 +255,7 @@ Deno.test("member changes: refusals state the numbers and change nothing", async
     /^Cannot remove n2: n3 cannot be reached, so 1 of the 2 remaining voters .* writes need 2;/,
   );
   assert.match(reasonOf(await operator.remove("n9")), /no member n9; .* n1, n2 and n3$/);
-  const invited = await operator.ask((members, until) => members.invite("n2", until));
+  const invited = await operator.ask((members, terms) => members.invite("n2", terms));
   assert.match(reasonOf(invited), /^n2 is a member already/);
   assert.equal(operator.roles, "n1 voter, n2 voter, n3 voter");
 });
@@ -261,7 +263,7 @@ Deno.test("member changes: refusals state the numbers and change nothing", async
 Deno.test("member changes: of two voters that are removed at once, one is refused", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   const remove = (name: string) =>
-    cluster.node("n1").memberOperations.remove(name, cluster.clock.now() + 5_000);
+    cluster.node("n1").memberOperations.remove(name, cluster.terms(5_000));
   const [first, second] = await cluster.wait(Promise.all([remove("n2"), remove("n3")]));
   assert.equal(reasonOf(first), "accepted");
   assert.match(reasonOf(second), /n2 is still being removed, and voters leave one at a time/);
@@ -285,7 +287,9 @@ Deno.test("member changes: a node with a key announces its new address itself", 
 Deno.test("member changes: without keys a move takes a command, also without a majority", async () => {
   const operator = await Operator.of({ nodes: 2 });
   const move = (peerPort: number, userPort: number) =>
-    operator.ask((members, until) => members.move("n2", { host: "n2", peerPort, userPort }, until));
+    operator.ask((members, terms) =>
+      members.move("n2", { host: "n2", peerPort, userPort }, terms.deadlineAt)
+    );
   await operator.relocate("n2");
   await operator.cluster.clock.advance(30_000);
   assert.equal(operator.addresses, "n1:1 n2:1");

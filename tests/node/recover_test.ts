@@ -126,7 +126,7 @@ Deno.test("recover: half of the disks are enough only if the members have never 
   };
   const [leader, other] = [cluster.node(await cluster.leader()), await cluster.follower()];
   assert.equal(await isEnough(other), true);
-  void leader.memberOperations.remove(other, Infinity);
+  void leader.memberOperations.remove(other, cluster.terms(Infinity));
   await cluster.clock.until(() => leader.membership.voters.length === 1);
   cluster.crash(other); // its log still has two voters
   assert.ok((await cluster.put(leader.id, "only", "here")).ok);

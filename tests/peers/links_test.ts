@@ -296,6 +296,7 @@ function spied(world: World, writes: number[]): Links {
     onCall: ({ body }) => Promise.resolve(body),
     refuse: () => null,
     onMessage: () => {},
+    answers: () => Promise.resolve(false),
     onUp: () => {},
     onDown: () => {},
   });

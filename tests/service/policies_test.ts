@@ -23,6 +23,7 @@ import { VirtualClock } from "../support/virtual_clock.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
 const LATER = 5_000;
+const TERMS = { asOf: Infinity, deadlineAt: LATER };
 const hash = nativeHash();
 
 type Options = { readonly required?: boolean; readonly file?: string };
@@ -120,38 +121,38 @@ Deno.test("GuardedAccess allows everything to the operator of the node, but not 
 Deno.test("Policies.add() and remove() take effect at once, and are logged with their author", async () => {
   const { policies, may, access, log, loaded, replica } = await setUp();
   const before = access.version;
-  const added = valueOf(await policies.add(ANN, "p, ann,app/,write", LATER));
+  const added = valueOf(await policies.add(ANN, "p, ann,app/,write", TERMS));
   assert.deepEqual(added, { rule: "p, ann, app/, write", revision: 1, pending: [] });
   assert.ok(access.version > before);
   await loaded();
   assert.equal(may(ANN, "write", "app/x"), "yes");
   assert.equal(may(ANN, "write", "other"), "forbidden");
-  valueOf(await policies.add(ANN, "p, ann, other, write", LATER));
+  valueOf(await policies.add(ANN, "p, ann, other, write", TERMS));
   assert.equal(may(ANN, "write", "other"), "yes", "with no turn between");
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, write", LATER)), "policyExists");
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, writ", LATER)), "policyInvalid");
-  valueOf(await policies.remove({ name: "bob", roles: [] }, "p, ann, other, write", LATER));
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, write", TERMS)), "policyExists");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, writ", TERMS)), "policyInvalid");
+  valueOf(await policies.remove({ name: "bob", roles: [] }, "p, ann, other, write", TERMS));
   assert.equal(may(ANN, "write", "other"), "forbidden");
-  assert.equal(codeOf(await policies.remove(ANN, "p, ann, other, write", LATER)), "policyMissing");
+  assert.equal(codeOf(await policies.remove(ANN, "p, ann, other, write", TERMS)), "policyMissing");
   assert.deepEqual(log.of("policy rule removed").map(({ fields }) => fields), [
     { rule: "p, ann, other, write", by: "bob", revision: 4 },
   ]);
   assert.equal(log.of("policy rule added").length, 2);
-  valueOf(await policies.remove(ANN, "p, ann, app/, write", LATER));
+  valueOf(await policies.remove(ANN, "p, ann, app/, write", TERMS));
   assert.equal(may(ANN, "write", "other"), "yes", "there is no policy any more");
   replica.recordsFull = true;
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", LATER)), "recordsFull");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", TERMS)), "recordsFull");
 });
 
 Deno.test("Policies.add() refuses rules if clients need not authenticate, and limits their number", async () => {
   const open = await setUp({ required: false });
-  assert.equal(codeOf(await open.policies.add(nobody, "p, ann, *, read", LATER)), "policyInvalid");
+  assert.equal(codeOf(await open.policies.add(nobody, "p, ann, *, read", TERMS)), "policyInvalid");
   const { replica, policies } = await setUp();
   for (let i = 0; i < limits.policyRulesMax; i++) {
     const body = utf8(`p, ann, k${i}, read`);
     replica.change({ kind: "setRecord", of: "policy", name: `r${i}`, body });
   }
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", LATER)), "recordsFull");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", TERMS)), "recordsFull");
 });
 
 Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its author", async () => {
@@ -162,24 +163,24 @@ Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its
     const rule of [...refused, "p, ann, *, admin, deny", "g, ann, role:ops", "p, ops, *, admin"]
   ) {
     const { policies } = await setUp();
-    const answer = await policies.add(ops, rule, LATER, keepAdmin);
+    const answer = await policies.add(ops, rule, TERMS, keepAdmin);
     assert.equal(codeOf(answer), "policyLocksOut", rule);
     assert.match(
       answer.ok ? "" : answer.error.detail,
       /run keva policy add "p, ann, \*, admin" first/,
     );
-    valueOf(await policies.add(ops, rule, LATER));
+    valueOf(await policies.add(ops, rule, TERMS));
   }
   for (const rule of ["p, ann, *, admin", "p, role:ops, *, admin"]) {
     const { policies } = await setUp();
-    valueOf(await policies.add(ops, rule, LATER, keepAdmin));
-    valueOf(await policies.add(ops, "p, ci, app/, write", LATER, keepAdmin));
+    valueOf(await policies.add(ops, rule, TERMS, keepAdmin));
+    valueOf(await policies.add(ops, "p, ci, app/, write", TERMS, keepAdmin));
   }
   const { policies, access, operator } = await setUp();
   const caller = valueOf(access.identify({ authorization: `Bearer ${operator}` }));
-  valueOf(await policies.add(caller, "p, ci, app/, write", LATER, keepAdmin));
+  valueOf(await policies.add(caller, "p, ci, app/, write", TERMS, keepAdmin));
   const unnamed = await (await setUp()).policies
-    .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", LATER, keepAdmin);
+    .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", TERMS, keepAdmin);
   assert.match(unnamed.ok ? "" : unnamed.error.detail, /operator token/);
 });
 
@@ -194,7 +195,7 @@ Deno.test("Policies.add() waits for the members that can be reached", async () =
   });
   replica.members = [member("n1", 1), member("n2", 0), member("n3", null)];
   let done = false;
-  const adding = policies.add(ANN, "p, ann, *, read", LATER).finally(() => done = true);
+  const adding = policies.add(ANN, "p, ann, *, read", TERMS).finally(() => done = true);
   await clock.advance(100);
   assert.equal(done, false, "n2 can still catch up");
   replica.members = [member("n1", 1), member("n2", 1), member("n3", null)];
@@ -204,7 +205,7 @@ Deno.test("Policies.add() waits for the members that can be reached", async () =
 
 Deno.test("PolicyInForce combines the rules of files and cluster, and keeps them if a reload fails", async () => {
   const { policy, policies, given, may, log } = await setUp({ file: "p, ann, a, read" });
-  valueOf(await policies.add(ANN, "p, ann, b, read", LATER));
+  valueOf(await policies.add(ANN, "p, ann, b, read", TERMS));
   assert.deepEqual(["a", "b", "c"].map((key) => may(ANN, "read", key)), [
     "yes",
     "yes",
@@ -247,7 +248,7 @@ Deno.test("Policies.test() returns the decision and its rule, and uses the roles
   const { policies, tokens } = await setUp({
     file: "p, role:ops, app/, consume\np, ci, *, read, deny",
   });
-  valueOf(await tokens.create(ANN, { name: "bot", roles: ["ops"] }, LATER));
+  valueOf(await tokens.create(ANN, { name: "bot", roles: ["ops"] }, TERMS));
   const test = async (name: string, roles: string[], action: "read" | "watch", key: string) =>
     valueOf(await policies.test({ name, roles, action, key: utf8(key) }, LATER));
   const by = { rule: "p, role:ops, app/, consume", source: "policy.csv:1" };
@@ -270,16 +271,16 @@ Deno.test("Policies.test() returns the decision and its rule, and uses the roles
 
 Deno.test("GuardedAccess hides all keys from a caller whose token was revoked", async () => {
   const { access, tokens } = await setUp();
-  const created = valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, LATER));
+  const created = valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, TERMS));
   const { token } = created;
   const caller = valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
   const { version } = access;
   let notified = 0;
   access.changes.listen(() => notified++);
   assert.equal(valueOf(access.readable(caller, "watch")).bounds, null);
-  valueOf(await tokens.revoke(ANN, "bot", LATER));
+  valueOf(await tokens.revoke(ANN, "bot", TERMS));
   assert.ok(access.version > version && notified > 0);
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated");
-  valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, LATER));
+  valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, TERMS));
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated", "another of this name");
 });

@@ -19,6 +19,7 @@ import { VirtualClock } from "../support/virtual_clock.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
 const LATER = 5_000;
+const TERMS = { asOf: Infinity, deadlineAt: LATER };
 
 function setUp({ required = true } = {}) {
   const replica = new FakeReplica();
@@ -43,7 +44,7 @@ function bearer(text: string) {
 
 Deno.test("Tokens.create() stores no part of the secret, and logs the author", async () => {
   const { tokens, replica, log } = setUp();
-  const created = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, LATER));
+  const created = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, TERMS));
   const text = created.token.reveal();
   const secret = text.slice(-43);
   const [record] = replica.state.records("token");
@@ -59,7 +60,7 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
     by: "ann",
     revision: 1,
   });
-  valueOf(await tokens.revoke(ANN, created.id, LATER));
+  valueOf(await tokens.revoke(ANN, created.id, TERMS));
   assert.deepEqual(log.of("token revoked")[0]?.fields, {
     token: "ci",
     id: created.id,
@@ -70,23 +71,23 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
 
 Deno.test("Authentication accepts a token from its creation to its revocation, cached or not", async () => {
   const { tokens, access } = setUp();
-  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, LATER));
+  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, TERMS));
   const shown = bearer(token.reveal());
   for (let time = 0; time < 3; time++) {
     const { name, roles } = valueOf(access.identify(shown));
     assert.deepEqual([name, roles], ["ci", ["deploy"]]);
   }
-  valueOf(await tokens.revoke(ANN, "ci", LATER));
+  valueOf(await tokens.revoke(ANN, "ci", TERMS));
   const refused = access.identify(shown);
   assert.ok(!refused.ok && refused.error.code === "unauthenticated");
-  const again = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, LATER));
+  const again = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
   assert.ok(!access.identify(shown).ok, "the old text of the same name");
   assert.deepEqual(valueOf(access.identify(bearer(again.token.reveal()))).roles, []);
 });
 
 Deno.test("Authentication prefers a token to a certificate, and refuses a wrong token despite a certificate", async () => {
   const { tokens, access } = setUp();
-  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, LATER));
+  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
   const named = (credentials: { certified?: string; authorization: string | null }) => {
     const identified = access.identify(credentials);
     return identified.ok ? identified.value.name : identified.error.code;
@@ -122,7 +123,7 @@ Deno.test("Authentication accepts the operator token only on its node, until the
 
 Deno.test("Tokens.revoke() waits at most a second for the members that can be reached", async () => {
   const { tokens, replica, clock } = setUp();
-  valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, LATER));
+  valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
   const member = (id: string, applied: number | null): MemberStatus => ({
     id,
     peerAddress: "",
@@ -137,14 +138,14 @@ Deno.test("Tokens.revoke() waits at most a second for the members that can be re
     return done;
   };
   replica.members = [member("n1", 2), member("n2", 1), member("n3", null)];
-  const revoking = tokens.revoke(ANN, "ci", LATER);
+  const revoking = tokens.revoke(ANN, "ci", TERMS);
   assert.equal(await ended(revoking), false, "n2 can still catch up");
   replica.members = [member("n1", 2), member("n2", 2), member("n3", null)];
   assert.equal(await ended(revoking), true);
   assert.deepEqual(valueOf(await revoking).pending, ["n3"]);
 
   replica.members = [member("n1", 9), member("n2", 1)];
-  const creating = tokens.create(ANN, { name: "other", roles: [] }, LATER);
+  const creating = tokens.create(ANN, { name: "other", roles: [] }, TERMS);
   assert.equal(await ended(creating), false);
   await clock.advance(1_000);
   assert.deepEqual(valueOf(await creating).pending, ["n2"]);

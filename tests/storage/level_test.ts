@@ -61,7 +61,8 @@ Deno.test("a directory with an era belongs to another cluster than one without",
   const blocks = [utf8("state")];
   const image = { digest: "d", next: () => Promise.resolve(ok(blocks.pop())) };
   const state = { ref: snapshotAt(7, 3), level: 1, image };
-  value(await restoreDataDirectory({ ...optionsFor(disk), era }, state));
+  const role = () => ok({ kind: "founder", membership: state.ref.membership } as const);
+  value(await restoreDataDirectory({ ...optionsFor(disk), era }, { ...state, role }));
   assert.equal(versionOf(disk), 2, "older versions would not know the era");
   const { identity, recovered } = await openOn(disk);
   assert.deepEqual(identity.era, era);

@@ -18,7 +18,13 @@ import { type BackupPlan, openStore } from "../../src/backup/mod.ts";
 import type { Outcome } from "../../src/kv/mod.ts";
 import { parseInvitation } from "../../src/members/mod.ts";
 import type { Seed } from "../../src/node/options.ts";
-import { type Failure, joinCluster, type Node, startNode } from "../../src/node/mod.ts";
+import {
+  type Failure,
+  joinCluster,
+  type MemberTerms,
+  type Node,
+  startNode,
+} from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
@@ -303,6 +309,11 @@ export class SimCluster {
       { checks: [], mutations: [mutation] },
       this.clock.now() + timeoutMs,
     );
+  }
+
+  /** The terms of a change of members whose caller knows all that has happened. */
+  terms(timeoutMs = 20_000): MemberTerms {
+    return { deadlineAt: this.clock.now() + timeoutMs, asOf: Infinity, author: null };
   }
 
   /** A linearizable read. Returns the value, undefined if there is none, or the failure. */

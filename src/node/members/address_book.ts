@@ -10,6 +10,7 @@
 
 import {
   type Address,
+  bytesEqual,
   hex,
   isSameAddress,
   isSameLocation,
@@ -24,9 +25,13 @@ import {
   decodeBook,
   encodeBook,
   entryOf,
+  isProvisional,
+  isSuccessionNotice,
   lists,
+  type Predecessor,
   type StoredBook,
   storedBook,
+  storedPredecessor,
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
 import { type Member, memberOf, type Membership } from "../../raft/mod.ts";
@@ -34,6 +39,9 @@ import { type Identity, readMembersFile, writeMembersFile } from "../../storage/
 import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
+
+/** What the founders' files say about the keys of founders; see `founder_keys.ts`. */
+export type KeyVerdicts = { readonly granted: Authorised; readonly revoked: Authorised };
 
 export class AddressBook {
   readonly self: Member;
@@ -46,6 +54,8 @@ export class AddressBook {
   /** The empty book that says that this node was removed. */
   #removal: Book | null = null;
   #applied: StoredBook | null = null;
+  #predecessor: Predecessor | null = null;
+  #verdicts: KeyVerdicts = { granted: new Map(), revoked: new Map() };
   #recordsVersion = -1;
   #storedRevision = 0;
   #storing: Promise<void> | null = null;
@@ -73,6 +83,20 @@ export class AddressBook {
     return this.#applied;
   }
 
+  /** The cluster from whose data this one was made. */
+  get predecessor(): Predecessor | null {
+    return this.#predecessor;
+  }
+
+  /** The cluster of this node was replaced by one that was made from its data. */
+  get isSucceeded(): boolean {
+    return this.#removal !== null && isSuccessionNotice(this.#removal);
+  }
+
+  get keysInFiles(): Authorised {
+    return this.#keysInFiles;
+  }
+
   get storedRevision(): number {
     return this.#storedRevision;
   }
@@ -93,6 +117,10 @@ export class AddressBook {
   get removal(): string | null {
     if (this.#removal === null) return null;
     const { self, clusterName, directory } = this.#node;
+    if (this.isSucceeded) {
+      return `${clusterName} was restored or recovered, and ${self} still has the data of the old ` +
+        `cluster in ${directory}; move that aside, and add ${self} again with "keva member invite"`;
+    }
     return `${self} was removed from ${clusterName} at revision ${this.#removal.revision} and ` +
       `cannot return with its data in ${directory}; to add it again, use a new invitation and an ` +
       "empty data directory";
@@ -107,6 +135,7 @@ export class AddressBook {
     const isSame = applied.revision === this.#applied?.revision;
     this.#applied = applied; // also then, because a revoked token ends its invitations
     if (isSame) return;
+    this.#predecessor = storedPredecessor(state);
     if (!this.learn(applied)) this.onChange(); // the guests may have changed
   }
 
@@ -114,9 +143,11 @@ export class AddressBook {
   learn(book: Book): boolean {
     const known = this.#newest;
     if (this.#removal !== null) return false;
-    if (known !== null && (book.origin !== known.origin || book.revision <= known.revision)) {
-      return false;
-    }
+    const isNewer = known === null ||
+      (isProvisional(known)
+        ? lists(book, this.self) && !isProvisional(book)
+        : book.origin === known.origin && book.revision > known.revision);
+    if (!isNewer) return false;
     if (lists(book, this.self)) this.#newest = book;
     else if (known !== null || book.entries.length === 0) this.#removal = { ...book, entries: [] };
     else return false; // this node has not been a member, for example after its disk was emptied
@@ -141,6 +172,11 @@ export class AddressBook {
     this.onChange();
   }
 
+  setVerdicts(verdicts: KeyVerdicts): void {
+    this.#verdicts = verdicts;
+    this.onChange();
+  }
+
   /** The address in the configuration is only a seed, so it comes last. */
   get peers(): Peers {
     const others = this.entries.filter(({ id }) => id !== this.self.id);
@@ -156,20 +192,31 @@ export class AddressBook {
   }
 
   /**
-   * Founders know each other by the keys in their files, so that deleting a key there revokes it. All
-   * other keys come from the book, unless it has none because the cluster is only now getting keys.
+   * The keys of founders come from the founders' files, so that deleting a key there revokes it. Nodes
+   * that have joined follow these files. All other keys come from the book, unless it has none because
+   * the cluster is only now getting keys.
    */
   get authorised(): Authorised {
+    const { granted, revoked } = this.#verdicts;
     return new Map(this.entries.map(({ id, isFounder, keys }) => {
-      const isInFiles = (isFounder && !this.hasJoined) || keys.length === 0;
-      return [id, isInFiles ? this.#keysInFiles.get(id) ?? [] : keys];
+      const inFiles = this.#keysInFiles.get(id) ?? [];
+      if (isFounder && !this.hasJoined) return [id, inFiles];
+      const known = keys.length === 0 ? inFiles : keys;
+      if (!isFounder) return [id, known];
+      // Links try the last key first, and that is the newest one in the book.
+      return [id, [...except(granted.get(id) ?? [], known), ...except(known, revoked.get(id))]];
     }));
   }
 
-  /** The keys of invited nodes, and of removed ones, which call to find out what has happened. */
+  /**
+   * The keys of invited nodes, and of removed ones and those of the predecessor, which call to find
+   * out what has happened.
+   */
   get guests(): PublicKeyBytes[] {
     const { invitations = [], removed = [] } = this.#applied ?? {};
-    return [...invitations, ...removed].flatMap(({ keys }) => keys);
+    return [...invitations, ...removed, this.#predecessor ?? { keys: [] }].flatMap((one) =>
+      one.keys
+    );
   }
 
   /** Why a node gets no link, for the logs of both nodes. Null if it is accepted. */
@@ -229,4 +276,11 @@ export class AddressBook {
     const book = read.value && decodeBook(read.value);
     if (book?.ok && this.learn(book.value)) this.#storedRevision = book.value.revision;
   }
+}
+
+export function except(
+  keys: readonly PublicKeyBytes[],
+  others: readonly PublicKeyBytes[] = [],
+): PublicKeyBytes[] {
+  return keys.filter((key) => !others.some((other) => bytesEqual(key, other)));
 }

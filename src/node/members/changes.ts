@@ -7,6 +7,7 @@
  */
 
 import {
+  bytesEqual,
   err,
   hex,
   hostAndPort,
@@ -31,11 +32,13 @@ import {
   changeCommand,
   entryOf,
   hasChangedSince,
+  type Introduction,
   invitationText,
   lists,
   openInvitations,
   ORIGIN_LEVEL,
   refuseRemoval,
+  returnHash,
   SECRET_BYTES,
   type StoredBook,
   type StoredInvitation,
@@ -170,6 +173,29 @@ export class MemberChanges implements MemberOperations {
         );
       }
       const goal = isSpare ? "spare" : "voter";
+      return ok({
+        entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
+        invitations: [{ ...invitation, usedBy: { directory, host } }],
+      });
+    });
+  }
+
+  /** Adds a node that had joined the old cluster, and was restored from the same backup. */
+  readmit(caller: Called, { location, book: theirs }: Introduction): MemberAnswer<Book> {
+    const { node: { ports: { clock, hash }, self }, clusterTimeMs } = this.#parts;
+    const { id, directory, host, key } = caller;
+    return this.#change(clock.now() + limits.requestTimeoutMs, (book) => {
+      const invitation = book.invitations.find((one) => one.hash === returnHash(hash, id));
+      const isProven = key === null || invitation?.keys.some((one) => bytesEqual(one, key));
+      if (invitation === undefined || !isProven) {
+        return refused(`${self} does not expect ${id} with this key; ${inviteAgain(id)}`);
+      }
+      if (lists(book, caller)) return ok(null); // the first answer was lost
+      const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
+        refuseNewcomer(book, caller, location);
+      if (refusal !== null) return refused(refusal);
+      const goal = entryOf(theirs, id)?.goal === "spare" ? "spare" : "voter";
+      const keys = key === null ? [] : [key];
       return ok({
         entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
         invitations: [{ ...invitation, usedBy: { directory, host } }],

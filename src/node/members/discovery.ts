@@ -4,7 +4,13 @@
  * members, of new addresses, and of its own removal. Nobody becomes a member in this way.
  */
 
-import { type Address, hostAndPort, type Location, peerAddressOf } from "../../base/mod.ts";
+import {
+  type Address,
+  hostAndPort,
+  type Location,
+  peerAddressOf,
+  printableText,
+} from "../../base/mod.ts";
 import {
   type Book,
   BOOK_LEVEL,
@@ -14,6 +20,7 @@ import {
   entryOf,
   type Introduction,
   lists,
+  successionNotice,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { type Member, memberIds, type NodeId } from "../../raft/mod.ts";
@@ -28,34 +35,37 @@ const PAUSE_MS_MAX = 4_000;
 export class Discovery {
   readonly seeds: Seeds;
   readonly #parts: MemberParts;
+  readonly #onTwin: () => void;
   /** The addresses that are being called. */
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
+  /** The first search comes before the first election, because the cluster may have a successor. */
   #searchAt = 0;
-  #twinUntil = 0;
+  #refusalCount = 0;
+  /** Why the last member that answered has not admitted this node again after a restore. */
+  refusal: string | null = null;
 
-  constructor(parts: MemberParts) {
+  /** `onTwin`: another cluster of the same name calls this node as one of its members. */
+  constructor(parts: MemberParts, onTwin: () => void) {
     this.#parts = parts;
+    this.#onTwin = onTwin;
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
-    this.hurry();
-  }
-
-  /** Whether another cluster of the same name keeps calling this node as one of its members. */
-  get hasTwin(): boolean {
-    return this.#parts.node.ports.clock.now() < this.#twinUntil;
   }
 
   /** A link has broken, or the book has changed. */
   hurry(): void {
     const soon = this.#parts.node.ports.clock.now() + PAUSE_MS_MIN;
-    if (this.#pauseMs > PAUSE_MS_MIN || this.#searchAt === 0) this.#searchAt = soon;
+    this.#searchAt = Math.min(this.#searchAt, soon);
     this.#pauseMs = PAUSE_MS_MIN;
   }
 
   tick(): void {
     const { node, book, links, raft, level } = this.#parts;
     const now = node.ports.clock.now();
-    if (now < this.#searchAt) return;
+    // A node that begins to refuse this one may be of another cluster, which has something to say.
+    const wasRefusedBy = this.#refusalCount;
+    this.#refusalCount = links.refusals.size;
+    if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#searchAt = now + this.#pauseMs;
     if (book.newest === null && level.min < BOOK_LEVEL) return; // older nodes know no calls
@@ -78,7 +88,10 @@ export class Discovery {
     const answer = await links.call({ peers, address }, encodeCall(this.#introduce(book.newest)));
     if (!answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
-    if (!message.ok || message.value.kind !== "introduction") return undefined;
+    if (!message.ok) return undefined;
+    if (message.value.kind === "admission") book.learn(message.value.book);
+    if (message.value.kind === "refusal") this.refusal = printableText(message.value.reason);
+    if (message.value.kind !== "introduction") return undefined;
     if (message.value.book !== null) book.learn(message.value.book);
     book.found(answer.value, address);
     return { ...answer.value, location: message.value.location };
@@ -95,6 +108,13 @@ export class Discovery {
     // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
     if (caller.key !== null && !links.isUp(caller.id)) book.found(caller, peerAddressOf(location));
     return this.#introduce(book.newest);
+  }
+
+  /** For a node of the cluster from whose data this one was made. Null: it is of another one. */
+  answerPredecessor({ book: theirs }: Introduction): CallMessage | null {
+    const { predecessor } = this.#parts.book;
+    if (predecessor === null || theirs?.origin !== predecessor.origin) return null;
+    return this.#introduce(successionNotice(predecessor));
   }
 
   #introduce(book: Book | null): Introduction {
@@ -120,8 +140,7 @@ export class Discovery {
     const { node, book, raft } = this.#parts;
     const isAlone = memberIds(raft.membership).length === 1 && !book.hasJoined;
     const isOther = theirs.origin !== book.newest?.origin && !lists(theirs, book.self);
-    if (!isAlone || !isOther || entryOf(theirs, node.self) === undefined) return;
-    this.#twinUntil = node.ports.clock.now() + 3 * PAUSE_MS_MAX;
+    if (isAlone && isOther && entryOf(theirs, node.self) !== undefined) this.#onTwin();
   }
 
   async #search(peers: readonly NodeId[], address: Address): Promise<void> {

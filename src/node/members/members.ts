@@ -11,6 +11,7 @@ import {
   decodeCall,
   encodeCall,
   entryOf,
+  isProvisional,
   listed,
   type ListedMember,
   lists,
@@ -29,9 +30,11 @@ import {
   type Message,
   type NodeId,
 } from "../../raft/mod.ts";
+import { writeNote } from "../../storage/mod.ts";
 import type { MemberList } from "../types.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
+import { FounderKeys } from "./founder_keys.ts";
 import { OwnEntry } from "./own_entry.ts";
 import type { MemberParts } from "./parts.ts";
 import { Reconciler } from "./reconciler.ts";
@@ -49,6 +52,7 @@ const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
 
 export class Members {
   readonly operations: MemberChanges;
+  readonly founderKeys: FounderKeys;
   /** Notifies its listeners when `list` may have changed. */
   readonly changes = new ChangeNotifier();
   /** Since the start. */
@@ -69,13 +73,15 @@ export class Members {
   #logAt: number;
   #compareAt: number;
   #contradictions = "";
+  #hasWarnedOfFounding = false;
   #haltAt = Infinity;
 
   constructor(parts: MemberParts) {
     const { node, raft, book } = parts;
     this.#parts = parts;
-    this.#discovery = new Discovery(parts);
+    this.#discovery = new Discovery(parts, () => this.#twinFound());
     this.#reconciler = new Reconciler(parts);
+    this.founderKeys = new FounderKeys(parts);
     this.#ownEntry = new OwnEntry(parts);
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
@@ -99,6 +105,7 @@ export class Members {
   /** The identity of the cluster. Null while it is being founded. */
   get origin(): string | null {
     const { node, book, raft } = this.#parts;
+    if (isProvisional(book.newest)) return null;
     return book.newest?.origin ?? originOfFounders(node.ports.hash, raft.committedMembership);
   }
 
@@ -119,9 +126,10 @@ export class Members {
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
   get trouble(): string | null {
     const { raft, links, book, node: { self } } = this.#parts;
-    if (this.#hasTwin) {
-      return `${self} is a member of a running cluster, but not with this data directory; run ` +
-        `"keva member replace ${self}" there, and join with an empty one`;
+    if (this.#hasTwin) return twinText(self);
+    if (isProvisional(book.newest)) {
+      return `${self} was restored, and waits for the restored founders to admit it again` +
+        (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`);
     }
     const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
     if (raft.leader === null && refusals.length > 0) {
@@ -184,11 +192,8 @@ export class Members {
     }
     this.#reconciler.tick();
     this.#discovery.tick();
-    if (this.#hasTwin !== this.#discovery.hasTwin) {
-      this.#hasTwin = !this.#hasTwin;
-      this.changes.notify(++this.#version);
-    }
     this.#ownEntry.tick();
+    this.founderKeys.tick();
     this.#logTrouble();
     this.#logContradictions();
   }
@@ -200,11 +205,18 @@ export class Members {
   async #answer(caller: Called): Promise<CallMessage> {
     const decoded = decodeCall(caller.body);
     const request = decoded.ok ? decoded.value : undefined;
-    if (request?.kind === "introduction") return this.#discovery.answer(caller, request);
-    if (request?.kind !== "application") {
-      return { kind: "refusal", isFinal: true, reason: "the request is not valid" };
+    const invalid = { kind: "refusal", isFinal: true, reason: "the request is not valid" } as const;
+    if (request?.kind !== "introduction" && request?.kind !== "application") return invalid;
+    if (caller.cluster !== this.#parts.book.cluster) {
+      return request.kind === "introduction" && this.#discovery.answerPredecessor(request) ||
+        invalid;
     }
-    const admitted = await this.operations.admit(caller, request);
+    if (request.kind === "introduction" && !isProvisional(request.book)) {
+      return this.#discovery.answer(caller, request);
+    }
+    const admitted = request.kind === "introduction"
+      ? await this.operations.readmit(caller, request)
+      : await this.operations.admit(caller, request);
     if (admitted.ok) return { kind: "admission", book: admitted.value };
     const { code, reason } = admitted.error;
     return { kind: "refusal", isFinal: code === "memberRefused", reason };
@@ -219,13 +231,24 @@ export class Members {
   }
 
   #bookChanged(): void {
-    const { node, book, links } = this.#parts;
+    const { node, book, links, halt } = this.#parts;
     this.#refresh();
     links.authorise(book.authorised, book.guests);
     links.setPeers(book.peers);
     book.store();
+    // At once, because with its vote the other old nodes may have a majority.
+    if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + PATIENCE_MS;
+  }
+
+  /** The note keeps this node from serving when the other cluster does not call for a while. */
+  #twinFound(): void {
+    if (this.#hasTwin) return;
+    const { ports: { disk }, directory: path, self } = this.#parts.node;
+    void writeNote({ disk, path }, "halted", twinText(self));
+    this.#hasTwin = true;
+    this.changes.notify(++this.#version);
   }
 
   #refresh(): void {
@@ -262,13 +285,26 @@ export class Members {
 
   /** Waits until the book is at rest, because nodes that have moved still correct their entries. */
   #logContradictions(): void {
-    const { node: { ports: { clock, log } }, book } = this.#parts;
+    const { node: { ports: { clock, log }, members, mayFound }, book } = this.#parts;
     if (clock.now() < this.#compareAt) return;
     this.#compareAt = Infinity;
+    const couldFound = members.length === 1 && mayFound !== false && book.entries.length > 1;
+    if (couldFound && !this.#hasWarnedOfFounding) {
+      this.#hasWarnedOfFounding = true;
+      log.warn(
+        "this node is alone in its configuration, and could found a second cluster after the loss " +
+          "of its disk; set may_found = false under [cluster]",
+      );
+    }
     const actually = book.contradictions.join("; ");
     if (actually !== "" && actually !== this.#contradictions) {
       log.warn("the nodes in the configuration are outdated and serve only as seeds", { actually });
     }
     this.#contradictions = actually;
   }
+}
+
+function twinText(self: NodeId): string {
+  return `${self} is a member of a running cluster, but not with this data directory; run ` +
+    `"keva member replace ${self}" there, and join with an empty one`;
 }

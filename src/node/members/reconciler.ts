@@ -10,10 +10,16 @@ import {
   BOOK_LEVEL,
   type BookEntry,
   changeCommand,
+  continues,
   foundingCommand,
+  inheritedBook,
   isSettled,
   nextStep,
+  ORIGIN_LEVEL,
   originOfFounders,
+  predecessorMutation,
+  returnHash,
+  returningTo,
   type Step,
   type StoredBook,
 } from "../../members/mod.ts";
@@ -113,15 +119,27 @@ export class Reconciler {
 
   /** From the configuration of this node. Each member corrects its own entry afterwards. */
   #writeFirstBook(): Promise<void> {
-    const { node, book, raft, state } = this.#parts;
-    const entries = book.entries.map((entry) => ({
-      ...entry,
-      ...memberOf(raft.membership, entry.id),
-      keys: entry.keys.slice(-FOUNDER_KEYS_MAX),
-      version: node.version,
-    }));
-    const origin = originOfFounders(node.ports.hash, raft.membership) as string;
-    return this.#execute(foundingCommand(state(), { cluster: book.cluster, origin, entries }));
+    const { node, book: { cluster, entries: configured }, raft, level, state } = this.#parts;
+    const { hash } = node.ports;
+    const entries = configured.flatMap((entry) => {
+      const member = memberOf(raft.membership, entry.id);
+      const keys = entry.keys.slice(-FOUNDER_KEYS_MAX);
+      return member === undefined ? [] : [{ ...entry, ...member, keys, version: node.version }];
+    });
+    const founders = entries.map(({ id }) => id);
+    const old = inheritedBook(state(), cluster);
+    const expiresMs = Math.floor(this.#parts.clusterTimeMs()) + limits.returnMs;
+    const invitations = returningTo(founders, old).map(({ id, keys }) => {
+      const inFiles = configured.find((one) => one.id === id)?.keys.slice(-FOUNDER_KEYS_MAX) ?? [];
+      const all = [...keys, ...inFiles];
+      return { hash: returnHash(hash, id), name: id, expiresMs, keys: all, usedBy: null };
+    });
+    const origin = originOfFounders(hash, raft.membership) as string;
+    const command = foundingCommand(state(), { cluster, origin, entries, invitations });
+    if (old === null || level.min < ORIGIN_LEVEL) return this.#execute(command);
+    const keys = old.entries.flatMap((entry) => entry.keys);
+    const predecessor = predecessorMutation(continues(founders, old) ? { ...old, keys } : null);
+    return this.#execute({ ...command, mutations: [...command.mutations, predecessor] });
   }
 
   // --- Changes ----------------------------------------------------------------------------------

@@ -1,0 +1,107 @@
+/**
+ * The members of a restored cluster.
+ *
+ * Its founders are the nodes of `keva.toml`. But the file of a node that had joined the old cluster lists
+ * only that node, which would found a cluster of its own. So such a node founds nothing. It asks the
+ * founders to admit it again, and they know it from the address book in the backup.
+ */
+
+import { err, isSameLocation, listText, type Location, ok, type Result } from "../base/mod.ts";
+import type { Member, NodeId } from "../raft/mod.ts";
+import { type Book, type BookEntry, entryOf } from "./book.ts";
+
+export type Configured = {
+  readonly self: NodeId;
+  /** The nodes of `keva.toml`. */
+  readonly members: readonly { readonly id: NodeId; readonly location?: Location }[];
+  /** The file is one that `keva join` has written. */
+  readonly isOfJoinedNode?: boolean;
+  /** The operator wants exactly these nodes as founders. */
+  readonly asConfigured?: boolean;
+};
+
+export type RestoredMembers = {
+  /** All of them are needed for the first election. */
+  readonly founders: readonly NodeId[];
+  /** They are added when they start. */
+  readonly returning: readonly NodeId[];
+  /** Members of the old cluster that are neither, if the new one has some of its nodes. */
+  readonly leftOut: readonly NodeId[];
+};
+
+/** The origin of the book with which a returning node looks for the founders. */
+const UNKNOWN_ORIGIN = "";
+
+/** `old`: the address book in the backup. */
+export function restoredMembers(
+  old: Book | null,
+  configured: Configured,
+): Result<RestoredMembers, string> {
+  const founders = foundersOf(staying(old), configured);
+  if (!founders.ok) return founders;
+  const returning = returningTo(founders.value, old).map(({ id }) => id);
+  const leftOut = !continues(founders.value, old) ? [] : staying(old).map(({ id }) => id)
+    .filter((id) => !founders.value.includes(id) && !returning.includes(id));
+  return ok({ founders: founders.value.toSorted(), returning, leftOut });
+}
+
+function foundersOf(
+  old: readonly BookEntry[],
+  { self, members, isOfJoinedNode = false, asConfigured = false }: Configured,
+): Result<NodeId[], string> {
+  const listed = members.map(({ id }) => id);
+  if (asConfigured) return ok(listed);
+  const isInPlace = (entry: BookEntry) =>
+    members.some(({ id, location }) =>
+      id === entry.id && location !== undefined && isSameLocation(location, entry.location)
+    );
+  const founders = old.filter(({ isFounder }) => isFounder);
+  const own = old.find(({ id }) => id === self);
+  if (members.length > 1 || own?.isFounder) {
+    // The file of the founders still lists those that were replaced, but these have their own now.
+    const hasJoined = (id: NodeId) => old.some((one) => one.id === id && !one.isFounder);
+    return ok(founders.some(isInPlace) ? listed.filter((id) => !hasJoined(id)) : listed);
+  }
+  if (own === undefined) return isOfJoinedNode ? err(unknownNode(self, old)) : ok(listed);
+  if (!isOfJoinedNode && !isInPlace(own)) return ok(listed);
+  if (founders.length > 0) return ok(founders.map(({ id }) => id));
+  return ok([(old.find(({ goal }) => goal === "voter") ?? own).id]);
+}
+
+function unknownNode(self: NodeId, old: readonly BookEntry[]): string {
+  const others = old.length === 0 ? "the founders" : listText(old.map(({ id }) => id));
+  return `${self} was no member when this backup was made, and would become a cluster of its own; ` +
+    `restore ${others} and invite ${self} again, or use --as-configured for a cluster of ${self} alone`;
+}
+
+function staying(book: Book | null): BookEntry[] {
+  return book?.entries.filter(({ goal }) => goal !== "leaving") ?? [];
+}
+
+/** Whether a cluster with these founders takes the place of the old one, as far as names tell. */
+export function continues(founders: readonly NodeId[], old: Book | null): boolean {
+  return founders.some((id) => entryOf(old, id) !== undefined);
+}
+
+/** The nodes of the old cluster that these founders admit again. */
+export function returningTo(founders: readonly NodeId[], old: Book | null): BookEntry[] {
+  if (!continues(founders, old)) return [];
+  return staying(old).filter(({ id, isFounder }) => !isFounder && !founders.includes(id));
+}
+
+/**
+ * The book of a returning node until it is admitted. For the nodes in its configuration, addresses and
+ * keys come from there, because they may be newer.
+ */
+export function provisionalBook(old: Book, self: Member, { members }: Configured): Book {
+  const entries = staying(old).map((entry) => {
+    const location = members.find(({ id }) => id === entry.id)?.location;
+    const directory = entry.id === self.id ? self.directory : "";
+    return { ...entry, directory, ...location && { location, keys: [] } };
+  });
+  return { origin: UNKNOWN_ORIGIN, revision: 1, entries };
+}
+
+export function isProvisional(book: Book | null): boolean {
+  return book?.origin === UNKNOWN_ORIGIN;
+}
