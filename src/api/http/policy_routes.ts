@@ -138,9 +138,9 @@ export const policyRoutes: readonly Route[] = [
 
 async function addPolicy(request: Request, service: Service, caller: Caller): Promise<Response> {
   const keepAdmin = request.header("keva-keep-admin") === "true";
+  const options = { keepAdmin, ...asOfIn(request) };
   const wanted = await parsed(ruleSchema, request.body, service);
   if (wanted === null) return resultResponse(NO_RULE);
-  const options = { keepAdmin, ...asOfIn(request) };
   return resultResponse(await service.admin.addPolicy(caller, wanted.rule, options));
 }
 

@@ -89,9 +89,10 @@ async function listTokens(_request: Request, service: Service, caller: Caller): 
 }
 
 async function createToken(request: Request, service: Service, caller: Caller): Promise<Response> {
+  const options = asOfIn(request);
   const wanted = await wantedToken(request.body, service);
   if (!wanted.ok) return problemResponse(wanted.error);
-  const created = await service.admin.createToken(caller, wanted.value, asOfIn(request));
+  const created = await service.admin.createToken(caller, wanted.value, options);
   if (!created.ok) return problemResponse(created.error);
   // Nothing else may reveal the text of a token.
   return jsonResponse({ ...created.value, token: created.value.token.reveal() });
