@@ -4,9 +4,9 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { listText, printableText } from "../base/mod.ts";
-import { type Config, isKeyed } from "../config/mod.ts";
+import { type Config, isKeyed, isOfJoinedNode } from "../config/mod.ts";
 import { type RestoredNode, restoreNode } from "../node/mod.ts";
-import { chooseNode, readConfig } from "./config_file.ts";
+import { chooseNode, joinedConfig, readConfig } from "./config_file.ts";
 import type { Context } from "./context.ts";
 import { countOf } from "./counter.ts";
 import { Interruption } from "./interruption.ts";
@@ -50,7 +50,8 @@ export function restoreCommand(context: Context) {
     )
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
-    .action(async (path, options) => {
+    .action(async (path, given) => {
+      const options = { ...given, ...joinedConfig(context, given) };
       const config = chooseNode(context, readConfig(context, options), options);
       const interruption = new Interruption(context);
       await interruption.during("nothing was restored", async () => {
@@ -71,8 +72,7 @@ export function restoreCommand(context: Context) {
               id: node.identity,
               location: { ...node, host: node.address },
             })),
-            isOfJoinedNode: config.cluster.mayFound === false &&
-              Boolean(config.cluster.seeds?.length),
+            isOfJoinedNode: isOfJoinedNode(config),
             asConfigured: options.asConfigured === true,
             directory: config.workingDirectory,
             ...hooks,

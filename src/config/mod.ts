@@ -20,5 +20,12 @@ export {
   type Sources,
   wishedLogFormat,
 } from "./source.ts";
-export { clientHosts, isAuthenticated, isKeyed, listenHost, trustWarnings } from "./trust.ts";
+export {
+  clientHosts,
+  isAuthenticated,
+  isKeyed,
+  isOfJoinedNode,
+  listenHost,
+  trustWarnings,
+} from "./trust.ts";
 export type * from "./types.ts";

@@ -8,6 +8,11 @@ export function isKeyed({ nodes, keys }: ClusterConfig): boolean {
   return keys.authorizedKeys !== undefined || nodes.some(({ publicKeys }) => publicKeys.length > 0);
 }
 
+/** Whether this is the file of a node that has joined, as `keva join` writes it. */
+export function isOfJoinedNode({ cluster, nodes }: ClusterConfig): boolean {
+  return cluster.mayFound === false && nodes.length === 1 && Boolean(cluster.seeds?.length);
+}
+
 /** Whether clients must authenticate themselves. */
 export function isAuthenticated({ access, tls }: ClusterConfig): boolean {
   return access.clients === "authenticated" || tls?.clientCertificates === "required";

@@ -387,6 +387,10 @@ export class Node implements Replica {
     this.#book.setKeysInFiles(authorised);
   }
 
+  keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean {
+    return this.#book.keepsTrusting(member, key);
+  }
+
   announceKey(key: PublicKeyBytes): Promise<void> {
     return this.#members.announceKey(key);
   }

@@ -96,6 +96,8 @@ export interface Replica {
   readonly advances: ChangeNotifier;
   /** Replaces the authorised keys of the other nodes. Only for links with keys. */
   authorise(authorised: Authorised): void;
+  /** Whether this key of a member stays valid although it is in no file. */
+  keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean;
   /** Puts a new key of this node into the address book. Resolves when the key may be used. */
   announceKey(key: PublicKeyBytes): Promise<void>;
   /** Moves the links to this node's new key, without losing messages. */

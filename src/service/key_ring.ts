@@ -7,6 +7,7 @@ import {
   bytesEqual,
   err,
   type Hash,
+  listText,
   type Log,
   ok,
   type Refresh,
@@ -73,6 +74,8 @@ export type KeyView = {
 export class KeyRing {
   readonly #options: KeyRingOptions;
   #authorised: readonly NodeKey[];
+  /** Keys that were deleted from the files, which does not revoke them. */
+  #stillTrusted: readonly NodeKey[] = [];
   #own: PublicKey;
 
   constructor(options: KeyRingOptions) {
@@ -96,11 +99,22 @@ export class KeyRing {
     this.#authorised = read.value;
     replica.authorise(byNode(read.value));
     this.#audit("key authorised", without(read.value, before));
-    this.#audit("key revoked", without(before, read.value));
+    const deleted = without([...this.#stillTrusted, ...before], read.value);
+    this.#stillTrusted = deleted.filter(({ node, key }) => replica.keepsTrusting(node, key.bytes));
+    this.#audit("key revoked", without(without(before, read.value), this.#stillTrusted));
     // After the authorised keys, so that an error here does not keep a revoked key valid.
     const changed = this.#changeOwn(ownSource());
     this.#warn();
-    return changed;
+    return changed.ok ? this.#reportStillTrusted() : changed;
+  }
+
+  #reportStillTrusted(): Result<void, ServiceError> {
+    const nodes = [...new Set(this.#stillTrusted.map(({ node }) => node))];
+    if (nodes.length === 0) return ok();
+    const reason = `the key of ${listText(nodes)} is not in the files any more, but the cluster ` +
+      `takes it from its address book; revoke it with "keva member remove ${nodes.join(" ")}"`;
+    this.#options.log.error("key not revoked", { reason });
+    return err(refusal("keysInvalid", `${reason}.`));
   }
 
   #changeOwn(read: Result<OwnKey, string>): Result<void, ServiceError> {
@@ -136,12 +150,12 @@ export class KeyRing {
     const inUse = [...authorised].flatMap(([node, keys]: [string, readonly Uint8Array[]]) =>
       keys.map((bytes) => ({ node, key: { bytes, comment: node } }))
     );
-    const fromBook = without(inUse, this.#authorised);
+    const inFiles = replica.hasJoined ? [] : this.#authorised;
     return {
       node: replica.id,
       keyed: true,
       own: publicKeyLine(this.#own),
-      authorised: [...this.#authorised, ...fromBook].map(({ node, key }) => ({
+      authorised: [...inFiles, ...without(inUse, inFiles)].map(({ node, key }) => ({
         node,
         fingerprint: this.#fingerprint(key),
         state: this.#stateOf(node, key, peers),

@@ -135,6 +135,13 @@ export class FakeReplica implements Replica {
     this.authorised = authorised;
   }
 
+  /** The members whose keys come from the address book. */
+  joined: readonly string[] = [];
+
+  keepsTrusting(member: string): boolean {
+    return this.joined.includes(member);
+  }
+
   announceKey(): Promise<void> {
     return Promise.resolve();
   }

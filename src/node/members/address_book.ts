@@ -34,7 +34,7 @@ import {
   storedPredecessor,
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
-import { type Member, memberOf, type Membership } from "../../raft/mod.ts";
+import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
 import { type Identity, readMembersFile, writeMembersFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
@@ -206,6 +206,16 @@ export class AddressBook {
       // Links try the last key first, and that is the newest one in the book.
       return [id, [...except(granted.get(id) ?? [], known), ...except(known, revoked.get(id))]];
     }));
+  }
+
+  /** Whether only the book decides about this key: its owner has joined, or is the only founder. */
+  keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
+    const entry = entryOf(this.#newest, id);
+    const current = entry?.keys.at(-1);
+    if (entry === undefined || current === undefined || !bytesEqual(current, key)) return false;
+    if (!entry.isFounder) return id !== this.self.id;
+    const others = this.entries.filter((one) => one !== entry);
+    return others.length > 0 && others.every(({ isFounder }) => !isFounder);
   }
 
   /**
