@@ -57,6 +57,7 @@ import type { ClusterLevel } from "./cluster_level.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import { Members } from "./members/members.ts";
 import { MemoryReturn } from "./memory_return.ts";
+import type { PeerStarts } from "./peer_starts.ts";
 import { Reads } from "./reads.ts";
 import { Snapshots } from "./snapshots.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
@@ -79,6 +80,7 @@ import { Writes } from "./writes.ts";
 export type Started = {
   readonly directory: DataDirectory;
   readonly links: Links;
+  readonly starts: PeerStarts;
   readonly book: AddressBook;
   readonly kv: KvState;
   readonly level: ClusterLevel;
@@ -98,6 +100,7 @@ export class Node implements Replica {
   readonly #raft: Raft;
   readonly #directory: DataDirectory;
   readonly #links: Links;
+  readonly #starts: PeerStarts;
   readonly #level: ClusterLevel;
   readonly #applier: Applier;
   readonly #writes: Writes;
@@ -128,6 +131,7 @@ export class Node implements Replica {
     this.#options = options;
     this.#directory = directory;
     this.#links = links;
+    this.#starts = started.starts;
     this.#book = book;
     this.#level = level;
     const tickMs = options.timing.electionTimeoutMs / ELECTION_TICKS;
@@ -583,8 +587,7 @@ export class Node implements Replica {
     this.#snapshots.close();
     const backups = this.#backups?.close();
     this.#links.close();
-    await this.#noted;
-    await this.#book.close();
+    await Promise.all([this.#noted, this.#book.close(), this.#starts.close()]);
     await backups;
     await this.#directory.release();
   }

@@ -14,7 +14,7 @@ import {
   type BackupReader,
   clusterOf,
   openStoppedDirectory,
-  readMembersFile,
+  readSideFile,
   type StoppedDirectory,
   type StorageError,
 } from "../storage/mod.ts";
@@ -87,7 +87,7 @@ export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery
     const one = openStoppedDirectory({ ...ports, path });
     if (!one.ok) return refuse(unreadable(path, one.error));
     const { identity, halted, release } = one.value;
-    const file = readMembersFile({ ...ports, path });
+    const file = readSideFile({ ...ports, path }, "members");
     const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
     const next = {
       node: { path, id: identity.node, last: lastOf(one.value), isHalted: halted !== undefined },

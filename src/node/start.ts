@@ -28,6 +28,7 @@ import { ClusterLevel, levelMismatch } from "./cluster_level.ts";
 import { AddressBook } from "./members/address_book.ts";
 import { Node, type Started } from "./node.ts";
 import { type NodeOptions, ownLocation, type Permanence } from "./options.ts";
+import { PeerStarts } from "./peer_starts.ts";
 import { refuseFounding, refuseSuccession } from "./second_cluster.ts";
 
 /** Why a node did not start, and what to do. */
@@ -66,6 +67,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
   const { kv, level, book } = found.value;
   directory.raiseLevel(level.min); // the last start may have ended before this
   const recovered = latestMembership(directory);
+  const starts = new PeerStarts(options);
   const links = new Links({
     ports,
     transport: transportOf(options),
@@ -79,6 +81,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     },
     listen: options.listen ?? peerAddressOf(ownLocation(options)),
     peers: book.peers,
+    starts,
     refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
     onCall: (request) => node?.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.onMessage(from, message),
@@ -95,7 +98,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: `cannot listen for the other nodes: ${error.reason}` });
   }
-  node = new Node(options, { directory, links, book, kv, level });
+  node = new Node(options, { directory, links, starts, book, kv, level });
   return ok(node);
 }
 

@@ -16,7 +16,13 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 import { call, type Called, type Predecessors } from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
-import { cloneRefusal, isCopyRefusal, PeerIdentities, type Refuse } from "./peer_identities.ts";
+import {
+  cloneRefusal,
+  isCopyRefusal,
+  PeerIdentities,
+  type Refuse,
+  type Starts,
+} from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
 import { type LinkPorts, OutgoingLink } from "./outgoing.ts";
 import type { Refusal } from "./refusals.ts";
@@ -36,6 +42,8 @@ export type LinksOptions = Predecessors & {
   readonly peers: Peers;
   /** Called in every handshake. */
   readonly refuse: Refuse;
+  /** Absent: they are only kept in memory. */
+  readonly starts?: Starts;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Returns the answer. Never rejects. */
   readonly onCall: (request: Called) => Promise<Uint8Array>;
@@ -81,7 +89,7 @@ export class Links {
   constructor(options: LinksOptions) {
     const { ports, transport, self, peers, refuse, onDown, onMessage, onCall } = options;
     this.#options = options;
-    const identities = this.#identities = new PeerIdentities(refuse);
+    const identities = this.#identities = new PeerIdentities(refuse, options.starts);
     this.#incoming = new IncomingLinks({
       ports,
       transport,

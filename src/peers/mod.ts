@@ -17,6 +17,7 @@ export {
   PlainTransport,
   type Transport,
 } from "./transport.ts";
+export type { Start, Starts } from "./peer_identities.ts";
 export type { LinkPorts } from "./outgoing.ts";
 export type {
   Forward,

@@ -5,7 +5,7 @@
  *
  * Invariant P2: while this process runs, a peer keeps its data directory, and its boot counter
  * rises with each of its processes. After a restart the membership in the log, which `refuse` checks,
- * still protects the data directory.
+ * and the stored starts give the same protection.
  */
 
 import { bytesEqual, hex } from "../base/mod.ts";
@@ -16,6 +16,14 @@ import type { Greeting } from "./handshake.ts";
  * Why `id` with the data directory `directory` (in hex) is not a member; null when it may be one.
  */
 export type Refuse = (id: NodeId, directory: string) => string | null;
+
+export type Start = Pick<Greeting, "directory" | "boot" | "process">;
+
+/** The last start of each peer that this node has seen, also in earlier processes. */
+export type Starts = {
+  get(peer: NodeId): Start | undefined;
+  set(peer: NodeId, start: Start): unknown;
+};
 
 const COPY_REFUSAL =
   / was at start \d+ of its data directory before| already runs in another process/;
@@ -31,9 +39,11 @@ export function isCopyRefusal(reason: string): boolean {
 
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
+  readonly #starts: Starts;
   readonly #refuse: Refuse;
 
-  constructor(refuse: Refuse) {
+  constructor(refuse: Refuse, starts: Starts = new Map()) {
+    this.#starts = starts;
     this.#refuse = refuse;
   }
 
@@ -54,14 +64,14 @@ export class PeerIdentities {
     const refused = this.#refuse(from, hex(directory));
     if (refused !== null) return refused;
     const seen = this.#seen.get(from);
-    if (seen !== undefined && !this.isOutdated(from)) {
-      if (!bytesEqual(seen.directory, directory)) {
-        return `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`;
-      }
-      if (boot <= seen.boot && !isSameProcess(seen, greeting)) {
-        return `${from} was at start ${seen.boot} of its data directory before, now at ${boot}`;
-      }
+    if (seen !== undefined && !this.isOutdated(from) && !bytesEqual(seen.directory, directory)) {
+      return `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`;
     }
+    const last = this.#starts.get(from);
+    if (last !== undefined && bytesEqual(last.directory, directory) && isCopy(greeting, last)) {
+      return `${from} was at start ${last.boot} of its data directory before, now at ${boot}`;
+    }
+    this.#starts.set(from, greeting);
     this.#seen.set(from, greeting);
     return null;
   }
@@ -88,7 +98,7 @@ export class PeerIdentities {
   }
 }
 
-function isSameProcess(one: Greeting, other: Greeting): boolean {
-  return one.boot === other.boot &&
-    (one.process ?? other.process) === (other.process ?? one.process);
+function isCopy({ boot, process }: Start, last: Start): boolean {
+  const isOtherProcess = process !== undefined && (last.process ?? process) !== process;
+  return boot < last.boot || (boot === last.boot && isOtherProcess);
 }

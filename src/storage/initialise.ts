@@ -9,9 +9,9 @@ import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { clusterOf, ERA_LEVEL, NO_ERA, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
-import { membersFileBytes, membersPath } from "./members_file.ts";
 import { NOTES } from "./notes.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
+import { sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
 const FIRST_SEQUENCE = 1;
@@ -56,10 +56,11 @@ export type NewDirectory =
 export async function initialise(options: NewDirectory, start: Checkpoint): Promise<void> {
   const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
   makeFolders(disk, path);
-  // Notes and an address book may be left from data that was deleted by hand.
-  for (const note of NOTES) disk.remove(`${path}/${note}`);
-  if (joined === undefined) disk.remove(membersPath(path));
-  else await writeDurably(disk, membersPath(path), membersFileBytes(hash, joined.book));
+  // These may be left from data that was deleted by hand.
+  for (const name of [...NOTES, "members", "peers"]) disk.remove(`${path}/${name}`);
+  if (joined !== undefined) {
+    await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.book));
+  }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
   const owner = { cluster: clusterOf(options), node, directory };
   const level = Math.max(options.level ?? LEVELS.min, era === NO_ERA ? LEVELS.min : ERA_LEVEL);

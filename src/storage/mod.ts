@@ -29,7 +29,7 @@ export {
   inspectSnapshot,
 } from "./inspect.ts";
 export { type JoiningDirectory, openJoiningDirectory } from "./joining.ts";
-export { readMembersFile, writeMembersFile } from "./members_file.ts";
+export { readSideFile, writeSideFile } from "./side_files.ts";
 export { checkUnused, restoreDataDirectory, type RestoredRole } from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";
 export { digestAtEnd, snapshotFrames, TRAILER_BYTES } from "./snapshot_file.ts";

@@ -20,7 +20,7 @@ import {
   type VoteReply,
 } from "../../src/raft/mod.ts";
 import { identityPath, readIdentity } from "../../src/storage/identity.ts";
-import { readMembersFile } from "../../src/storage/mod.ts";
+import { readSideFile } from "../../src/storage/mod.ts";
 import { recoverLog, recoverState } from "../../src/storage/recovery.ts";
 import { SnapshotFiles } from "../../src/storage/snapshots.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
@@ -108,7 +108,7 @@ export class Audit {
   /** Whether the address book on the disk of `id` has `member`. */
   knows(id: string, member: Member): boolean {
     const disk = this.#cluster().disk(id).afterCrash("drop");
-    const file = readMembersFile({ disk, hash, path: "data" });
+    const file = readSideFile({ disk, hash, path: "data" }, "members");
     const book = file.ok && file.value && decodeBook(file.value);
     return typeof book === "object" && book.ok && lists(book.value, member);
   }

@@ -35,7 +35,7 @@ import {
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
 import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
-import { type Identity, readMembersFile, writeMembersFile } from "../../storage/mod.ts";
+import { type Identity, readSideFile, writeSideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
@@ -262,12 +262,14 @@ export class AddressBook {
     const book = this.#removal ?? this.#newest;
     if (book === null || book.revision === this.#storedRevision) return;
     if (this.#storing !== null || ports.clock.now() < this.#storeAt) return;
-    this.#storing = writeMembersFile({ ...ports, path }, encodeBook(book)).then((written) => {
-      this.#storing = null;
-      if (written.ok) return void (this.#storedRevision = book.revision);
-      this.#storeAt = Math.max(this.#storeAt, ports.clock.now() + STORE_RETRY_MS);
-      ports.log.debug("address book not stored", { reason: written.error.reason });
-    });
+    this.#storing = writeSideFile({ ...ports, path }, "members", encodeBook(book)).then(
+      (written) => {
+        this.#storing = null;
+        if (written.ok) return void (this.#storedRevision = book.revision);
+        this.#storeAt = Math.max(this.#storeAt, ports.clock.now() + STORE_RETRY_MS);
+        ports.log.debug("address book not stored", { reason: written.error.reason });
+      },
+    );
   }
 
   /** Nothing is written afterwards, so that the lock of the directory can be released. */
@@ -279,7 +281,7 @@ export class AddressBook {
   /** A damaged file is ignored, because the snapshot or another node usually has a book too. */
   #load(): void {
     const { ports, directory: path } = this.#node;
-    const read = readMembersFile({ ...ports, path });
+    const read = readSideFile({ ...ports, path }, "members");
     if (!read.ok) {
       return ports.log.warn("file ignored", { path: read.error.path, reason: read.error.reason });
     }
