@@ -75,7 +75,8 @@ export function inheritedBook(state: RecordSource, cluster: string): StoredBook 
   return book?.cluster === cluster ? null : book;
 }
 
-function anyBook(state: RecordSource): StoredBook | null {
+/** Of whichever cluster has written it. */
+export function anyBook(state: RecordSource): StoredBook | null {
   const record = state.record(HEAD.of, HEAD.name);
   if (record === undefined) return null;
   const head = bodyOf(record, (reader) => ({ cluster: reader.text(), origin: reader.text() }));

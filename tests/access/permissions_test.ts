@@ -184,3 +184,15 @@ Deno.test("Permissions decides faster among thousands of rules than they can be 
     }
   }
 });
+
+Deno.test("admin includes inspect, unless a rule denies that", () => {
+  const permissions = permissionsOf(
+    "p, ann, *, admin",
+    "p, bob, *, admin",
+    "p, bob, *, inspect, deny",
+    "p, cat, *, inspect",
+    "p, cat, *, admin, deny",
+  );
+  const mayInspect = (name: string) => permissions.of({ name, roles: [] }).allows("inspect");
+  assert.deepEqual(["ann", "bob", "cat"].map(mayInspect), [true, false, true]);
+});

@@ -141,3 +141,22 @@ Deno.test("digests: nodes of level 1 are not asked", async () => {
   assert.equal(cluster.node(wrong).status().wrongData, undefined);
   assert.equal((await cluster.put(wrong, "key", "value")).ok, true);
 });
+
+Deno.test("digests: a restart does not make a node forget that its data is wrong", async () => {
+  const options = { nodes: 3, snapshotEntries: 10 };
+  const { cluster, wrong, other } = await damaged(options, (cluster) => cluster.follower());
+  const loud = cluster.ids.map((id) => [cluster.node(id), cluster.node(id).onMessage] as const);
+  for (const id of cluster.ids) if (id !== wrong) cluster.node(id).onMessage = quiet(cluster, id);
+  for (let count = 0; cluster.node(wrong).outage === null; count++) {
+    await cluster.put(other, `${count}`, "value");
+  }
+  await cluster.clock.advance(1_000);
+  cluster.crash(wrong);
+  await cluster.start(wrong);
+  assert.equal(cluster.node(wrong).outage?.code, "dataWrong");
+  for (const [node, onMessage] of loud) node.onMessage = onMessage;
+  await cluster.clock.until(() => cluster.node(wrong).outage === null);
+  await cluster.converged();
+  assert.equal(new Set(cluster.digests()).size, 1);
+  assert.ok(!cluster.disk(wrong).exists("data/diverged"));
+});

@@ -138,3 +138,20 @@ async function isComplete(recovery: Recovery): Promise<boolean> {
   assert.ok(loaded.ok);
   return recovery.isComplete(loaded.value.state);
 }
+
+for (const levelMax of [1, 3]) {
+  Deno.test(`recovery refuses directories of two clusters with one name, at level ${levelMax}`, async () => {
+    const disks = new Map<string, Disk>();
+    for (const seed of [1, 2]) {
+      const cluster = new SimCluster({ nodes: 3, seed });
+      for (const id of cluster.ids) {
+        cluster.levelMax.set(id, levelMax);
+        await cluster.start(id);
+      }
+      await cluster.ready();
+      await cluster.clock.advance(1_000);
+      disks.set(`n${seed}`, cluster.disk(`n${seed}`).afterCrash("drop"));
+    }
+    assert.match(refusal(disksOf(disks), ["/n1", "/n2"]), /data of different clusters/);
+  });
+}

@@ -170,3 +170,16 @@ Deno.test("Administration without keys shows that, and refuses to reload them", 
   assert.ok(!reloaded.ok);
   assert.equal(reloaded.error.code, "keysAbsent");
 });
+
+Deno.test("KeyRing reload() fails while a deleted key is still in the address book", async () => {
+  const { replica, log, given, service } = setUp([OWN, N2]);
+  replica.joined = ["n2"];
+  given.next = ok([OWN]);
+  for (const _ of [1, 2]) {
+    const reloaded = await service.admin.reloadKeys(nobody);
+    assert.match(reloaded.ok ? "" : reloaded.error.detail, /"keva member remove n2"/);
+  }
+  assert.deepEqual(log.of("key revoked"), []);
+  replica.joined = [];
+  assert.ok((await service.admin.reloadKeys(nobody)).ok);
+});

@@ -173,7 +173,15 @@ export class MemberChanges {
       await sleep(cluster.clock, random.below(2 * swarm.electionTimeoutMs));
     }
     this.#scrap(name);
-    await this.#join(name, "replace", false);
+    // The cluster takes this for a repeated command if the member has not recorded its version yet.
+    if (entryOf(this.#newest, name)?.version !== "") {
+      return await this.#join(name, "replace", false);
+    }
+    await this.#until(`the removal of ${name}`, async () => {
+      await this.#remove(name);
+      return entryOf(this.#newest, name) === undefined;
+    });
+    await this.#join(name, "invite", false);
   }
 
   async #join(name: string, how: "invite" | "replace", isSpare: boolean): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Runs one seed: a safety phase with faults, a liveness phase without, and the result. The seed
- * determines everything.
+ * Runs one seed: a safety phase with faults, a liveness phase without, a day of mistakes
+ * in a further cluster, and the result. The seed determines everything.
  */
 
 import assert from "node:assert/strict";
@@ -25,6 +25,7 @@ import { Tellers } from "./tellers.ts";
 import { Trace } from "./trace.ts";
 import { Upgrades } from "./upgrades.ts";
 import { itemText, Watchers } from "./watchers.ts";
+import { runWorstDay } from "./worst_day/day.ts";
 import { loseAndReplaceData } from "./wrong_data.ts";
 
 export type Verdict = {
@@ -78,6 +79,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     await run.safety();
     await run.liveness();
     run.history();
+    await run.worstDay();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -367,6 +369,11 @@ class Run {
       assert.ok(this.#cluster.clock.now() < endMs, `in a healed cluster never: ${what}`);
       await this.#advance(100);
     }
+  }
+
+  async worstDay(): Promise<void> {
+    await runWorstDay({ swarm: this.#swarm, random: this.#random, trace: this.#trace });
+    this.#throwBroken();
   }
 
   history(): void {

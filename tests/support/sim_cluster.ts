@@ -23,8 +23,10 @@ import {
   joinCluster,
   type MemberTerms,
   type Node,
+  type NodeMember,
   startNode,
 } from "../../src/node/mod.ts";
+import type { Authorised } from "../../src/peers/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
@@ -46,6 +48,10 @@ export type SimClusterOptions = {
   readonly conditions?: Partial<Conditions>;
   /** Scheduled backups, each node to the directory `backup` on its own disk. */
   readonly backup?: Omit<BackupPlan, "store">;
+  /** The disk with that directory for all nodes, which other clusters may use too. */
+  readonly backupDisk?: SimDisk;
+  /** The time of another cluster. */
+  readonly clock?: VirtualClock;
   /** Called for every disk before a node starts on it. */
   readonly prepareDisk?: (disk: SimDisk, clock: VirtualClock) => void;
   /** Called when a node has stopped by itself. */
@@ -62,7 +68,7 @@ export const BACKUPS = "backup";
 export const ELECTION_TIMEOUT_MS = 1_000;
 
 export class SimCluster {
-  readonly clock = new VirtualClock();
+  readonly clock: VirtualClock;
   readonly network: SimNetwork;
   /** The founders and the nodes that have joined, until they are scrapped. */
   ids: readonly string[];
@@ -70,7 +76,15 @@ export class SimCluster {
   readonly locations = new Map<string, Location>();
   /** Of nodes with keys. */
   readonly keys = new Map<string, Uint8Array>();
+  /** The keys in the files of a node, if they are not the first keys of the founders. */
+  readonly keysInFiles = new Map<string, Authorised>();
+  /** The nodes in the configuration of a node, if they are not the usual ones. */
+  readonly listed = new Map<string, readonly string[]>();
+  /** Machines that run under the name of another one. */
+  readonly names = new Map<string, string>();
   seeds: readonly Seed[] = [];
+  /** In the configuration of the founders. */
+  mayFound = true;
   /** The log lines of each node. */
   readonly logged = new Map<string, string[]>();
   /** The highest level that a node supports, if it is not that of this version. */
@@ -89,6 +103,7 @@ export class SimCluster {
 
   constructor(options: SimClusterOptions) {
     this.#options = options;
+    this.clock = options.clock ?? new VirtualClock();
     this.#random = new SeededRandom(options.seed ?? 1);
     this.network = new SimNetwork(this.clock, this.#random, options.conditions);
     this.ids = this.#founders = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`);
@@ -149,33 +164,33 @@ export class SimCluster {
   /** Starts a node. Virtual time must advance until the promise settles. */
   async launch(id: string): Promise<Result<Node, { reason: string }>> {
     const host = this.#newHost(id);
-    const others = this.#newcomers.has(id) ? [] : this.#founders.filter((other) => other !== id);
+    const { self, members, isOfJoinedNode } = this.configOf(id);
+    const founders = isOfJoinedNode ? [] : members.map((member) => member.id);
     const { clock, disk, network, process } = host;
     const [random, hash, log] = [this.#random, this.#hash, this.#log(id)];
-    const { backup } = this.#options;
-    if (backup !== undefined) disk.makeDirectory(BACKUPS);
+    const { backup, backupDisk } = this.#options;
+    if (backup !== undefined) (backupDisk ?? disk).makeDirectory(BACKUPS);
     const store = openStore({ kind: "path", path: BACKUPS }, {
-      ports: { clock, disk, hash },
+      ports: { clock, disk: backupDisk === undefined ? disk : host.mount(backupDisk), hash },
       settings: {},
       outside: { web: () => Promise.reject(new Error("nothing is outside")), variables: {} },
     });
     const node = await startNode({
       ports: { clock, disk, network, process, random, hash, log },
-      self: id,
+      self,
       version: "test",
       levelMax: this.levelMax.get(id) ?? LEVELS.max,
       clusterName: "sim",
-      members: [
-        ...others.map((id) => ({ id, location: usualLocation(id) })),
-        { id, location: this.locationOf(id) },
-      ].sort((a, b) => a.id < b.id ? -1 : 1),
+      members,
+      mayFound: this.mayFound && !isOfJoinedNode,
       seeds: this.seeds,
       replaceAfterMs: this.#options.replaceAfterMs,
       ...this.#options.isKeyed && {
         keys: {
-          endpoint: simEndpoint(network, this.#keyOf(id)),
-          own: this.#keyOf(id),
-          authorised: new Map([id, ...others].map((one) => [one, [hash.sha256(utf8(one))]])),
+          endpoint: simEndpoint(network, this.keyOf(id)),
+          own: this.keyOf(id),
+          authorised: this.keysInFiles.get(id) ??
+            new Map(founders.map((one) => [one, [firstKey(one)]])),
           publicKeyOf: (secret) => hash.sha256(secret),
         },
       },
@@ -199,6 +214,18 @@ export class SimCluster {
     if (node.ok) this.#nodes.set(id, node.value);
     else host.end();
     return node;
+  }
+
+  /** What the `keva.toml` on the machine `id` says. */
+  configOf(id: string): { self: string; members: NodeMember[]; isOfJoinedNode: boolean } {
+    const self = this.names.get(id) ?? id;
+    const isOfJoinedNode = this.#newcomers.has(self) && !this.listed.has(self);
+    const listed = this.listed.get(self) ?? (isOfJoinedNode ? [self] : this.#founders);
+    const members = listed.toSorted().map((name) => ({
+      id: name,
+      location: name === self ? this.locationOf(id) : usualLocation(name),
+    }));
+    return { self, members, isOfJoinedNode };
   }
 
   /**
@@ -228,7 +255,7 @@ export class SimCluster {
       version: "test",
       isSpare,
       timeoutMs,
-      ...this.#options.isKeyed && { keys: { own: this.#keyOf(id), invited } },
+      ...this.#options.isKeyed && { keys: { own: this.keyOf(id), invited } },
     });
     this.ended(id);
     if (joined.ok && !this.ids.includes(id)) this.ids = [...this.ids, id];
@@ -240,15 +267,16 @@ export class SimCluster {
     this.ended(id);
     this.wipe(id);
     this.ids = this.ids.filter((other) => other !== id);
-    for (const map of [this.keys, this.levelMax, this.halted]) map.delete(id);
+    for (const map of [this.keys, this.keysInFiles, this.levelMax, this.halted]) map.delete(id);
   }
 
   locationOf(id: string): Location {
     return this.locations.get(id) ?? usualLocation(id);
   }
 
-  #keyOf(id: string): Uint8Array {
-    return this.keys.get(id) ?? this.#hash.sha256(utf8(id));
+  keyOf(id: string): Uint8Array {
+    const name = this.names.get(id) ?? id;
+    return this.keys.get(name) ?? firstKey(name);
   }
 
   #newHost(id: string): SimHost {
@@ -274,6 +302,26 @@ export class SimCluster {
   wipe(id: string): void {
     assert(!this.isRunning(id), `${id} must be stopped first`);
     this.#setDisk(id, new SimDisk());
+  }
+
+  /** Gives a stopped machine, or a new one, a copy of `disk`. */
+  copyTo(id: string, disk: SimDisk): void {
+    assert(!this.isRunning(id), `${id} must be stopped first`);
+    this.#setDisk(id, disk.afterCrash("drop"));
+  }
+
+  /** Invites a node at `via`, lets it join, and waits until it votes. */
+  async grow(id: string, via: string, how: "invite" | "replace" = "invite"): Promise<void> {
+    const invited = await this.wait(this.node(via).memberOperations[how](id, this.terms()));
+    assert(invited.ok, invited.ok ? "" : invited.error.reason);
+    const joined = await this.wait(this.join(id, invited.value.invitation.reveal()));
+    assert(joined.ok && (await this.start(id)).ok, `${id} joins and starts`);
+    await this.clock.until(() =>
+      this.node(via).memberList().members.some((one) =>
+        one.id === id && one.role === "voter" && one.version !== ""
+      )
+    );
+    await this.converged();
   }
 
   async stop(id: string): Promise<void> {
@@ -408,4 +456,9 @@ export class SimCluster {
 
 function usualLocation(id: string): Location {
   return { host: id, peerPort: 1, userPort: 2 };
+}
+
+/** The key that a founder has until its disk is lost. */
+export function firstKey(id: string): Uint8Array {
+  return nativeHash().sha256(utf8(id));
 }

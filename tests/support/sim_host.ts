@@ -34,6 +34,11 @@ export class SimHost {
     this.network = this.#networkOver(world.network);
   }
 
+  /** A further disk, as this process sees it. */
+  mount(disk: Disk): Disk {
+    return this.#diskOver(disk);
+  }
+
   get paused(): boolean {
     return this.#state === "paused";
   }

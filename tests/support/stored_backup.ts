@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { loadBackup, type LoadedBackup } from "../../src/backup/mod.ts";
-import { restoreNode } from "../../src/node/mod.ts";
+import { type RestoredNode, restoreNode } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import type { SimCluster } from "./sim_cluster.ts";
@@ -38,23 +38,27 @@ export class StoredBackup {
     return { path: "backup", chunks: ReadableStream.from(this.#frames) };
   }
 
-  /** Restores it to the disk of `id`, which must be empty. */
-  async restoreTo(cluster: SimCluster, id: string): Promise<void> {
+  /** Restores it to the disk of `id`, which must be empty, with the configuration of that node. */
+  async restoreTo(cluster: SimCluster, id: string): Promise<RestoredNode> {
+    const result = await this.tryRestore(cluster, id);
+    assert.ok(result.ok, result.ok ? "" : result.error.reason);
+    return result.value;
+  }
+
+  async tryRestore(
+    cluster: SimCluster,
+    id: string,
+    { asConfigured = false } = {},
+  ): ReturnType<typeof restoreNode> {
     const digest = (await this.load()).state.digest();
-    const restored = restoreNode({
-      ports: {
-        clock: cluster.clock,
-        disk: cluster.disk(id),
-        hash,
-        random: new SeededRandom(Math.floor(cluster.clock.now()) + cluster.ids.indexOf(id)),
-      },
-      self: id,
+    const random = new SeededRandom(Math.floor(cluster.clock.now()) + cluster.ids.indexOf(id));
+    return await cluster.wait(restoreNode({
+      ports: { clock: cluster.clock, disk: cluster.disk(id), hash, random },
+      ...cluster.configOf(id),
+      asConfigured,
       clusterName: "sim",
-      members: cluster.ids.map((id) => ({ id })),
       directory: "data",
       pause: () => Promise.resolve(),
-    }, { ...this.#source, digest });
-    const result = await cluster.wait(restored);
-    assert.ok(result.ok, result.ok ? "" : result.error.reason);
+    }, { ...this.#source, digest }));
   }
 }

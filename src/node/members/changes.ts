@@ -149,7 +149,7 @@ export class MemberChanges implements MemberOperations {
   /** Adds a new node and uses up its invitation, in one command. */
   async admit(caller: Called, application: Application): MemberAnswer<Book> {
     const { node: { ports, self, clusterName }, clusterTimeMs } = this.#parts;
-    const { id, directory, host } = caller;
+    const { id, directory } = caller;
     const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (book) => {
@@ -172,18 +172,14 @@ export class MemberChanges implements MemberOperations {
             `(${unreached}); check the address and the firewall, and use the invitation again`,
         );
       }
-      const goal = isSpare ? "spare" : "voter";
-      return ok({
-        entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
-        invitations: [{ ...invitation, usedBy: { directory, host } }],
-      });
+      return ok(admission(caller, invitation, { location, keys, isSpare }));
     });
   }
 
   /** Adds a node that had joined the old cluster, and was restored from the same backup. */
   readmit(caller: Called, { location, book: theirs }: Introduction): MemberAnswer<Book> {
     const { node: { ports: { clock, hash }, self }, clusterTimeMs } = this.#parts;
-    const { id, directory, host, key } = caller;
+    const { id, key } = caller;
     return this.#change(clock.now() + limits.requestTimeoutMs, (book) => {
       const invitation = book.invitations.find((one) => one.hash === returnHash(hash, id));
       const isProven = key === null || invitation?.keys.some((one) => bytesEqual(one, key));
@@ -194,12 +190,10 @@ export class MemberChanges implements MemberOperations {
       const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
         refuseNewcomer(book, caller, location);
       if (refusal !== null) return refused(refusal);
-      const goal = entryOf(theirs, id)?.goal === "spare" ? "spare" : "voter";
-      const keys = key === null ? [] : [key];
-      return ok({
-        entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
-        invitations: [{ ...invitation, usedBy: { directory, host } }],
-      });
+      const isSpare = entryOf(theirs, id)?.goal === "spare";
+      return ok(
+        admission(caller, invitation, { location, keys: key === null ? [] : [key], isSpare }),
+      );
     });
   }
 
@@ -346,6 +340,19 @@ export class MemberChanges implements MemberOperations {
     while (!holds() && clock.now() < deadlineAt && !isStopped()) await sleep(clock, POLL_MS);
     return holds();
   }
+}
+
+/** The version stays empty until the node has all data and records it. */
+function admission(
+  { id, directory, host }: Called,
+  invitation: StoredInvitation,
+  { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
+): BookChange {
+  const goal = isSpare ? "spare" : "voter";
+  return {
+    entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
+    invitations: [{ ...invitation, usedBy: { directory, host } }],
+  };
 }
 
 function refuseInvitation(invitation: StoredInvitation, nowMs: number): string | null {

@@ -123,7 +123,9 @@ export class Reconciler {
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = memberOf(raft.membership, entry.id);
-      const keys = entry.keys.slice(-FOUNDER_KEYS_MAX);
+      // Nodes that join need its key, which the files of a single founder may lack.
+      const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
+      const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
       return member === undefined ? [] : [{ ...entry, ...member, keys, version: node.version }];
     });
     const founders = entries.map(({ id }) => id);

@@ -7,6 +7,7 @@ import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
 import { REPLICA_MUTANTS } from "./replica.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
+import { WORST_DAY_MUTANTS } from "./worst_day.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
@@ -15,4 +16,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICA_MUTANTS,
   ...MEMBER_MUTANTS,
   ...DENO_KV_MUTANTS,
+  ...WORST_DAY_MUTANTS,
 ];

@@ -333,8 +333,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "backup-without-latest-writes",
     story: "A backup begins without asking the leader for the latest acknowledged write.",
     ...of("service/administration.ts"),
-    find: "refuse() ?? await linearize(replica, deadline()) ?? refuse();",
-    replace: "refuse();",
+    find: 'await linearize(replica, deadline()) ?? access.refuse(caller, "admin");',
+    replace: "null;",
   },
   {
     name: "restored-revisions-reused",

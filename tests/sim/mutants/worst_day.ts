@@ -1,0 +1,52 @@
+/** Mistakes that only show when the operator makes one too. */
+
+import type { Mutant } from "./mutant.ts";
+
+function of(file: string): Pick<Mutant, "file" | "net" | "suits"> {
+  return { file: `src/${file}`, net: "sim", suits: ({ safetyMs }) => safetyMs <= 20_000 };
+}
+
+export const WORST_DAY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "worst-day-backups-known-by-name",
+    story: "A cluster takes all backups with its name for its own.",
+    ...of("backup/keeper.ts"),
+    find: " && id.startsWith(name.id);",
+    replace: " && id !== this.#options.sharedId;",
+  },
+  {
+    name: "worst-day-joined-node-founds",
+    story: "A restored node that had joined founds a cluster of its own.",
+    ...of("members/restored.ts"),
+    find: "if (!isOfJoinedNode && !isInPlace(own)) return ok(listed);",
+    replace: "return ok(listed);",
+  },
+  {
+    name: "worst-day-predecessor-not-told",
+    story: "A restored cluster does not stop the nodes of the old one.",
+    ...of("node/members/discovery.ts"),
+    find: "return this.#introduce(successionNotice(predecessor));",
+    replace: "return null;",
+  },
+  {
+    name: "worst-day-damage-forgotten",
+    story: "A node that has halted because of lost entries starts again.",
+    ...of("storage/directory.ts"),
+    find: "if (!mayRun.ok) return mayRun;",
+    replace: "",
+  },
+  {
+    name: "worst-day-late-removal",
+    story: "A removal acts on a member that has joined after it was sent.",
+    ...of("node/members/changes.ts"),
+    find: "if (hasTarget && hasChangedSince(book, name, asOf)) return newerThanRequest(name);",
+    replace: "",
+  },
+  {
+    name: "worst-day-successor-replaced",
+    story: "A repeated replacement removes the successor.",
+    ...of("node/members/changes.ts"),
+    find: "if (!this.#isNewSuccessor(book, entry)) return",
+    replace: "return",
+  },
+];
