@@ -139,7 +139,7 @@ export class NodeMetricsCollector {
     const { pendingSyncMs } = this.#options.directory.wal.status();
     const { unheard } = raft;
     const { clock, disk } = node.ports;
-    const { trouble, seedProblems, origin, founderKeys: { report: founderKeys } } = members;
+    const { trouble, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
@@ -148,7 +148,6 @@ export class NodeMetricsCollector {
       id: node.self,
       version: node.version,
       ...origin !== null && { clusterId: origin },
-      ...founderKeys && { founderKeys },
       level: kv.level,
       levelMax: level.max,
       role: isVoter ? role : "learner",

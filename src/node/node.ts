@@ -55,6 +55,7 @@ import { FullDisk, UNREQUESTED } from "./full_disk.ts";
 import { Hangs } from "./hangs.ts";
 import type { ClusterLevel } from "./cluster_level.ts";
 import type { AddressBook } from "./members/address_book.ts";
+import { KEY_REPORT } from "./members/founder_keys.ts";
 import { Members } from "./members/members.ts";
 import { MemoryReturn } from "./memory_return.ts";
 import type { PeerStarts } from "./peer_starts.ts";
@@ -469,6 +470,9 @@ export class Node implements Replica {
         });
         return;
       case "statusReply":
+        if (message.id === KEY_REPORT) {
+          return this.#members.founderKeys.received(from, message.status);
+        }
         if (message.id === UNREQUESTED) {
           return this.#input(() => this.#fullDisk.onStatus(from, message.status));
         }

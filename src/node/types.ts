@@ -216,8 +216,6 @@ export type NodeStatus = {
   readonly drained?: boolean;
   /** The revision of the address book on its disk. Absent: it has none. */
   readonly bookRevision?: number;
-  /** Of a founder, if nodes have joined: the keys of all founders in its files, in hexadecimal. */
-  readonly founderKeys?: Readonly<Record<NodeId, readonly string[]>>;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
   /** The members with which it has links in both directions. Older versions: only of the leader. */

@@ -1,25 +1,29 @@
 /**
  * Makes the nodes that have joined follow the key files of the founders.
  *
- * Each founder shows in its status what its files say. A key of a founder is granted or revoked if most
- * of the other founders that answer say so; otherwise the address book decides. The leader deletes
- * revoked keys from the book, so that they stay revoked while no founder answers.
+ * Each founder tells the other members what its files say. A key of a founder is granted or revoked if
+ * most of the other founders with a link say so; otherwise the address book decides. The leader deletes
+ * revoked keys from the book, so that they stay revoked while no founder is heard.
  */
 
-import { hex, limits, type PublicKeyBytes } from "../../base/mod.ts";
-import { type BookEntry, changeCommand } from "../../members/mod.ts";
+import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
+import { type BookEntry, changeCommand, entryOf } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import type { NodeStatus } from "../types.ts";
 import { except, type KeyVerdicts } from "./address_book.ts";
 import type { MemberParts } from "./parts.ts";
 
-type KeyReport = NodeStatus["founderKeys"];
+/** The keys of each founder, in hexadecimal. */
+type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
-const LOOK_INTERVAL_MS = 1_000;
+/** A report is sent as a status reply with this id. No request has it, so version 0.1.0 ignores it. */
+export const KEY_REPORT = Number.MAX_SAFE_INTEGER;
+
+const LOOK_INTERVAL_MS = 500;
 const KEY = /^[0-9a-f]{64}$/;
 
 export class FounderKeys {
   readonly #parts: MemberParts;
+  readonly #reports = new Map<NodeId, KeyReport>();
   #lookAt = 0;
   #verdictsText = "";
 
@@ -27,20 +31,41 @@ export class FounderKeys {
     this.#parts = parts;
   }
 
-  /** Undefined if this node is no founder, or nobody needs to know. */
-  get report(): KeyReport {
-    const { book } = this.#parts;
-    if (!this.#isNeeded || book.hasJoined) return undefined;
-    const keysOf = (id: NodeId) => (book.keysInFiles.get(id) ?? []).map(hex);
-    return Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
+  received(from: NodeId, bytes: Uint8Array): void {
+    const text = fromUtf8(bytes);
+    try {
+      if (text.ok) this.#reports.set(from, { ...JSON.parse(text.value) });
+    } catch {
+      this.#reports.delete(from);
+    }
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, book, raft } = this.#parts;
-    if (clock.now() < this.#lookAt || !this.#isNeeded) return;
-    if (!book.hasJoined && raft.role !== "leader") return;
-    this.#lookAt = Infinity;
-    void this.#look().then(() => this.#lookAt = clock.now() + LOOK_INTERVAL_MS);
+    const { node: { ports: { clock } }, book, links } = this.#parts;
+    if (clock.now() < this.#lookAt) return;
+    this.#lookAt = clock.now() + LOOK_INTERVAL_MS;
+    if (!this.#isNeeded) return;
+    for (const id of this.#reports.keys()) {
+      const isHeard = links.canReceiveFrom(id) && entryOf(book.newest, id)?.isFounder;
+      if (!isHeard) this.#reports.delete(id);
+    }
+    if (!book.hasJoined) this.#report();
+    const verdicts = this.#judge();
+    const text = JSON.stringify([[...verdicts.granted], [...verdicts.revoked]]);
+    if (text !== this.#verdictsText) book.setVerdicts(verdicts);
+    this.#verdictsText = text;
+    void this.#store(verdicts);
+  }
+
+  #report(): void {
+    const { node: { self }, book, links } = this.#parts;
+    const keysOf = (id: NodeId) => (book.keysInFiles.get(id) ?? []).map(hex);
+    const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
+    this.#reports.set(self, report);
+    const status = utf8(JSON.stringify(report));
+    for (const { id } of book.entries) {
+      links.send(id, { kind: "statusReply", id: KEY_REPORT, status });
+    }
   }
 
   get #isNeeded(): boolean {
@@ -52,27 +77,16 @@ export class FounderKeys {
     return this.#parts.book.entries.filter(({ isFounder }) => isFounder);
   }
 
-  async #look(): Promise<void> {
-    const { ask, book, isStopped } = this.#parts;
-    const reports = await Promise.all(
-      this.#founders.map(async ({ id }) => [id, (await ask(id))?.founderKeys] as const),
-    );
-    if (isStopped()) return;
-    const verdicts = this.#judge(new Map(reports));
-    const text = JSON.stringify([[...verdicts.granted], [...verdicts.revoked]]);
-    if (text !== this.#verdictsText) book.setVerdicts(verdicts);
-    this.#verdictsText = text;
-    await this.#store(verdicts);
-  }
-
-  #judge(reports: ReadonlyMap<NodeId, KeyReport>): KeyVerdicts {
+  #judge(): KeyVerdicts {
     const granted = new Map<NodeId, PublicKeyBytes[]>();
     const revoked = new Map<NodeId, PublicKeyBytes[]>();
     for (const { id, keys } of this.#founders) {
-      const lists = [...reports].filter(([by]) => by !== id).map(([, report]) => report?.[id])
+      const lists = [...this.#reports].filter(([by]) => by !== id).map(([, report]) => report[id])
         .filter((list) => Array.isArray(list));
       const own = [...keys, ...this.#parts.book.keysInFiles.get(id) ?? []].map(hex);
-      const all = [...new Set([...own, ...lists.flat()])].filter((key) => KEY.test(key));
+      const all = [...new Set([...own, ...lists.flat()])].filter((key) =>
+        typeof key === "string" && KEY.test(key)
+      );
       const lead = (key: string) =>
         2 * lists.filter((list) => list.includes(key)).length - lists.length;
       granted.set(id, all.filter((key) => lead(key) > 0).map((key) => Uint8Array.fromHex(key)));
