@@ -30,7 +30,10 @@ Deno.test("recover writes a backup of all data, and says what is known", () =>
       stdout,
       /\nThis is the data of 2 of 2 nodes\. It contains all acknowledged writes\.\n/,
     );
-    assert.match(stdout, /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\n$/);
+    assert.match(
+      stdout,
+      /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\nKeep all nodes off .*\n$/,
+    );
     const printed = await on(cluster, ["backup", "print", "/r.snap"], { disk });
     assert.equal(printed.stdout, (await on(cluster, ["export"])).stdout);
     const again = await on(cluster, recover, { disk });

@@ -22,7 +22,7 @@ Deno.test("restore makes a data directory once, with revisions far above the old
     const revision = /continue after (1\d{12})\.\n/.exec(restored.stdout)?.[1];
     assert.match(
       restored.stdout,
-      /^Restored 2 items to \/data, for host1 of the new cluster keva\.\n.*\n.* for host2 too/,
+      /^Restored 2 items to \/data, for host1 of the new cluster keva\.\n.*\n.* members: host1, host2\.\n.* for host2 too/,
     );
     const snapshot = `/data/snapshots/000${revision}-1.snap`;
     const verified = await on(cluster, ["backup", "verify", snapshot], { disk });

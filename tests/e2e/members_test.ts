@@ -9,9 +9,9 @@ import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { addNode, member, replaceNode } from "./support/members.ts";
 import { Operator, Page } from "./support/page.ts";
 import { RunningProcess } from "./support/process.ts";
-import { releasedBinary } from "./support/release.ts";
+import { releasedBinary, RELEASES } from "./support/release.ts";
 
-const release = await releasedBinary();
+const release = await releasedBinary(RELEASES[0].commit);
 const WRITERS = 20;
 const PER_SECOND = 500;
 

@@ -6,14 +6,14 @@ import { forgeSnapshot } from "./support/forge.ts";
 import { authorise, KEYED } from "./support/keys.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { Operator, Page, SERVICE_USER, serviceUser } from "./support/page.ts";
-import { releasedBinary } from "./support/release.ts";
+import { releasedBinary, RELEASES } from "./support/release.ts";
 import { clientTls, curl, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { until } from "../support/wait.ts";
 
 const security = new Page("docs/security.md");
 const runbooks = new Page("docs/runbooks.md");
-const release = await releasedBinary();
+const release = await releasedBinary(RELEASES[0].commit);
 const user = await serviceUser();
 if (user === undefined) console.log("nodes run as this user, because only root can choose another");
 

@@ -1,18 +1,16 @@
 /**
- * A cluster of the release is upgraded under load, node by node, then downgraded and upgraded again.
- * The release is built from the history of this repository.
+ * A cluster of each release is upgraded under load, node by node, then downgraded and upgraded again.
+ * The releases are built from the history of this repository.
  */
 
 import assert from "node:assert/strict";
+import { LEVELS } from "../../src/base/mod.ts";
 import { until } from "../support/wait.ts";
 import { Ledger } from "../support/ledger.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { get, textOf } from "./support/kv.ts";
 import { Load } from "./support/load.ts";
-import { OLDEST_RELEASE, releasedBinary } from "./support/release.ts";
-
-const release = await releasedBinary() ?? "";
-const ignore = release === "";
+import { releasedBinary, RELEASES } from "./support/release.ts";
 
 /** How a request may fail at a node that stops: it was refused, or could not be sent. */
 const AT_A_STOPPING_NODE = /^503 stopping$|^port \d+: .*refused/;
@@ -43,70 +41,83 @@ async function upgrade(cluster: Cluster, step: "finish" | null, expected: RegExp
   });
 }
 
-clusterTest(
-  `a cluster of ${OLDEST_RELEASE} is upgraded, downgraded and upgraded again without losing a write`,
-  { ignore, waitTime: 5 },
-  async ({ cluster, random }) => {
-    const { nodes } = cluster;
-    for (const node of nodes) node.binary = release;
-    await cluster.start();
-    const ledger = new Ledger();
-    for (const binary of [BINARY, release, BINARY]) {
-      const load = new Load({ nodes, ledger, random, perSecond: 200 });
-      await until("writes", () => load.acknowledgedCount > 50);
-      await moveTo(binary, cluster, load);
-      await load.stop();
-      const failures = load.refused.map(({ node, outcome }) => `${node.name}: ${outcome.why}`);
-      assert.deepEqual(failures.filter((why) => !AT_A_STOPPING_NODE.test(why.slice(4))), []);
-      const digests = (await cluster.settled()).map(({ digest }) => digest);
-      assert.equal(new Set(digests).size, 1, `digests ${digests}`);
-    }
+for (const { commit, level } of RELEASES) {
+  const release = await releasedBinary(commit) ?? "";
+  const ignore = release === "";
 
-    const last = new Load({ nodes, ledger, random, perSecond: 200 });
-    await upgrade(cluster, null, /has level 1\.[^]*All nodes have the new version/);
-    await upgrade(cluster, "finish", /^The upgrade is finished: [^\n]* level 2/);
-    await upgrade(cluster, null, /has level 2\.[^]*There is no upgrade to finish/);
-    const count = last.acknowledgedCount;
-    await until("writes afterwards", () => last.acknowledgedCount > count + 100);
-    await last.stop();
-    assert.deepEqual(last.refused, []);
-    console.log(`writes: ${JSON.stringify(ledger.counts)}`);
-    const statuses = await cluster.settled();
-    assert.equal(new Set(statuses.map(({ digest }) => digest)).size, 1);
-    for (const node of nodes) {
-      assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
-    }
-  },
-);
+  clusterTest(
+    `a cluster of ${commit} is upgraded, downgraded and upgraded again without losing a write`,
+    { ignore, waitTime: 5 },
+    async ({ cluster, random }) => {
+      const { nodes } = cluster;
+      for (const node of nodes) node.binary = release;
+      await cluster.start();
+      const ledger = new Ledger();
+      for (const binary of [BINARY, release, BINARY]) {
+        const load = new Load({ nodes, ledger, random, perSecond: 200 });
+        await until("writes", () => load.acknowledgedCount > 50);
+        await moveTo(binary, cluster, load);
+        await load.stop();
+        const failures = load.refused.map(({ node, outcome }) => `${node.name}: ${outcome.why}`);
+        assert.deepEqual(failures.filter((why) => !AT_A_STOPPING_NODE.test(why.slice(4))), []);
+        const digests = (await cluster.settled()).map(({ digest }) => digest);
+        assert.equal(new Set(digests).size, 1, `digests ${digests}`);
+      }
 
-clusterTest(
-  "an upgrade is finished only with all nodes, and the release refuses the data afterwards",
-  { ignore },
-  async ({ cluster }) => {
-    const n3 = cluster.node("n3");
-    n3.binary = release;
-    await cluster.start();
-    await upgrade(
-      cluster,
-      "finish",
-      /n3 still has a version that cannot read [^]* level 2[^]*exit 1$/,
-    );
-    await n3.stop();
-    await upgrade(cluster, "finish", /n3 cannot be reached, and may be older[^]*exit 1$/);
-    n3.binary = BINARY;
-    n3.start();
-    await n3.ready();
-    await upgrade(cluster, "finish", /finished[^]*exit 0$/);
+      const last = new Load({ nodes, ledger, random, perSecond: 200 });
+      await upgrade(
+        cluster,
+        null,
+        RegExp(`has level ${level}\\.[^]*All nodes have the new version`),
+      );
+      await upgrade(cluster, "finish", RegExp(`^The upgrade is finished: .* level ${LEVELS.max}`));
+      await upgrade(
+        cluster,
+        null,
+        RegExp(`has level ${LEVELS.max}\\.[^]*There is no upgrade to finish`),
+      );
+      const count = last.acknowledgedCount;
+      await until("writes afterwards", () => last.acknowledgedCount > count + 100);
+      await last.stop();
+      assert.deepEqual(last.refused, []);
+      console.log(`writes: ${JSON.stringify(ledger.counts)}`);
+      const statuses = await cluster.settled();
+      assert.equal(new Set(statuses.map(({ digest }) => digest)).size, 1);
+      for (const node of nodes) {
+        assert.deepEqual(await ledger.contradictions((key) => get(node.client, key)), []);
+      }
+    },
+  );
 
-    await n3.stop();
-    n3.binary = release;
-    const { code } = await n3.start().end();
-    assert.equal(code, 1);
-    const reasons = n3.running.lines.filter((line) => /newer/.test(line));
-    assert.equal(reasons.length, 1, n3.running.text);
-    console.log(reasons[0]);
-    n3.binary = BINARY;
-    n3.start();
-    await n3.ready();
-  },
-);
+  clusterTest(
+    `an upgrade is finished only with all nodes, and ${commit} refuses the data afterwards`,
+    { ignore },
+    async ({ cluster }) => {
+      const n3 = cluster.node("n3");
+      n3.binary = release;
+      await cluster.start();
+      await upgrade(
+        cluster,
+        "finish",
+        RegExp(`n3 still has a version that cannot read [^]* level ${LEVELS.max}[^]*exit 1$`),
+      );
+      await n3.stop();
+      await upgrade(cluster, "finish", /n3 cannot be reached, and may be older[^]*exit 1$/);
+      n3.binary = BINARY;
+      n3.start();
+      await n3.ready();
+      await upgrade(cluster, "finish", /finished[^]*exit 0$/);
+
+      await n3.stop();
+      n3.binary = release;
+      const { code } = await n3.start().end();
+      assert.equal(code, 1);
+      const reasons = n3.running.lines.filter((line) => /newer/.test(line));
+      assert.equal(reasons.length, 1, n3.running.text);
+      console.log(reasons[0]);
+      n3.binary = BINARY;
+      n3.start();
+      await n3.ready();
+    },
+  );
+}

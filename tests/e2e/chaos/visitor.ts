@@ -1,6 +1,5 @@
 /** A further node that joins and is removed again and again, while the faults go on. */
 
-import { rmSync } from "node:fs";
 import { KevaClient, KevaError } from "../../../src/client/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { pause, until } from "../../support/wait.ts";
@@ -42,24 +41,17 @@ export class Visitor {
 
   async #join(): Promise<void> {
     const { node } = this;
-    const invite = async () =>
-      (await insist("an invitation", () => this.#client.inviteMember(node.name))).invitation;
-    let invitation = await invite();
+    const { invitation } = await insist(
+      "an invitation",
+      () => this.#client.inviteMember(node.name),
+    );
     // The other nodes are not at their addresses in the book: see `ClusterOptions.dialed`.
     const seeds = this.#cluster.nodes.map(({ address, peerPort }) =>
       `--seed=${address}:${peerPort}`
     );
-    node.join(invitation, seeds);
-    await until("a new voter", async () => {
-      const { text } = node.running;
-      if (node.isRunning) return text.includes("is a voter");
-      // A node that was frozen may carry out an attempt that the client has long repeated elsewhere.
-      if (/was withdrawn|was removed/.test(text)) {
-        rmSync(node.data, { recursive: true, force: true });
-        invitation = await invite();
-      }
-      node.join(invitation, seeds);
-      return false;
+    await until("a new voter", () => {
+      if (!node.isRunning) node.join(invitation, seeds);
+      return node.running.text.includes("is a voter");
     });
   }
 }
