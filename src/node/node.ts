@@ -605,8 +605,8 @@ export class Node implements Replica {
 
   #haltDamaged(finding: string): void {
     this.#haltForGood(
-      `${finding}; with this data directory ${this.id} could make the cluster lose writes, so start ` +
-        `it on its newest one, or run "keva member replace ${this.id}"`,
+      `${finding}; with this data directory ${this.id} could make the cluster lose writes, so run ` +
+        `"keva member replace ${this.id}"`,
     );
   }
 

@@ -17,7 +17,7 @@ import {
   type StoredBook,
 } from "../members/mod.ts";
 import { call, KeyedTransport, PlainTransport } from "../peers/mod.ts";
-import { majority } from "../raft/mod.ts";
+import { isVoter, majority, type Membership, type NodeId } from "../raft/mod.ts";
 import type { Identity } from "../storage/mod.ts";
 import { type NodeOptions, ownLocation } from "./options.ts";
 
@@ -40,28 +40,36 @@ export function refuseFounding({ self, members, keys, mayFound }: NodeOptions): 
  */
 export async function refuseSuccession(
   node: NodeOptions,
-  { old, identity }: { readonly old: StoredBook; readonly identity: Identity },
+  { old, identity, founders }: {
+    readonly old: StoredBook;
+    readonly identity: Identity;
+    readonly founders: Membership;
+  },
 ): Promise<string | null> {
   const before = entryOf(old, node.self);
   if (before === undefined || !isSameLocation(before.location, ownLocation(node))) return null;
   const voters = old.entries.filter(({ goal }) => goal !== "spare");
-  const others = voters.filter(({ id }) => !node.members.some((member) => member.id === id));
+  const others = voters.filter(({ id }) => !isVoter(founders, id));
   if (others.length < majority(voters.length)) return null;
-  const runs = await Promise.all(others.map((entry) => isRunning(entry, { node, old, identity })));
-  const running = others.filter((_, at) => runs[at]).map(({ id }) => id);
+  const found = await Promise.all(others.map((entry) => lookAt(entry, { node, old, identity })));
+  const running = others.filter((_, at) => found[at] !== "gone").map(({ id }) => id);
   if (running.length < majority(voters.length)) return null;
-  return `the cluster from which ${node.self} was restored still runs on ${
-    listText(running)
-  }; to ` +
-    `repair ${node.self}, run "keva member replace ${node.self}" there; to give that cluster up, stop ` +
-    'its nodes and delete the file "halted" in this data directory';
+  const doubt = found.includes("silent") ? `, or these do not know the key of ${node.self}` : "";
+  return `the cluster from which ${node.self} was restored still runs on ${listText(running)}` +
+    `${doubt}; ${twoClustersRemedy(node.self)}`;
+}
+
+/** For a node that has made, or would make, a cluster beside the one that it was a member of. */
+export function twoClustersRemedy(self: NodeId): string {
+  return `to repair ${self}, run "keva member replace ${self}" there, and join with an empty data ` +
+    'directory; to give that cluster up, stop its nodes and delete the file "halted" in this one';
 }
 
 /** Calls a member as a node of the old cluster. */
-async function isRunning(
+async function lookAt(
   { id, location, keys: theirKeys }: BookEntry,
   { node, old, identity }: { node: NodeOptions; old: StoredBook; identity: Identity },
-): Promise<boolean> {
+): Promise<"running" | "silent" | "gone"> {
   const { ports, self, keys } = node;
   const transport = keys === undefined || theirKeys.length === 0
     ? new PlainTransport(ports.network)
@@ -72,12 +80,11 @@ async function isRunning(
     const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
     const request = encodeCall({ kind: "introduction", location: ownLocation(node), book: null });
     const answer = await call({ ports, self: asOld }, dialed, request);
+    if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
     // If this node has lost its key, the member proves its own and then hangs up.
-    return answer.ok
-      ? answer.value.cluster === old.cluster
-      : dialed.key !== null && !answer.error.isRefused;
+    return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
   } catch (error) {
-    if (error instanceof NetworkError) return false;
+    if (error instanceof NetworkError) return "gone";
     throw error;
   }
 }

@@ -85,7 +85,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
     onCall: (request) => node?.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.onMessage(from, message),
-    isPredecessor: (cluster) => book.predecessor?.cluster === cluster,
+    isPredecessor: (cluster) => cluster === (book.inherited ?? book.predecessor)?.cluster,
     answers: (peer) => node?.answers(peer) ?? Promise.resolve(false),
     onUp: (peer) => node?.onPeerUp(peer),
     onDown: (peer) => node?.onPeerDown(peer),
@@ -136,10 +136,9 @@ async function initialState(
   const mismatch = levelMismatch(level) ??
     (book.newest === null ? membershipMismatch(directory, options, old) : null);
   if (mismatch !== null) return err({ reason: mismatch });
-  const isUnfounded = old !== null && book.newest === null &&
-    isFounding(latestMembership(directory));
-  const reason = isUnfounded
-    ? await refuseSuccession(options, { old, identity: directory.identity })
+  const founders = latestMembership(directory);
+  const reason = old !== null && book.newest === null && isFounding(founders)
+    ? await refuseSuccession(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, book });
   // Otherwise a later start, while the old cluster is down for a moment, would replace it.

@@ -69,7 +69,8 @@ export class PeerIdentities {
     }
     const last = this.#starts.get(from);
     if (last !== undefined && bytesEqual(last.directory, directory) && isCopy(greeting, last)) {
-      return `${from} was at start ${last.boot} of its data directory before, now at ${boot}`;
+      return `${from} was at start ${last.boot} of its data directory before, now at ${boot}` +
+        (boot === last.boot ? " again, so two copies of it have run" : "");
     }
     this.#starts.set(from, greeting);
     this.#seen.set(from, greeting);

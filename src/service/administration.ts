@@ -3,7 +3,7 @@
 import { assert, type Clock, err, ok, printableText, type Result } from "../base/mod.ts";
 import type { Backup, NodeMetrics, NodeStatus, Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
-import type { AdminGate, AdminOptions } from "./admin_gate.ts";
+import type { AdminAction, AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
 import type { KeyRing, KeysView } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
@@ -80,8 +80,9 @@ export class Administration {
    */
   drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainView> {
     const { replica, gate, deadline } = this.#options;
-    return gate.changeNode(caller, { action: "drain", subject: node, ...options }, async () => {
-      if (node !== replica.id) return this.#elsewhere(node);
+    const request = { action: "drain", subject: node, ...options };
+    if (node !== replica.id) return this.#elsewhere(caller, request);
+    return gate.changeNode(caller, request, async () => {
       const complete = await replica.drain(deadline(options));
       return complete.ok
         ? ok({ node, complete: complete.value })
@@ -97,16 +98,17 @@ export class Administration {
   ): Answer<{ readonly node: string }> {
     const { replica, gate } = this.#options;
     const request = { action: "drain --undo", subject: node, ...options };
+    if (node !== replica.id) return this.#elsewhere(caller, request);
     return gate.changeNode(caller, request, async () => {
-      if (node !== replica.id) return this.#elsewhere(node);
       await replica.endDrain();
       return ok({ node });
     });
   }
 
-  #elsewhere(node: string): Result<never, ServiceError> {
-    const { id } = this.#options.replica;
-    return err(refusal("nodeElsewhere", `This is ${id}, not ${printableText(node)}.`));
+  #elsewhere(caller: Caller, request: Required<AdminAction>): Answer<never> {
+    const { gate, replica } = this.#options;
+    const detail = `This is ${replica.id}, not ${printableText(request.subject)}.`;
+    return gate.run(caller, request, () => Promise.resolve(err(refusal("nodeElsewhere", detail))));
   }
 
   keys(caller: Caller): Result<KeysView, ServiceError> {

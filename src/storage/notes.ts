@@ -19,7 +19,8 @@ const NOTE_BYTES_MAX = 4096;
 export function readNote({ disk, path }: Place, note: Note): string | undefined {
   const read = attempt(() => disk.read(`${path}/${note}`, NOTE_BYTES_MAX));
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
-  return read.error.code === "missing" ? undefined : "";
+  const exists = attempt(() => disk.exists(`${path}/${note}`));
+  return exists.ok && exists.value ? "" : undefined;
 }
 
 /** The file exists when this returns, so that the end of the process cannot prevent it. */
@@ -54,8 +55,10 @@ export async function removeNote({ disk, path }: Place, note: Note): Promise<voi
 
 /** Refuses a directory whose node has halted for good. */
 export function checkNotHalted(place: Place): Result<void, StorageError> {
-  const text = readNote(place, "halted");
-  if (text === undefined) return ok();
+  const exists = attempt(() => place.disk.exists(`${place.path}/halted`));
+  if (!exists.ok) return exists;
+  if (!exists.value) return ok();
+  const text = readNote(place, "halted") ?? "";
   const reason = `this node has stopped for good${text === "" ? "" : `: ${text}`}`;
   return err(storageError("halted", `${place.path}/halted`, reason));
 }

@@ -166,3 +166,26 @@ Deno.test("a first node without keys remembers that it has founded a second clus
   cluster.kill("n1");
   assert.match(await refusal(cluster, "n1"), /member of a running cluster/);
 });
+
+Deno.test("a founder that is restored beside its replaced co-founders does not start", async () => {
+  const cluster = await grown({ nodes: 3 }, []);
+  for (const id of ["n2", "n3"]) {
+    cluster.scrap(id);
+    await cluster.clock.advance(limits.linkSilenceMsMax);
+    await cluster.grow(id, "n1", "replace");
+  }
+  await restore(cluster, StoredBackup.of(cluster, "n1"), "n1");
+  assert.match(await refusal(cluster, "n1"), /still runs on n2 and n3/);
+});
+
+Deno.test("a node that is restored from before its cluster grew gives way to that cluster", async () => {
+  const cluster = await grown({ nodes: 1 }, []);
+  const backup = StoredBackup.of(cluster, "n1");
+  for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+  assert.ok((await cluster.put("n1", "key", "later")).ok);
+  await restore(cluster, backup, "n1");
+  await cluster.start("n1");
+  await cluster.clock.advance(LONG_MS);
+  assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
+  assert.equal(await cluster.get("n2", "key"), "later");
+});

@@ -25,6 +25,7 @@ import {
   decodeBook,
   encodeBook,
   entryOf,
+  inheritedBook,
   isProvisional,
   isSuccessionNotice,
   lists,
@@ -49,6 +50,8 @@ export class AddressBook {
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
+  /** The book in the backup, if this process has begun as a restored founder without its own. */
+  readonly inherited: StoredBook | null;
   readonly #node: NodeOptions;
   #newest: Book | null = null;
   /** The empty book that says that this node was removed. */
@@ -71,6 +74,7 @@ export class AddressBook {
     this.#keysInFiles = node.keys?.authorised ?? new Map();
     this.#load();
     this.follow(state);
+    this.inherited = this.#newest === null ? inheritedBook(state, this.cluster) : null;
   }
 
   /** After a removal, the last one that had this node. */

@@ -23,7 +23,7 @@ import {
   successionNotice,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
-import { type Member, memberIds, type NodeId } from "../../raft/mod.ts";
+import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 import { Seeds } from "./seeds.ts";
@@ -42,6 +42,9 @@ export class Discovery {
   /** The first search comes before the first election, because the cluster may have a successor. */
   #searchAt = 0;
   #refusalCount = 0;
+  readonly #youngUntil: number;
+  /** The old cluster stays, and this restored one does not. */
+  #givesWay = false;
   /** Why the last member that answered has not admitted this node again after a restore. */
   refusal: string | null = null;
 
@@ -49,6 +52,7 @@ export class Discovery {
   constructor(parts: MemberParts, onTwin: () => void) {
     this.#parts = parts;
     this.#onTwin = onTwin;
+    this.#youngUntil = parts.node.ports.clock.now() + 3 * PAUSE_MS_MAX;
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
@@ -113,8 +117,25 @@ export class Discovery {
   /** For a node of the cluster from whose data this one was made. Null: it is of another one. */
   answerPredecessor({ book: theirs }: Introduction): CallMessage | null {
     const { predecessor } = this.#parts.book;
+    if (theirs !== null && this.#hasOutgrownBackup(theirs)) {
+      this.#onTwin();
+      this.#givesWay = true;
+    }
+    if (this.#givesWay) return null;
     if (predecessor === null || theirs?.origin !== predecessor.origin) return null;
     return this.#introduce(successionNotice(predecessor));
+  }
+
+  /**
+   * Whether the old cluster has a majority with voters that joined after the backup, which this node
+   * could not ask at its start. If they call at once, they were running before it.
+   */
+  #hasOutgrownBackup(theirs: Book): boolean {
+    const { node: { ports: { clock } }, book: { inherited } } = this.#parts;
+    if (theirs.origin !== inherited?.origin || clock.now() > this.#youngUntil) return false;
+    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
+    const others = voters.filter(({ id }) => id !== this.#parts.node.self);
+    return others.length >= majority(voters.length) && others.some((one) => !lists(inherited, one));
   }
 
   #introduce(book: Book | null): Introduction {

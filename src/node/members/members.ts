@@ -31,6 +31,7 @@ import {
   type NodeId,
 } from "../../raft/mod.ts";
 import { writeNote } from "../../storage/mod.ts";
+import { twoClustersRemedy } from "../second_cluster.ts";
 import type { MemberList } from "../types.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
@@ -305,6 +306,6 @@ export class Members {
 }
 
 function twinText(self: NodeId): string {
-  return `${self} is a member of a running cluster, but not with this data directory; run ` +
-    `"keva member replace ${self}" there, and join with an empty one`;
+  return `${self} is a member of a running cluster, but not with this data directory; ` +
+    twoClustersRemedy(self);
 }
