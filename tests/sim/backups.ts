@@ -172,10 +172,16 @@ export class Backups {
     const { state } = await this.#last.load();
     const cluster = new SimCluster({ nodes: swarm.nodes, seed: random.below(2 ** 32) });
     for (const id of cluster.ids) {
-      await this.#last.restoreTo(cluster, id);
+      // A single n1 that had joined would wait for founders that this cluster does not have.
+      const restored = await this.#last.tryRestore(cluster, id, {
+        asConfigured: swarm.nodes === 1,
+      });
+      assert.ok(restored.ok, restored.ok ? "" : restored.error.reason);
       const started = await cluster.start(id);
       assert.ok(started.ok, started.ok ? "" : started.error.reason);
     }
+    // Nodes that had been replaced get the data from the founders.
+    await cluster.clock.until(() => cluster.ids.every((id) => cluster.node(id).outage === null));
     await cluster.ready();
     for (const id of cluster.ids) {
       assert.deepEqual(lastingItems(cluster.node(id).state), lastingItems(state), id);
