@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import { clusterTest, type Node } from "./support/cluster.ts";
 import { KEYED, keygen, keysFor } from "./support/keys.ts";
-import { get, textOf } from "./support/kv.ts";
+import { textOf } from "./support/kv.ts";
 import { addNode, member } from "./support/members.ts";
 
 clusterTest("a grown cluster is restored with each node's own file, after a change of a key", {
@@ -45,7 +45,8 @@ clusterTest("a grown cluster is restored with each node's own file, after a chan
     async () => (await member(cluster, n1, "list")).match(/ voter/g)?.length === 3,
   );
   await keva("put", "new", "x", "-e", n3.endpoint);
-  for (const key of ["key", "new"]) assert.notEqual(await get(n2.client, key), undefined);
+  const values = [await keva("get", "key", "-e", n2.endpoint), await keva("get", "new")];
+  assert.deepEqual(values, ["saved", "x"]);
 });
 
 clusterTest("a removal that waited in a frozen node leaves the next member of that name alone", {
