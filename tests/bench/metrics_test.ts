@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { growthOf, parseMetrics } from "../../bench/metrics.ts";
 import { diskBytesOf, flushesOf, usageOf } from "../../bench/usage.ts";
+import { LINUX, testWith } from "../support/needs.ts";
 
 Deno.test("parseMetrics() reads series with and without labels", () => {
   const text = '# HELP a b.\n# TYPE a counter\na_total 12\nb{le="0.1",x="y z"} 1.5e3\n';
@@ -16,14 +17,10 @@ Deno.test("growthOf() compares each node, and names missing metrics", () => {
   assert.throws(() => growthOf("b", before, after), /a node has no metric b/);
 });
 
-Deno.test({
-  name: "the resources of a process are read from /proc",
-  ignore: Deno.build.os !== "linux",
-  fn: () => {
-    const { cpuSeconds, rssBytes, anonymousBytes } = usageOf(Deno.pid);
-    assert.ok(cpuSeconds > 0 && rssBytes > anonymousBytes && anonymousBytes > 2 ** 20);
-    assert.ok(diskBytesOf(Deno.pid) >= 0);
-    const flushes = flushesOf(".");
-    assert.ok(Number.isNaN(flushes) || flushes >= 0, "not every file system has a device");
-  },
+testWith("the resources of a process are read from /proc", [LINUX], () => {
+  const { cpuSeconds, rssBytes, anonymousBytes } = usageOf(Deno.pid);
+  assert.ok(cpuSeconds > 0 && rssBytes > anonymousBytes && anonymousBytes > 2 ** 20);
+  assert.ok(diskBytesOf(Deno.pid) >= 0);
+  const flushes = flushesOf(".");
+  assert.ok(Number.isNaN(flushes) || flushes >= 0, "not every file system has a device");
 });

@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { DiskError } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeDisk, systemClock } from "../../src/platform/mod.ts";
-import { isRoot, withTmpfs } from "../e2e/support/tmpfs.ts";
+import { MOUNTS, withTmpfs } from "../e2e/support/tmpfs.ts";
+import { LINUX, ROOT_USER, testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { type CrashMode, SimDisk } from "../support/sim_disk.ts";
 import { diskSuite } from "./disk_suite.ts";
@@ -38,10 +39,10 @@ Deno.test("nativeDisk() keeps files and directories to their owner", () => {
   Deno.removeSync(root, { recursive: true });
 });
 
-Deno.test({
-  name: "nativeDisk() frees a large file later, unless the file has another name",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
+testWith(
+  "nativeDisk() frees a large file later, unless the file has another name",
+  [LINUX],
+  async () => {
     const root = Deno.makeTempDirSync({ prefix: "keva-disk-" });
     const disk = nativeDisk();
     const size = 32 * 1024 * 1024;
@@ -53,7 +54,7 @@ Deno.test({
     assert.equal(Deno.statSync(`${root}/backup`).size, size);
     Deno.removeSync(root, { recursive: true });
   },
-});
+);
 
 function openFilesIn(root: string): string[] {
   return [...Deno.readDirSync("/proc/self/fd")].flatMap(({ name }) => {
@@ -68,37 +69,33 @@ function openFilesIn(root: string): string[] {
 
 const NOBODY = 65_534;
 
-Deno.test({
-  name: "nativeDisk() gives what root creates to the owner of the directory",
-  ignore: Deno.build.os === "windows" || Deno.uid() !== 0,
-  fn: () => {
-    const root = Deno.makeTempDirSync({ prefix: "keva-disk-" });
-    const disk = nativeDisk();
-    const ownerOf = (path: string) => Deno.statSync(`${root}/${path}`).uid;
-    disk.makeDirectory(`${root}/own/d`);
-    assert.equal(ownerOf("own/d"), 0);
-    disk.makeDirectory(`${root}/service`);
-    Deno.chownSync(`${root}/service`, NOBODY, NOBODY);
-    disk.makeDirectory(`${root}/service/a/b`);
-    disk.open(`${root}/service/a/b/f`, "create").close();
-    const lock = disk.lock(`${root}/service/lock`);
-    assert.ok(lock.ok);
-    lock.value.release();
-    for (const path of ["a", "a/b", "a/b/f", "lock"]) {
-      assert.equal(ownerOf(`service/${path}`), NOBODY, path);
-    }
-    assert.equal(disk.permissions(`${root}/service/a/b/f`).isOwn, true);
-    // Files of other users do not count, because those users can read them.
-    Deno.chownSync(`${root}/own/d`, NOBODY + 1, NOBODY);
-    assert.equal(disk.permissions(`${root}/own/d`).isOwn, false);
-    Deno.removeSync(root, { recursive: true });
-  },
+testWith("nativeDisk() gives what root creates to the owner of the directory", [ROOT_USER], () => {
+  const root = Deno.makeTempDirSync({ prefix: "keva-disk-" });
+  const disk = nativeDisk();
+  const ownerOf = (path: string) => Deno.statSync(`${root}/${path}`).uid;
+  disk.makeDirectory(`${root}/own/d`);
+  assert.equal(ownerOf("own/d"), 0);
+  disk.makeDirectory(`${root}/service`);
+  Deno.chownSync(`${root}/service`, NOBODY, NOBODY);
+  disk.makeDirectory(`${root}/service/a/b`);
+  disk.open(`${root}/service/a/b/f`, "create").close();
+  const lock = disk.lock(`${root}/service/lock`);
+  assert.ok(lock.ok);
+  lock.value.release();
+  for (const path of ["a", "a/b", "a/b/f", "lock"]) {
+    assert.equal(ownerOf(`service/${path}`), NOBODY, path);
+  }
+  assert.equal(disk.permissions(`${root}/service/a/b/f`).isOwn, true);
+  // Files of other users do not count, because those users can read them.
+  Deno.chownSync(`${root}/own/d`, NOBODY + 1, NOBODY);
+  assert.equal(disk.permissions(`${root}/own/d`).isOwn, false);
+  Deno.removeSync(root, { recursive: true });
 });
 
-Deno.test({
-  name: "nativeDisk() calls a full device full, on write and on create",
-  ignore: !isRoot(),
-  fn: () =>
+testWith(
+  "nativeDisk() calls a full device full, on write and on create",
+  [MOUNTS],
+  () =>
     withTmpfs("size=1m,nr_inodes=8", (root) => {
       const disk = nativeDisk();
       const file = disk.open(`${root}/a`, "create");
@@ -114,7 +111,7 @@ Deno.test({
       }, isFull);
       return Promise.resolve();
     }),
-});
+);
 
 function isFull(error: unknown): boolean {
   return error instanceof DiskError && error.code === "full";

@@ -12,10 +12,10 @@ import { flood, FLOODS } from "./support/http2_floods.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { knock, NOISE, SMUGGLING, talk } from "./support/noise.ts";
+import { areMet, LINUX } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
 
 /** Other systems have only one loopback address and no /proc. */
-const IS_LINUX = Deno.build.os === "linux";
 const OPEN_FILES = 2_048;
 /** More connections than the nodes may open files, so that they have to lower the limit. */
 const SETTINGS = `${KEYED}[limits]\nconnections_max = 4096\nrequest_timeout_ms = 60000\n`;
@@ -36,7 +36,7 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   alsoWithThreads: true,
   settings: SETTINGS,
   openFilesMax: OPEN_FILES,
-  ignore: !IS_LINUX,
+  needs: [LINUX],
 }, async ({ cluster }) => {
   await keysFor(cluster);
   await cluster.start();
@@ -107,7 +107,7 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
 
 clusterTest("abuse: floods and unread responses over HTTP/2 do not disturb other clients", {
   nodes: 1,
-  ignore: !IS_LINUX,
+  needs: [LINUX],
 }, async ({ cluster }) => {
   await cluster.start();
   const target = cluster.node("n1");
@@ -136,7 +136,7 @@ for (const keyed of [true, false]) {
   clusterTest(`abuse: invalid data at the port for nodes, ${kind}, and request smuggling`, {
     settings: keyed ? KEYED : "",
     openFilesMax: OPEN_FILES,
-    ignore: !IS_LINUX,
+    needs: [LINUX],
   }, async ({ cluster }) => {
     if (keyed) await keysFor(cluster);
     await cluster.start();
@@ -205,7 +205,7 @@ function refusedLinks(node: Node): Promise<number> {
 
 /** The hard limit of open files for this process and its children. */
 function openFilesCeiling(): number {
-  if (!IS_LINUX) return 0;
+  if (!areMet(LINUX)) return 0;
   const limits = Deno.readTextFileSync("/proc/self/limits");
   return Number(/^Max open files +\d+ +(\d+)/m.exec(limits)?.[1]);
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
 import { clientTls, curl, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
+import { CURL } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 const certificates = await newCertificates("clients");
@@ -158,6 +159,7 @@ clusterTest("access: rules added on one node apply on all, to keys, lists and wa
 });
 
 clusterTest("access: the policy applies to certificates and to tokens", {
+  needs: [CURL],
   settings: `${TLS}${AUTHENTICATED}policy = "policy.csv"\n`,
   tls: clientTls(certificates, [certificates.ca]),
 }, async ({ cluster }) => {

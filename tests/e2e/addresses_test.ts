@@ -1,21 +1,16 @@
 /** Nodes on hosts of their own change their IP addresses. A real name server has their seeds. */
 
 import assert from "node:assert/strict";
+import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, clusterTest, type Node } from "./support/cluster.ts";
-import { canMakeHosts, Hosts } from "./support/hosts.ts";
+import { HOSTS, Hosts } from "./support/hosts.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
-import { output } from "./support/process.ts";
 
-const hasNameServer = await output("dnsmasq", { args: ["--version"] }).then(
-  () => true,
-  () => false,
-);
-if (!hasNameServer) console.log("left out: changes of IP addresses, because they need dnsmasq");
 const NAME_SERVER = "10.77.0.250";
 
 clusterTest("addresses: three nodes move one after the other, then all at once", {
-  ignore: !hasNameServer || !await canMakeHosts(),
+  needs: [program("dnsmasq (Debian: dnsmasq-base)", "dnsmasq", "--version"), ...HOSTS],
 }, async ({ cluster }) => {
   const { nodes, directory } = cluster;
   const hosts = new Hosts(directory);

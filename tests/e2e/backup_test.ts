@@ -6,7 +6,7 @@ import { KevaClient } from "../../src/client/mod.ts";
 import { type Cluster, clusterTest, type Node, withCluster } from "./support/cluster.ts";
 import { bytesOf, keyTarget, put, textOf } from "./support/kv.ts";
 import { Operator, Page } from "./support/page.ts";
-import { isRoot, makeReadOnly, withTmpfs } from "./support/tmpfs.ts";
+import { makeReadOnly, MOUNTS, withTmpfs } from "./support/tmpfs.ts";
 import { ObjectStore } from "../support/object_store.ts";
 import { until } from "../support/wait.ts";
 
@@ -209,11 +209,9 @@ clusterTest("tokens and policy are valid after a restore, and what was revoked i
   assert.match((await read("app/a", "revoked")).stderr, /token/);
 });
 
-const root = isRoot();
-
 clusterTest("a disk that is full during a backup or restore keeps nothing of it", {
   nodes: 1,
-  ignore: !root,
+  needs: [MOUNTS],
 }, async ({ cluster }) => {
   await cluster.start();
   const [n1] = cluster.nodes as [Node];
@@ -252,7 +250,7 @@ function readable(path: string): boolean {
 
 clusterTest("keva recover reads a disk that is mounted read-only, but not below a running node", {
   nodes: 1,
-  ignore: !root,
+  needs: [MOUNTS],
 }, async ({ cluster }) => {
   await cluster.start();
   const [n1] = cluster.nodes as [Node];

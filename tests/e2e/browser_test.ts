@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { findBrowser, Gateway, openBrowser } from "./browser/chromium.ts";
+import { BROWSER, Gateway, openBrowser } from "./browser/chromium.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
 import { pause, until } from "../support/wait.ts";
@@ -25,18 +25,10 @@ source.addEventListener("put", ({ data }) => {
 source.addEventListener("delete", ({ data }) => copy.delete(JSON.parse(data).key));
 </script>`;
 
-const browser = findBrowser();
-if (browser === null) {
-  console.log(
-    "left out: tests in a browser; install Debian's package chromium, or name a browser in " +
-      "E2E_BROWSER",
-  );
-}
-
 clusterTest(
   `browser: a page keeps an exact copy over ${CUTS} broken connections, a killed leader and a minute ` +
     "without a majority",
-  { ignore: browser === null },
+  { needs: [BROWSER] },
   async ({ cluster, random }) => {
     await cluster.start();
     const target = (): number => {
@@ -46,7 +38,7 @@ clusterTest(
     const gateway = new Gateway({ random, page: PAGE, target });
     const address = await gateway.open();
     const profile = `${cluster.directory}/profile`;
-    const context = await openBrowser(browser as string, profile);
+    const context = await openBrowser(profile);
     const writer = new Writer(cluster);
     try {
       for (let i = 0; i < KEYS; i++) await writer.write(i);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { BINARY, clusterTest, type Node } from "./support/cluster.ts";
 import { RunningProcess } from "./support/process.ts";
+import { need } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 const LIBRARY = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
@@ -11,14 +12,13 @@ function hasLibrary(): boolean {
   try {
     return Deno.statSync(LIBRARY).isFile;
   } catch {
-    console.log("left out: setting the clock needs libfaketime (Debian: faketime)");
     return false;
   }
 }
 
 clusterTest("items expire on time after the wall clock was set back", {
   nodes: 1,
-  ignore: !hasLibrary(),
+  needs: [need("libfaketime (Debian: faketime)", hasLibrary)],
 }, async ({ cluster }) => {
   const [node] = cluster.nodes as [Node];
   const set = (offset: string) => Deno.writeTextFile(`${cluster.directory}/clock`, `${offset}\n`);

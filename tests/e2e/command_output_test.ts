@@ -1,6 +1,7 @@
 /** A command that cannot write its output fails and names the cause, unless the reader had enough. */
 
 import assert from "node:assert/strict";
+import { LINUX, testWith } from "../support/needs.ts";
 import { BINARY, clusterTest } from "./support/cluster.ts";
 import { output } from "./support/process.ts";
 
@@ -24,15 +25,10 @@ Deno.test("commands work when standard error is a full disk", async () => {
   assert.deepEqual(await shell("keva nonsense 2> /dev/full"), { code: 2, stderr: "" });
 });
 
-Deno.test({
-  name: "commands say that files among devices cannot be used",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
-    const stderr =
-      "keva: cannot write /dev/shm/node.key: files in /dev, /proc and /sys cannot be " +
-      "used; choose another directory\n";
-    assert.deepEqual(await shell("keva keygen --out /dev/shm"), { code: 1, stderr });
-  },
+testWith("commands say that files among devices cannot be used", [LINUX], async () => {
+  const stderr = "keva: cannot write /dev/shm/node.key: files in /dev, /proc and /sys cannot be " +
+    "used; choose another directory\n";
+  assert.deepEqual(await shell("keva keygen --out /dev/shm"), { code: 1, stderr });
 });
 
 clusterTest(

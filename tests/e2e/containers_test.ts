@@ -2,15 +2,26 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
+import { machineNeed, program, succeeds } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest, freePorts } from "./support/cluster.ts";
 import { KEYED, keygen, keysFor } from "./support/keys.ts";
 import { addNode, member } from "./support/members.ts";
-import { isInstalled, output, printed, RunningProcess } from "./support/process.ts";
+import { output, printed, RunningProcess } from "./support/process.ts";
 import { newCertificates } from "./support/tls.ts";
-import { isRoot, makeReadOnly, withTmpfs } from "./support/tmpfs.ts";
+import { makeReadOnly, MOUNTS, withTmpfs } from "./support/tmpfs.ts";
 
-const ignore = !isRoot();
+const SQUASHFS = [
+  program("mksquashfs (Debian: squashfs-tools)", "mksquashfs", "-version"),
+  machineNeed(
+    "squashfs on loop devices",
+    () => succeeds("sh", "-c", "grep -q squashfs /proc/filesystems && losetup --find"),
+  ),
+];
+const PID_NAMESPACES = machineNeed(
+  "this user to create PID namespaces",
+  () => succeeds("unshare", "--pid", "--fork", "true"),
+);
 const POD_USER = 100_123;
 
 function shell({ directory: cwd }: Cluster, script: string): Promise<string> {
@@ -18,7 +29,7 @@ function shell({ directory: cwd }: Cluster, script: string): Promise<string> {
 }
 
 clusterTest("containers: a node starts with the modes that Kubernetes gives secrets and volumes", {
-  ignore,
+  needs: [MOUNTS],
   nodes: 1,
   user: POD_USER,
   settings: `${KEYED}[tls]\ncertificate = "secret/tls.crt"\nprivate_key = "secret/tls.key"\n`,
@@ -52,7 +63,7 @@ clusterTest("containers: a node starts with the modes that Kubernetes gives secr
 });
 
 clusterTest("containers: root may use a key with mode 0644 only on a read-only mount", {
-  ignore,
+  needs: [MOUNTS],
   nodes: 1,
 }, ({ cluster }) =>
   withTmpfs("size=1m", async (path) => {
@@ -67,8 +78,7 @@ clusterTest("containers: root may use a key with mode 0644 only on a read-only m
   }));
 
 clusterTest("containers: a data directory is created on a volume below a squashfs", {
-  ignore: ignore || !await isInstalled("mksquashfs", ["mksquashfs", "-version"]) ||
-    !await isInstalled("a kernel with squashfs", ["grep", "-q", "squashfs", "/proc/filesystems"]),
+  needs: [MOUNTS, ...SQUASHFS],
   nodes: 1,
 }, async ({ cluster }) => {
   await shell(cluster, "mkdir -p image/var/lib root; mksquashfs image image.sq -quiet");
@@ -80,7 +90,7 @@ clusterTest("containers: a data directory is created on a volume below a squashf
 });
 
 clusterTest("containers: signals end a command that is process 1, whatever it waits for", {
-  ignore: ignore || !await isInstalled("PID namespaces", ["unshare", "--pid", "--fork", "true"]),
+  needs: [PID_NAMESPACES],
   nodes: 1,
 }, async ({ cluster }) => {
   const unshare = ["--pid", "--kill-child", BINARY];

@@ -5,7 +5,8 @@ import { writeMany } from "./support/bulk.ts";
 import { type ClusterTest, clusterTest, type Node, withCluster } from "./support/cluster.ts";
 import { bytesOf, get, keyTarget, problemOf, put, textOf } from "./support/kv.ts";
 import { Ledger } from "../support/ledger.ts";
-import { isRoot, withTmpfs } from "./support/tmpfs.ts";
+import { MOUNTS, withTmpfs } from "./support/tmpfs.ts";
+import { testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 clusterTest(
@@ -96,25 +97,23 @@ clusterTest(
   },
 );
 
-Deno.test({
-  name: "full disk: the leader hands over, reads continue, and writes resume once there is space",
-  ignore: !isRoot(),
-  fn: () =>
+testWith(
+  "full disk: the leader hands over, reads continue, and writes resume once there is space",
+  [MOUNTS],
+  () =>
     withTmpfs(
       `size=${DISK_BYTES}`,
       (path) => withCluster({ dataOf: { n1: `${path}/n1` } }, (test) => fillUp(test, path)),
     ),
-});
+);
 
-Deno.test({
-  name: "full disk: nodes that share it elect a leader and serve reads, also after a restart",
-  ignore: !isRoot(),
-  fn: () =>
-    withTmpfs(`size=${DISK_BYTES}`, (path) => {
-      const dataOf = { n1: `${path}/n1`, n2: `${path}/n2`, n3: `${path}/n3` };
-      return withCluster({ dataOf }, (test) => shareFullDisk(test, path));
-    }),
-});
+testWith("full disk: nodes that share it elect a leader and serve reads, also after a restart", [
+  MOUNTS,
+], () =>
+  withTmpfs(`size=${DISK_BYTES}`, (path) => {
+    const dataOf = { n1: `${path}/n1`, n2: `${path}/n2`, n3: `${path}/n3` };
+    return withCluster({ dataOf }, (test) => shareFullDisk(test, path));
+  }));
 
 const DISK_BYTES = 2 * 1024 * 1024;
 const SOME_WRITES = { writes: 300, writers: 6, keysPerWriter: 20 };

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
+import { CURL } from "../support/needs.ts";
 import { clusterTest } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output } from "./support/process.ts";
@@ -19,21 +20,25 @@ const ANSWERS: readonly [command: RegExp, output: RegExp][] = [
   [/ndjson/, /^\{"key":"colour\/apple".*\}\n\{"key":"colour\/lemon".*\}\n$/],
 ];
 
-clusterTest("docs/data.md: every command works as printed", {}, async ({ cluster }) => {
-  await cluster.start();
-  const unneeded = new Set(ANSWERS);
-  for (const printed of commandsOf(Deno.readTextFileSync(`${ROOT}/docs/data.md`))) {
-    const command = printed.replaceAll(/:380([123])/g, (_, node: string) => {
-      return `:${cluster.nodes[Number(node) - 1]?.userPort}`;
-    });
-    const { code, stdout, stderr } = await output("sh", { args: ["-c", command] });
-    assert.equal(code, 0, `${command}\n${stderr}`);
-    const text = textOf(stdout);
-    assert.doesNotMatch(text, /urn:keva:error/, command);
-    for (const answer of ANSWERS.filter(([pattern]) => pattern.test(printed))) {
-      assert.match(text, answer[1], command);
-      unneeded.delete(answer);
+clusterTest(
+  "docs/data.md: every command works as printed",
+  { needs: [CURL] },
+  async ({ cluster }) => {
+    await cluster.start();
+    const unneeded = new Set(ANSWERS);
+    for (const printed of commandsOf(Deno.readTextFileSync(`${ROOT}/docs/data.md`))) {
+      const command = printed.replaceAll(/:380([123])/g, (_, node: string) => {
+        return `:${cluster.nodes[Number(node) - 1]?.userPort}`;
+      });
+      const { code, stdout, stderr } = await output("sh", { args: ["-c", command] });
+      assert.equal(code, 0, `${command}\n${stderr}`);
+      const text = textOf(stdout);
+      assert.doesNotMatch(text, /urn:keva:error/, command);
+      for (const answer of ANSWERS.filter(([pattern]) => pattern.test(printed))) {
+        assert.match(text, answer[1], command);
+        unneeded.delete(answer);
+      }
     }
-  }
-  assert.deepEqual([...unneeded].map(([pattern]) => pattern.source), []);
-});
+    assert.deepEqual([...unneeded].map(([pattern]) => pattern.source), []);
+  },
+);

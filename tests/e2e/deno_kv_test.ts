@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { ROOT } from "../../tools/paths.ts";
 import { PATIENCE_MS, pause } from "../support/wait.ts";
-import { findBrowser, openBrowser } from "./browser/chromium.ts";
+import { BROWSER, openBrowser } from "./browser/chromium.ts";
 import { type Cluster, clusterTest, freePorts, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { forNode } from "./support/node_program.ts";
@@ -171,13 +171,11 @@ clusterTest("Deno KV: HTTPS, a policy for one database, and a revoked token", {
   }
 });
 
-const browser = findBrowser();
-
 clusterTest("Deno KV: the visit counter works with a file and with a cluster", {
-  ignore: browser === null,
+  needs: [BROWSER],
 }, async ({ cluster }) => {
   await cluster.start();
-  const context = await openBrowser(browser as string, `${cluster.directory}/profile`);
+  const context = await openBrowser(`${cluster.directory}/profile`);
   const servers: RunningProcess[] = [];
   try {
     for (

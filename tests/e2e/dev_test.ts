@@ -4,52 +4,61 @@ import assert from "node:assert/strict";
 import { BINARY, freePorts } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output, RunningProcess } from "./support/process.ts";
+import { CURL, testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
-Deno.test("keva dev: starts, prints commands that work, stops on Ctrl-C, and keeps its data", () =>
-  withDirectory(async (cwd, port) => {
-    const first = await started(cwd, port);
-    try {
-      assert.equal(first.urls.length, 3);
-      assert.equal(first.curls.length, 2);
-      const [put, get] = first.curls as [string, string];
-      assert.match(await paste(put), /"done":"true"/);
-      assert.equal(await paste(get), "hello");
-      for (const url of first.urls) {
-        assert.equal(await paste(get.replace(/http:\/\/[^/]+/, url)), "hello");
+testWith(
+  "keva dev: starts, prints commands that work, stops on Ctrl-C, and keeps its data",
+  [CURL],
+  () =>
+    withDirectory(async (cwd, port) => {
+      const first = await started(cwd, port);
+      try {
+        assert.equal(first.urls.length, 3);
+        assert.equal(first.curls.length, 2);
+        const [put, get] = first.curls as [string, string];
+        assert.match(await paste(put), /"done":"true"/);
+        assert.equal(await paste(get), "hello");
+        for (const url of first.urls) {
+          assert.equal(await paste(get.replace(/http:\/\/[^/]+/, url)), "hello");
+        }
+        await stopWithCtrlC(first.dev);
+
+        const second = await started(cwd, port);
+        assert.equal(await paste(second.curls[1] as string), "hello");
+        await stopWithCtrlC(second.dev);
+      } finally {
+        await first.dev.kill();
       }
-      await stopWithCtrlC(first.dev);
+    }),
+);
 
-      const second = await started(cwd, port);
-      assert.equal(await paste(second.curls[1] as string), "hello");
-      await stopWithCtrlC(second.dev);
-    } finally {
-      await first.dev.kill();
-    }
-  }));
-
-Deno.test("keva dev: continues when a node dies, and prints how to restart it", () =>
-  withDirectory(async (cwd, port) => {
-    const { dev, curls } = await started(cwd, port);
-    const [child] = childrenOf(dev.pid) as [number];
-    Deno.kill(child, "SIGKILL");
-    await dev.line(/was ended by SIGKILL/);
-    const [, again] = await dev.line(/start it again with: keva (.*)/);
-    const node = new RunningProcess(BINARY, { args: (again as string).split(" "), cwd });
-    try {
-      await node.line(/serves http/);
-      const url = /http:\/\/\S+/.exec(node.text)?.[0];
-      await paste(curls[0] as string);
-      await until("the restarted node serves", async () => {
-        const { code } = await output("curl", { args: ["-fs", `${url}/readyz`] });
-        return code === 0;
-      });
-      assert.equal(await paste(`curl -s ${url}/v1/storage/key/greeting`), "hello");
-    } finally {
-      await node.kill();
-      await stopWithCtrlC(dev);
-    }
-  }));
+testWith(
+  "keva dev: continues when a node dies, and prints how to restart it",
+  [CURL],
+  () =>
+    withDirectory(async (cwd, port) => {
+      const { dev, curls } = await started(cwd, port);
+      const [child] = childrenOf(dev.pid) as [number];
+      Deno.kill(child, "SIGKILL");
+      await dev.line(/was ended by SIGKILL/);
+      const [, again] = await dev.line(/start it again with: keva (.*)/);
+      const node = new RunningProcess(BINARY, { args: (again as string).split(" "), cwd });
+      try {
+        await node.line(/serves http/);
+        const url = /http:\/\/\S+/.exec(node.text)?.[0];
+        await paste(curls[0] as string);
+        await until("the restarted node serves", async () => {
+          const { code } = await output("curl", { args: ["-fs", `${url}/readyz`] });
+          return code === 0;
+        });
+        assert.equal(await paste(`curl -s ${url}/v1/storage/key/greeting`), "hello");
+      } finally {
+        await node.kill();
+        await stopWithCtrlC(dev);
+      }
+    }),
+);
 
 Deno.test("keva dev: adds, removes, kills and cuts off nodes, and remembers its members", () =>
   withDirectory(async (cwd, port) => {

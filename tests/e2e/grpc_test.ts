@@ -2,13 +2,15 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
+import { CURL, program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { clusterTest, freePorts } from "./support/cluster.ts";
 import { forNode } from "./support/node_program.ts";
-import { isInstalled, printed, RunningProcess } from "./support/process.ts";
+import { printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
 const PYTHON = "/usr/bin/python3";
+const H2LOAD = program("h2load (Debian: nghttp2-client)", "h2load", "--version");
 const PROTOS = `${ROOT}/docs/proto`;
 const certificates = await newCertificates("grpc");
 
@@ -57,7 +59,14 @@ clusterTest("gRPC: grpc-js calls every method, with certificates and a policy of
 
 clusterTest("gRPC: the documented programs for Python and Node", {
   nodes: 1,
-  ignore: !await isInstalled("python3-grpc-tools", [PYTHON, "-c", "import grpc, grpc_tools"]),
+  needs: [
+    program(
+      "gRPC for Python (Debian: python3-grpc-tools)",
+      PYTHON,
+      "-c",
+      "import grpc, grpc_tools",
+    ),
+  ],
 }, async ({ cluster }) => {
   await cluster.start();
   const [{ endpoint }, cwd] = [cluster.node("n1"), cluster.directory];
@@ -79,7 +88,7 @@ clusterTest("gRPC: the documented programs for Python and Node", {
 
 clusterTest("HTTP/2: curl and h2load", {
   nodes: 1,
-  ignore: !await isInstalled("nghttp2-client", ["h2load", "--version"]),
+  needs: [CURL, H2LOAD],
 }, async ({ cluster }) => {
   await cluster.start();
   const [base, cwd] = [`http://${cluster.node("n1").endpoint}`, cluster.directory];
@@ -118,8 +127,7 @@ clusterTest("HTTP/2: many long writes at once, directly and through HAProxy", {
   nodes: 1,
   settings: "[limits]\nrequest_timeout_ms = 60000\n",
   alsoWithThreads: true,
-  ignore: !await isInstalled("nghttp2-client", ["h2load", "--version"]) ||
-    !await isInstalled("haproxy", ["haproxy", "-v"]),
+  needs: [H2LOAD, program("haproxy", "haproxy", "-v")],
 }, async ({ cluster }) => {
   await cluster.start();
   const [{ endpoint }, cwd] = [cluster.node("n1"), cluster.directory];

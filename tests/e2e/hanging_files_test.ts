@@ -1,16 +1,20 @@
 /** Files outside of the data directory on a share that hangs: a FUSE server that is frozen. */
 
 import assert from "node:assert/strict";
+import { machineNeed, program, succeeds } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { keygen } from "./support/keys.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
-import { isInstalled, printed, RunningProcess } from "./support/process.ts";
+import { printed, RunningProcess } from "./support/process.ts";
 import { newCertificates, replaceFile } from "./support/tls.ts";
-import { isRoot } from "./support/tmpfs.ts";
+import { MOUNTS } from "./support/tmpfs.ts";
 
-const ignore = !isRoot() || !await isInstalled("bindfs", ["bindfs", "--version"]) ||
-  !await isInstalled("FUSE", ["test", "-c", "/dev/fuse"]);
+const needs = [
+  MOUNTS,
+  program("bindfs", "bindfs", "--version"),
+  machineNeed("FUSE", () => succeeds("sh", "-c", "test -c /dev/fuse && : < /dev/fuse")),
+];
 
 /** Shows the directory `real` as `share`. Tests write into `real`, which never hangs. */
 async function withShare(
@@ -34,7 +38,7 @@ async function put(node: Node): Promise<number> {
 }
 
 clusterTest("hanging files: a node starts, serves and stops while its backup place hangs", {
-  ignore,
+  needs,
   nodes: 1,
   settings: '[backup]\nto = "share"\nevery = "1m"\n',
 }, ({ cluster }) =>
@@ -52,7 +56,7 @@ clusterTest("hanging files: a node starts, serves and stops while its backup pla
   }));
 
 clusterTest("hanging files: keys and policy stay in force, and are reloaded after the hang", {
-  ignore,
+  needs,
   nodes: 1,
   settings: '[keys]\nauthorized_keys = "share/keys"\nprivate_key = "share/node.key"\n' +
     '[access]\nclients = "authenticated"\npolicy = "share/policy.csv"\n',
@@ -102,7 +106,7 @@ clusterTest("hanging files: keys and policy stay in force, and are reloaded afte
 clusterTest(
   "hanging files: a certificate that hangs does not keep the policy from being reloaded",
   {
-    ignore,
+    needs,
     nodes: 1,
     settings: '[tls]\ncertificate = "share/server.pem"\nprivate_key = "share/server.key"\n' +
       '[access]\nclients = "authenticated"\npolicy = "policy.csv"\n',

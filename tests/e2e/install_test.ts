@@ -6,19 +6,10 @@
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { codeOf, runEmbeddingPage } from "../embedding/support.ts";
+import { GIT, NPM_REGISTRY, testWith } from "../support/needs.ts";
 import { freePorts } from "./support/cluster.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { copyTree } from "./support/tree.ts";
-
-const registry = await reachableRegistry();
-if (registry === null) {
-  console.log("left out: installations, because npm cannot reach its registry");
-}
-
-async function reachableRegistry(): Promise<string | null> {
-  const { code } = await output("npm", { args: ["ping", "--fetch-retries=0"] });
-  return code === 0 ? await npmSetting("registry") : null;
-}
 
 async function npmSetting(name: string): Promise<string> {
   const { stdout } = await output("npm", { args: ["config", "get", name] });
@@ -29,14 +20,14 @@ async function npmSetting(name: string): Promise<string> {
 const packages = new Set<string>();
 
 for (const [name, source] of [["npm pack", packed], ["a git URL", committed]] as const) {
-  Deno.test({
-    name: `a package from ${name} has a working command, client and node`,
-    ignore: registry === null,
-    fn: async () => {
+  testWith(
+    `a package from ${name} has a working command, client and node`,
+    [NPM_REGISTRY, GIT],
+    async () => {
       const home = await Deno.makeTempDir({ prefix: "keva-install-" });
       try {
         const user = new User(home, {
-          npm_config_registry: registry ?? "",
+          npm_config_registry: await npmSetting("registry"),
           npm_config_cache: await npmSetting("cache"), // npm checks the digests of its content.
           npm_config_prefer_offline: "true",
         });
@@ -52,7 +43,7 @@ for (const [name, source] of [["npm pack", packed], ["a git URL", committed]] as
         await Deno.remove(home, { recursive: true });
       }
     },
-  });
+  );
 }
 
 Deno.test("the command reports a missing package of Deno", async () => {

@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
+import { SCRIPT } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 const SERVE = '"$0" serve -c keva.toml -i n1 -w n1';
@@ -82,27 +83,31 @@ clusterTest("a node that cannot start logs the reason as JSON", json, async ({ c
   assert.equal(lines.at(-1).level, "error");
 });
 
-clusterTest("a node serves when its terminal is closed", { nodes: 1 }, async ({ cluster }) => {
-  const session =
-    `trap "" HUP; ${SERVE} & echo $! > pid; disown; until grep -q . ready; do sleep 0.1; done`;
-  await Deno.writeTextFile(`${cluster.directory}/session`, session.replaceAll('"$0"', BINARY));
-  await Deno.writeTextFile(`${cluster.directory}/ready`, "");
-  const terminal = new RunningProcess("script", {
-    args: ["--quiet", "--return", "--command", "bash session", "/dev/null"],
-    cwd: cluster.directory,
-  });
-  await terminal.line(/serves http/);
-  const pid = Number(await Deno.readTextFile(`${cluster.directory}/pid`));
-  try {
-    await Deno.writeTextFile(`${cluster.directory}/ready`, "yes");
-    await terminal.end();
-    await stores(cluster, "x");
-    Deno.kill(pid, "SIGTERM"); // The node logs it, which must not fail.
-    await until("the end of the node", () => !isAlive(pid));
-  } finally {
-    if (isAlive(pid)) Deno.kill(pid, "SIGKILL");
-  }
-});
+clusterTest(
+  "a node serves when its terminal is closed",
+  { needs: [SCRIPT], nodes: 1 },
+  async ({ cluster }) => {
+    const session =
+      `trap "" HUP; ${SERVE} & echo $! > pid; disown; until grep -q . ready; do sleep 0.1; done`;
+    await Deno.writeTextFile(`${cluster.directory}/session`, session.replaceAll('"$0"', BINARY));
+    await Deno.writeTextFile(`${cluster.directory}/ready`, "");
+    const terminal = new RunningProcess("script", {
+      args: ["--quiet", "--return", "--command", "bash session", "/dev/null"],
+      cwd: cluster.directory,
+    });
+    await terminal.line(/serves http/);
+    const pid = Number(await Deno.readTextFile(`${cluster.directory}/pid`));
+    try {
+      await Deno.writeTextFile(`${cluster.directory}/ready`, "yes");
+      await terminal.end();
+      await stores(cluster, "x");
+      Deno.kill(pid, "SIGTERM"); // The node logs it, which must not fail.
+      await until("the end of the node", () => !isAlive(pid));
+    } finally {
+      if (isAlive(pid)) Deno.kill(pid, "SIGKILL");
+    }
+  },
+);
 
 function isAlive(pid: number): boolean {
   try {

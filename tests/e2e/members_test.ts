@@ -9,9 +9,9 @@ import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { addNode, member, replaceNode } from "./support/members.ts";
 import { Operator, Page } from "./support/page.ts";
 import { RunningProcess } from "./support/process.ts";
-import { releasedBinary, RELEASES } from "./support/release.ts";
+import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 
-const release = await releasedBinary(RELEASES[0].commit);
+const RELEASE = RELEASES[0].commit;
 const WRITERS = 20;
 const PER_SECOND = 500;
 
@@ -153,9 +153,10 @@ clusterTest("members: wrong input gives one sentence and changes nothing", {
 });
 
 clusterTest("members: a cluster of the release is upgraded, and one member is replaced", {
-  ignore: release === undefined,
+  needs: releaseNeeds(RELEASE),
 }, async ({ cluster }) => {
-  for (const node of cluster.nodes) node.binary = release as string;
+  const release = await releasedBinary(RELEASE);
+  for (const node of cluster.nodes) node.binary = release;
   await cluster.start();
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("old"))).effect, "done");

@@ -1,14 +1,15 @@
 /** A node that has no free file descriptor for a while. */
 
 import assert from "node:assert/strict";
+import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { CLIENT_THREADS, clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
-import { isInstalled, printed } from "./support/process.ts";
+import { printed } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
-const ignore = !await isInstalled("util-linux", ["prlimit", "--version"]);
+const needs = [program("prlimit (Debian: util-linux)", "prlimit", "--version")];
 const certificates = await newCertificates("files");
 /** Enough that each of two client threads gets one. */
 const CONNECTIONS = 24;
@@ -41,7 +42,7 @@ for (const isSecure of [false, true]) {
     }`;
     clusterTest(`no file descriptors: ${name}`, {
       nodes: 1,
-      ignore,
+      needs,
       settings: threads + (isSecure ? KEYED + TLS : ""),
       ...isSecure && { tls },
     }, async ({ cluster }) => {

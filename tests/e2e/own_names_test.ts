@@ -4,8 +4,10 @@
  */
 
 import assert from "node:assert/strict";
+import { testWith } from "../support/needs.ts";
 import { BINARY } from "./support/cluster.ts";
-import { output, RunningProcess } from "./support/process.ts";
+import { HOSTS } from "./support/hosts.ts";
+import { RunningProcess } from "./support/process.ts";
 
 /** Its mounts and network namespaces disappear with its process. */
 const MACHINES = `
@@ -45,39 +47,25 @@ until "$KEVA" status --endpoints keva_3:3801 | grep "^All 3 nodes are up"; do sl
 echo finished
 `;
 
-async function canMakeMachines(): Promise<boolean> {
-  if (Deno.build.os === "linux" && Deno.uid() === 0) {
-    const script = "ip link add port1 type veth && ip link add lan type bridge";
-    const tried = await output("unshare", { args: ["--net", "sh", "-c", script] }).catch(() =>
-      null
-    );
-    if (tried?.code === 0) return true;
-  }
-  console.log("left out: separate machines need root on Linux, and the command ip");
-  return false;
-}
-
-Deno.test({
-  name: "a cluster starts although each machine resolves its own name to a loopback address",
-  ignore: !await canMakeMachines(),
-  fn: async () => {
-    const cwd = await Deno.makeTempDir({ prefix: "keva-e2e-" });
-    const isolated = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
-    const machines = new RunningProcess("unshare", {
-      args: [...isolated, "sh", "-c", MACHINES],
-      cwd,
-      env: { KEVA: BINARY },
-    });
-    try {
-      await machines.line(/^finished$/, { timeoutMs: 300_000 });
-      assert.match(machines.text, /^read: hello$/m);
-      for (const i of [1, 2, 3]) {
-        const warning = `WARN  keva_${i} is 127.0.1.1 on this machine, where other nodes cannot`;
-        assert.ok(machines.text.includes(warning), machines.text);
-      }
-    } finally {
-      await machines.kill();
-      await Deno.remove(cwd, { recursive: true });
+testWith("a cluster starts although each machine resolves its own name to a loopback address", [
+  ...HOSTS,
+], async () => {
+  const cwd = await Deno.makeTempDir({ prefix: "keva-e2e-" });
+  const isolated = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
+  const machines = new RunningProcess("unshare", {
+    args: [...isolated, "sh", "-c", MACHINES],
+    cwd,
+    env: { KEVA: BINARY },
+  });
+  try {
+    await machines.line(/^finished$/, { timeoutMs: 300_000 });
+    assert.match(machines.text, /^read: hello$/m);
+    for (const i of [1, 2, 3]) {
+      const warning = `WARN  keva_${i} is 127.0.1.1 on this machine, where other nodes cannot`;
+      assert.ok(machines.text.includes(warning), machines.text);
     }
-  },
+  } finally {
+    await machines.kill();
+    await Deno.remove(cwd, { recursive: true });
+  }
 });

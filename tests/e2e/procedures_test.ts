@@ -5,16 +5,17 @@ import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.
 import { forgeSnapshot } from "./support/forge.ts";
 import { authorise, KEYED } from "./support/keys.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
-import { Operator, Page, SERVICE_USER, serviceUser } from "./support/page.ts";
-import { releasedBinary, RELEASES } from "./support/release.ts";
+import { AS_SERVICE_USER, Operator, Page, SERVICE_USER } from "./support/page.ts";
+import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 import { clientTls, curl, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
+import { areMet, CURL, LINUX } from "../support/needs.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { until } from "../support/wait.ts";
 
 const security = new Page("docs/security.md");
 const runbooks = new Page("docs/runbooks.md");
-const release = await releasedBinary(RELEASES[0].commit);
-const user = await serviceUser();
+const RELEASE = RELEASES[0].commit;
+const user = areMet(...AS_SERVICE_USER) ? SERVICE_USER : undefined;
 if (user === undefined) console.log("nodes run as this user, because only root can choose another");
 
 /** Creates data directories for the user of the service, and a configuration that it can read. */
@@ -72,6 +73,7 @@ clusterTest("docs/security.md: keys of nodes are made, replaced and revoked", {
 });
 
 clusterTest("docs/security.md: the first tokens, and the first rules of a policy", {
+  needs: [CURL],
   settings: '[access]\nclients = "authenticated"\n',
 }, async ({ cluster }) => {
   for (const node of cluster.nodes) node.start();
@@ -112,6 +114,7 @@ async function typeAll(
 const certificates = await newCertificates("clients");
 
 clusterTest("docs/security.md: clients with certificates, their first token, and renewal", {
+  needs: [CURL],
   settings: `${TLS}client_certificates = "required"\n`,
   tls: clientTls(certificates, [certificates.ca]),
 }, async ({ cluster }) => {
@@ -274,9 +277,10 @@ clusterTest("docs/runbooks.md: data was deleted by mistake", { nodes: 1 }, async
 });
 
 clusterTest("docs/runbooks.md: upgrade to a new version", {
-  ignore: release === undefined,
+  needs: releaseNeeds(RELEASE),
 }, async ({ cluster }) => {
-  for (const node of cluster.nodes) node.binary = release as string;
+  const release = await releasedBinary(RELEASE);
+  for (const node of cluster.nodes) node.binary = release;
   await cluster.start();
   const [n1] = cluster.nodes as [Node];
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
@@ -325,7 +329,7 @@ clusterTest("docs/runbooks.md: a node with keys lost its data directory", {
 });
 
 clusterTest("docs/runbooks.md: the address of a node changes", {
-  ignore: Deno.build.os !== "linux",
+  needs: [LINUX],
 }, async ({ cluster }) => {
   await cluster.start();
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
@@ -389,7 +393,7 @@ clusterTest("docs/runbooks.md: a node has wrong data", {
 clusterTest("docs/runbooks.md: the data directory belongs to another user", {
   nodes: 1,
   user,
-  ignore: user === undefined,
+  needs: AS_SERVICE_USER,
 }, async ({ cluster }) => {
   prepare(cluster);
   const [n1] = cluster.nodes as [Node];
@@ -407,9 +411,10 @@ clusterTest("docs/runbooks.md: the data directory belongs to another user", {
 });
 
 Deno.test("docs/security.md and docs/runbooks.md: every command was run", () => {
-  const left = [...security.left, ...runbooks.left].filter((command) =>
+  const left = [...areMet(CURL) ? security.left : [], ...runbooks.left].filter((command) =>
     !(user === undefined && command.startsWith("chown")) &&
-    !(release === undefined && /^keva (status|upgrade|export --file before)/.test(command))
+    !(!areMet(...releaseNeeds(RELEASE)) &&
+      /^keva (status|upgrade|export --file before)/.test(command))
   );
   assert.deepEqual(left, []);
 });

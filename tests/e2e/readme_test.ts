@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
+import { CURL, need, NPM_REGISTRY, testWith } from "../support/needs.ts";
 import { output } from "./support/process.ts";
 import { commandsOf, Terminal } from "./support/readme.ts";
 import { copyTree } from "./support/tree.ts";
@@ -10,6 +11,7 @@ const PAGES = ["README.md", "docs/http.md", "docs/command_line.md", "docs/cluste
 
 /** The ports of the example configuration, which the commands use. */
 const PORTS = [3801, 3802, 3803, 3811, 3812, 3813];
+const FREE_PORTS = need(`the ports ${PORTS.join(", ")}`, () => PORTS.every(isFree));
 
 /** The expected output of commands. Each row must match a command. */
 const ANSWERS: readonly [command: RegExp, output: RegExp][] = [
@@ -33,11 +35,11 @@ const ANSWERS: readonly [command: RegExp, output: RegExp][] = [
   [/keva status/, /All 3 nodes are up/],
 ];
 
-Deno.test({
-  name: "README and pages for beginners: every command works as printed, in order",
-  ignore: busy(),
-  fn: typeAll,
-});
+testWith("README and pages for beginners: every command works as printed, in order", [
+  CURL,
+  NPM_REGISTRY,
+  FREE_PORTS,
+], typeAll);
 
 async function typeAll(): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-e2e-" });
@@ -70,18 +72,11 @@ function commandsOn(page: string): string[] {
   return commandsOf(Deno.readTextFileSync(`${ROOT}/${page}`));
 }
 
-/** Another cluster with the example configuration may be running on this machine. */
-function busy(): boolean {
-  const inUse = PORTS.filter((port) => {
-    try {
-      Deno.listen({ hostname: "127.0.0.1", port }).close();
-      return false;
-    } catch {
-      return true;
-    }
-  });
-  if (inUse.length > 0) {
-    console.log(`left out: the example's ports are in use: ${inUse.join(", ")}`);
+function isFree(port: number): boolean {
+  try {
+    Deno.listen({ hostname: "127.0.0.1", port }).close();
+    return true;
+  } catch {
+    return false;
   }
-  return inUse.length > 0;
 }

@@ -6,7 +6,7 @@ import { BINARY, type Cluster, clusterTest, freePorts, type Node } from "./suppo
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { member } from "./support/members.ts";
 import { output } from "./support/process.ts";
-import { isRoot, withTmpfs } from "./support/tmpfs.ts";
+import { MOUNTS, withTmpfs } from "./support/tmpfs.ts";
 
 for (const which of ["userPort", "peerPort"] as const) {
   clusterTest(`serve: refuses a ${which} in use`, {}, async ({ cluster }) => {
@@ -60,7 +60,7 @@ clusterTest("serve: refuses a file in place of a directory", {}, async ({ cluste
 
 clusterTest(
   "serve: refuses a read-only file system",
-  { ignore: !isRoot() },
+  { needs: [MOUNTS] },
   async ({ cluster }) => {
     await withTmpfs("size=1m,ro", async (path) => {
       const refused = serve(cluster, "n1", `${path}/n1`);

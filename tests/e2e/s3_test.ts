@@ -4,12 +4,13 @@ import assert from "node:assert/strict";
 import { openStore } from "../../src/backup/mod.ts";
 import { nativeDisk, nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { content, MIB, summary } from "../backup/places.ts";
+import { program, testWith } from "../support/needs.ts";
 import { ObjectStore } from "../support/object_store.ts";
 import { until } from "../support/wait.ts";
 import { type Cluster, clusterTest } from "./support/cluster.ts";
 import { bytesOf, put, textOf } from "./support/kv.ts";
-import { hasMinio, Minio, MINIO_DOMAIN, MINIO_KEYS } from "./support/minio.ts";
-import { isInstalled, output, printed, RunningProcess } from "./support/process.ts";
+import { MINIO, Minio, MINIO_DOMAIN, MINIO_KEYS } from "./support/minio.ts";
+import { output, printed, RunningProcess } from "./support/process.ts";
 
 const LOCAL = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
 
@@ -35,7 +36,7 @@ function command({ directory }: Cluster, line: string, variables: Record<string,
 
 clusterTest("MinIO with Object Lock takes small and large backups, by a profile in ~/.aws", {
   nodes: 1,
-  ignore: !hasMinio,
+  needs: [MINIO],
 }, async ({ cluster }) => {
   await using minio = new Minio();
   await Promise.all([cluster.start(), minio.ready()]);
@@ -61,39 +62,36 @@ clusterTest("MinIO with Object Lock takes small and large backups, by a profile 
   ]);
 });
 
-Deno.test(
-  { name: "MinIO by virtual hosts: a discarded file is gone, or named", ignore: !hasMinio },
-  async () => {
-    await using minio = new Minio();
-    await minio.ready();
-    const proxy = { transport: "tcp", hostname: "127.0.0.1", port: minio.port } as const;
-    using client = Deno.createHttpClient({ proxy });
-    for (const bucket of ["plain", "versioned", "locked"] as const) {
-      await minio.makeBucket(bucket, bucket);
-      const store = openStore({ kind: "s3", bucket, key: "a b" }, {
-        ports: { clock: systemClock(), disk: nativeDisk(), hash: nativeHash() },
-        settings: { endpoint: `http://${MINIO_DOMAIN}:${minio.port}`, addressing: "virtual" },
-        outside: {
-          variables: minio.variables,
-          web: (url, init) => fetch(url, { ...init, client }),
-        },
-      });
-      const said: string[] = [];
-      for (const size of [9, 6 * MIB]) {
-        const file = await store.write(`f ${size}+\x01`, content(size));
-        assert.equal(await summary(file.read()), await summary(content(size)));
-        assert.deepEqual(await store.list(), [`f ${size}+\x01`]);
-        await file.discard().catch(({ message }) => said.push(message));
-      }
-      const named = said.map((text) =>
-        /^version (\S+) of s3:.* is left .* delete marker$/.exec(text)?.[1]
-      );
-      assert.deepEqual(named.sort(), (await minio.versions(bucket)).sort());
-      assert.equal(named.length, bucket === "locked" ? 2 : 0);
-      assert.deepEqual(await store.list(), []);
+testWith("MinIO by virtual hosts: a discarded file is gone, or named", [MINIO], async () => {
+  await using minio = new Minio();
+  await minio.ready();
+  const proxy = { transport: "tcp", hostname: "127.0.0.1", port: minio.port } as const;
+  using client = Deno.createHttpClient({ proxy });
+  for (const bucket of ["plain", "versioned", "locked"] as const) {
+    await minio.makeBucket(bucket, bucket);
+    const store = openStore({ kind: "s3", bucket, key: "a b" }, {
+      ports: { clock: systemClock(), disk: nativeDisk(), hash: nativeHash() },
+      settings: { endpoint: `http://${MINIO_DOMAIN}:${minio.port}`, addressing: "virtual" },
+      outside: {
+        variables: minio.variables,
+        web: (url, init) => fetch(url, { ...init, client }),
+      },
+    });
+    const said: string[] = [];
+    for (const size of [9, 6 * MIB]) {
+      const file = await store.write(`f ${size}+\x01`, content(size));
+      assert.equal(await summary(file.read()), await summary(content(size)));
+      assert.deepEqual(await store.list(), [`f ${size}+\x01`]);
+      await file.discard().catch(({ message }) => said.push(message));
     }
-  },
-);
+    const named = said.map((text) =>
+      /^version (\S+) of s3:.* is left .* delete marker$/.exec(text)?.[1]
+    );
+    assert.deepEqual(named.sort(), (await minio.versions(bucket)).sort());
+    assert.equal(named.length, bucket === "locked" ? 2 : 0);
+    assert.deepEqual(await store.list(), []);
+  }
+});
 
 clusterTest("SIGTERM aborts the upload of a command, and that of a node", {
   nodes: 1,
@@ -137,7 +135,7 @@ clusterTest("SIGTERM aborts the upload of a command, and that of a node", {
 
 clusterTest("a store with the certificate of openssl req -x509 is refused with a cure that works", {
   nodes: 1,
-  ignore: !await isInstalled("openssl", ["openssl", "version"]),
+  needs: [program("openssl", "openssl", "version")],
 }, async ({ cluster }) => {
   await cluster.start();
   const cwd = cluster.directory;

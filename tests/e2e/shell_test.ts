@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { BINARY, clusterTest } from "./support/cluster.ts";
+import { SCRIPT } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 const PROMPT = "keva> ";
@@ -9,7 +10,7 @@ const [TAB, CTRL_C, CTRL_D, UP] = ["\t", "\x03", "\x04", "\x1b[A"];
 
 clusterTest(
   "keva shell has completion and a history without values, and survives Ctrl-C",
-  { nodes: 1, ignore: !(await hasScript()) },
+  { nodes: 1, needs: [SCRIPT] },
   async ({ cluster }) => {
     await cluster.start();
     const state = `${cluster.directory}/state`;
@@ -116,12 +117,4 @@ class Terminal {
 function plain(text: string): string {
   // deno-lint-ignore no-control-regex
   return text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, "");
-}
-
-async function hasScript(): Promise<boolean> {
-  try {
-    return (await new Deno.Command("script", { args: ["--version"] }).output()).success;
-  } catch {
-    return false;
-  }
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
+import { CURL } from "../support/needs.ts";
 import { asVersion1, Authority, LOCAL_NAMES, type Pair } from "../support/certificates.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
@@ -16,7 +17,6 @@ import {
   curl,
   newCertificates,
   replaceFile,
-  runCurl,
   TLS,
   writePair,
 } from "./support/tls.ts";
@@ -39,6 +39,7 @@ async function curlAs(cluster: Cluster, node: Node, pair: Pair): ReturnType<type
 }
 
 clusterTest("tls: requests with a certificate, with a token, and with neither", {
+  needs: [CURL],
   alsoWithThreads: true,
   settings: `${TLS}[access]\nclients = "authenticated"\n`,
   tls: clientTls(first, [first.ca]),
@@ -108,6 +109,7 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
 });
 
 clusterTest("tls: if certificates are required, clients without a valid one are refused", {
+  needs: [CURL],
   nodes: 1,
   settings: `${TLS}client_certificates = "required"\n`,
   tls: clientTls(first, [first.ca]),
@@ -135,10 +137,10 @@ clusterTest("tls: if certificates are required, clients without a valid one are 
   }
   const old = await curl(cluster, n1, KEY, [...WEB, "--tls-max", "1.2"]);
   assert.equal(old.status, 0);
-  const plain = await runCurl(
-    ["-s", "--max-time", "120", `http://localhost:${n1.userPort}${KEY}`],
-    cluster.directory,
-  );
+  const plain = await output("curl", {
+    args: ["-s", "--max-time", "120", `http://localhost:${n1.userPort}${KEY}`],
+    cwd: cluster.directory,
+  });
   assert.notEqual(plain.code, 0);
   assert.notEqual(plain.code, 28, "the node must close the connection before curl times out");
 

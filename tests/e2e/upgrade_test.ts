@@ -10,7 +10,7 @@ import { Ledger } from "../support/ledger.ts";
 import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { get, textOf } from "./support/kv.ts";
 import { Load } from "./support/load.ts";
-import { releasedBinary, RELEASES } from "./support/release.ts";
+import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 
 /** How a request may fail at a node that stops: it was refused, or could not be sent. */
 const AT_A_STOPPING_NODE = /^503 stopping$|^port \d+: .*refused/;
@@ -42,14 +42,12 @@ async function upgrade(cluster: Cluster, step: "finish" | null, expected: RegExp
 }
 
 for (const { commit, level } of RELEASES) {
-  const release = await releasedBinary(commit) ?? "";
-  const ignore = release === "";
-
   clusterTest(
     `a cluster of ${commit} is upgraded, downgraded and upgraded again without losing a write`,
-    { ignore, waitTime: 5 },
+    { needs: releaseNeeds(commit), waitTime: 5 },
     async ({ cluster, random }) => {
       const { nodes } = cluster;
+      const release = await releasedBinary(commit);
       for (const node of nodes) node.binary = release;
       await cluster.start();
       const ledger = new Ledger();
@@ -91,9 +89,10 @@ for (const { commit, level } of RELEASES) {
 
   clusterTest(
     `an upgrade is finished only with all nodes, and ${commit} refuses the data afterwards`,
-    { ignore },
+    { needs: releaseNeeds(commit) },
     async ({ cluster }) => {
       const n3 = cluster.node("n3");
+      const release = await releasedBinary(commit);
       n3.binary = release;
       await cluster.start();
       await upgrade(

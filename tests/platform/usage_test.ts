@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { systemProcess } from "../../src/platform/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
+import { LINUX, testWith } from "../support/needs.ts";
 
 Deno.test("systemProcess.usage() reports memory and CPU time", () => {
   const before = systemProcess.usage();
@@ -20,22 +21,20 @@ file.close();
 const [ten, spare] = [systemProcess.spareFiles(10), systemProcess.spareFiles(30_000)];
 console.log(JSON.stringify({ before, holding, ten, spare, after: open() }));`;
 
-Deno.test({
-  name: "systemProcess counts open files, and those to spare up to the limit of the process",
-  ignore: Deno.build.os !== "linux",
-  async fn() {
-    const limit = 500;
-    const run = [Deno.execPath(), "eval", "--ext=ts", FILES];
-    const { stdout, stderr } = await new Deno.Command("sh", {
-      args: ["-c", `ulimit -n ${limit} && exec "$0" "$@"`, ...run],
-      cwd: ROOT,
-    }).output();
-    const text = new TextDecoder().decode(stdout);
-    assert.notEqual(text, "", new TextDecoder().decode(stderr));
-    const { before, holding, ten, spare, after } = JSON.parse(text);
-    assert.equal(holding, before + 1);
-    assert.equal(ten, 10);
-    assert.ok(spare <= limit && spare >= limit - before - 1, `${spare} of ${limit}`);
-    assert.equal(after, before, "it leaves nothing open");
-  },
+testWith("systemProcess counts open files, and those to spare up to the limit of the process", [
+  LINUX,
+], async () => {
+  const limit = 500;
+  const run = [Deno.execPath(), "eval", "--ext=ts", FILES];
+  const { stdout, stderr } = await new Deno.Command("sh", {
+    args: ["-c", `ulimit -n ${limit} && exec "$0" "$@"`, ...run],
+    cwd: ROOT,
+  }).output();
+  const text = new TextDecoder().decode(stdout);
+  assert.notEqual(text, "", new TextDecoder().decode(stderr));
+  const { before, holding, ten, spare, after } = JSON.parse(text);
+  assert.equal(holding, before + 1);
+  assert.equal(ten, 10);
+  assert.ok(spare <= limit && spare >= limit - before - 1, `${spare} of ${limit}`);
+  assert.equal(after, before, "it leaves nothing open");
 });

@@ -6,6 +6,7 @@
 import type { Buffer } from "node:buffer";
 import net from "node:net";
 import { type BrowserContext, chromium } from "playwright-core";
+import { need } from "../../support/needs.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome"];
@@ -17,8 +18,10 @@ const LAUNCH_TIMEOUT_MS = 120_000;
 const FLUSH_MS_MAX = 500;
 const END_OF_HEAD = "\r\n\r\n";
 
+export const BROWSER = need("chromium, or a browser in E2E_BROWSER", () => findBrowser() !== null);
+
 /** The browser that `E2E_BROWSER` names, or one from the PATH. Null if there is none. */
-export function findBrowser(): string | null {
+function findBrowser(): string | null {
   const named = Deno.env.get("E2E_BROWSER");
   if (named !== undefined && named !== "") return named;
   const folders = (Deno.env.get("PATH") ?? "").split(":");
@@ -34,7 +37,8 @@ function isFile(path: string): boolean {
   }
 }
 
-export function openBrowser(executablePath: string, profile: string): Promise<BrowserContext> {
+export function openBrowser(profile: string): Promise<BrowserContext> {
+  const executablePath = findBrowser() as string;
   const options = { executablePath, headless: true, args: ARGS, timeout: LAUNCH_TIMEOUT_MS };
   return chromium.launchPersistentContext(profile, options);
 }

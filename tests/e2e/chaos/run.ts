@@ -6,9 +6,10 @@
 import assert from "node:assert/strict";
 import { checkHistory, type Verdict } from "../../lin/checker.ts";
 import type { Operation } from "../../lin/history.ts";
+import { areMet } from "../../support/needs.ts";
 import { type ClusterTest, withCluster } from "../support/cluster.ts";
 import { KEYED, keysFor } from "../support/keys.ts";
-import { isRoot, withTmpfs } from "../support/tmpfs.ts";
+import { MOUNTS, withTmpfs } from "../support/tmpfs.ts";
 import { Clients } from "./clients.ts";
 import { Mesh } from "./mesh.ts";
 import { type Done, Nemesis } from "./nemesis.ts";
@@ -52,7 +53,7 @@ const CLIENTS_PER_NODE = 8;
 const SETTINGS = "[storage]\nsegment_bytes = 1048576\nsnapshot_entries = 2000\n";
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosRun> {
-  if (!isRoot()) return await runOn(options, null);
+  if (!areMet(MOUNTS)) return await runOn(options, null);
   let run: ChaosRun | undefined;
   await withTmpfs(`size=${SMALL_DISK_BYTES}`, async (path) => {
     run = await runOn(options, path);
@@ -89,7 +90,7 @@ async function storm(
   await mesh.listen();
   if (options.keyed === true) await keysFor(cluster);
   await cluster.start();
-  if (!hasSmallDisk) console.log("left out: full disks, because only root can mount a file system");
+  if (!hasSmallDisk) console.log(`no full disks: ${MOUNTS()}`);
   const kinds = FAULT_KINDS.filter((kind) => kind !== "fullDisk" || hasSmallDisk);
   const nemesis = new Nemesis({
     cluster,

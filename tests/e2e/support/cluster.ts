@@ -5,6 +5,7 @@
 
 import type { ClusterStatus, NodeStatus } from "../../../src/node/mod.ts";
 import { ROOT } from "../../../tools/paths.ts";
+import { type Need, need, testWith } from "../../support/needs.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { type ClientTls, HttpClient } from "./http.ts";
 import { textOf } from "./kv.ts";
@@ -13,6 +14,17 @@ import { PATIENCE_MS, until } from "../../support/wait.ts";
 
 /** The binary under test. `E2E_BINARY` can name another one. */
 export const BINARY = Deno.env.get("E2E_BINARY") ?? `${ROOT}/dist/keva`;
+
+/** The build makes a launcher script if it has no runtime for a single binary. */
+export const SINGLE_BINARY = need(
+  "a single binary: DENORT_BIN, or KEVA_THIRD_PARTY_RUNTIME=1",
+  () => {
+    using file = Deno.openSync(BINARY);
+    const start = new Uint8Array(2);
+    file.readSync(start);
+    return textOf(start) !== "#!";
+  },
+);
 
 /** Runs every test with so many client threads. */
 const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
@@ -354,7 +366,10 @@ const TEST_LIMIT_MS = 15 * 60_000;
 /** A test with its own cluster, whose nodes are not started yet. `E2E_SEED` sets the seed. */
 export function clusterTest(
   name: string,
-  options: ClusterOptions & { readonly ignore?: boolean; readonly alsoWithThreads?: boolean },
+  options: ClusterOptions & {
+    readonly needs?: readonly Need[];
+    readonly alsoWithThreads?: boolean;
+  },
   run: (test: ClusterTest) => Promise<void>,
 ): void {
   if (options.alsoWithThreads) {
@@ -376,7 +391,7 @@ export function clusterTest(
         clearTimeout(timer);
       }
     });
-  Deno.test({ name, ignore: options.ignore === true, fn });
+  testWith(name, options.needs ?? [], fn);
 }
 
 export async function withCluster(

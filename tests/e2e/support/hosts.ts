@@ -1,14 +1,15 @@
 /** Hosts in network namespaces, on a bridge that has no connection to any other network. */
 
+import { machineNeed, program, succeeds } from "../../support/needs.ts";
 import { output, RunningProcess } from "./process.ts";
 
-/** If this process may not make namespaces, prints which tests are left out. */
-export async function canMakeHosts(): Promise<boolean> {
-  const args = ["--net", "ip", "link", "add", "bridge", "type", "bridge"];
-  const { code } = await output("unshare", { args }).catch(() => ({ code: 1 }));
-  if (code !== 0) console.log("left out: network namespaces, because they need root and iproute2");
-  return code === 0;
-}
+export const HOSTS = [
+  program("ip (Debian: iproute2)", "ip", "-V"),
+  machineNeed("this user to create networks", () => {
+    const script = "ip link add port1 type veth && ip link add lan type bridge";
+    return succeeds("unshare", "--net", "--mount", "sh", "-c", script);
+  }),
+];
 
 export class Hosts {
   readonly #prefix = `keva-${Deno.pid}-`;

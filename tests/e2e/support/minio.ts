@@ -3,14 +3,12 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { AwsClient } from "aws4fetch";
+import { program } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
 import { freePorts } from "./cluster.ts";
-import { isInstalled, RunningProcess } from "./process.ts";
+import { RunningProcess } from "./process.ts";
 
-export const hasMinio = await isInstalled("minio (minio-server of conda-forge)", [
-  "minio",
-  "--version",
-]);
+export const MINIO = program("minio (conda-forge: minio-server)", "minio", "--version");
 
 /** Buckets are also reached as `BUCKET.minio.test`, by a client that needs no name server. */
 export const MINIO_DOMAIN = "minio.test";

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../../tools/paths.ts";
+import { machineNeed, ROOT_USER } from "../../support/needs.ts";
 import { BINARY, type Cluster, type Node } from "./cluster.ts";
 import { textOf } from "./kv.ts";
 import { output, type RunningProcess } from "./process.ts";
@@ -93,13 +94,14 @@ export class Operator {
 /** The user id of the service. */
 export const SERVICE_USER = 65_534;
 
-/** Undefined if the test may not start processes as this user, or the user may not run the binary. */
-export async function serviceUser(): Promise<number | undefined> {
-  if (Deno.build.os !== "linux" || Deno.uid() !== 0) return undefined;
-  try {
-    const { code } = await output(BINARY, { args: ["--version"], cwd: "/", user: SERVICE_USER });
-    return code === 0 ? SERVICE_USER : undefined;
-  } catch {
-    return undefined;
-  }
-}
+export const AS_SERVICE_USER = [
+  ROOT_USER,
+  machineNeed("other users to run the binary in this directory", () => {
+    const options = { args: ["--version"], cwd: "/", uid: SERVICE_USER, gid: SERVICE_USER };
+    try {
+      return new Deno.Command(BINARY, options).outputSync().success;
+    } catch {
+      return false;
+    }
+  }),
+];

@@ -162,13 +162,3 @@ export async function printed(command: string, options: ProcessOptions): Promise
   if (code !== 0) throw new Error(`${command} ended with ${code}: ${stderr}`);
   return new TextDecoder().decode(stdout);
 }
-
-/** Whether a command succeeds. If not, it says that the tests which need `what` are left out. */
-export async function isInstalled(
-  what: string,
-  [command = "", ...args]: string[],
-): Promise<boolean> {
-  const works = await printed(command, { args }).then(() => true, () => false);
-  if (!works) console.log(`left out: tests that need ${what}`);
-  return works;
-}

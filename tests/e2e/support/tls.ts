@@ -57,20 +57,11 @@ export async function curl(
 ): Promise<CurlAnswer> {
   const url = `https://localhost:${node.userPort}${target}`;
   const fixed = ["-sS", "--max-time", "120", "--cacert", "ca.pem", "-w", "\n%{http_code}"];
-  const { stdout, stderr } = await runCurl([...fixed, ...args, url], cluster.directory);
+  const { stdout, stderr } = await output("curl", {
+    args: [...fixed, ...args, url],
+    cwd: cluster.directory,
+  });
   const text = textOf(stdout);
   const end = text.lastIndexOf("\n");
   return { status: Number(text.slice(end + 1)), body: text.slice(0, end), error: stderr };
-}
-
-export async function runCurl(
-  args: readonly string[],
-  cwd: string,
-): Promise<Awaited<ReturnType<typeof output>>> {
-  try {
-    return await output("curl", { args, cwd });
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new Error("this test needs the program curl, which is not installed");
-  }
 }

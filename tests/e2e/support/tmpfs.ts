@@ -1,13 +1,16 @@
 /** Mounts small file systems, to test full disks. */
 
+import { machineNeed, succeeds } from "../../support/needs.ts";
 import { output } from "./process.ts";
 
-/** Whether this process may mount file systems. If not, prints which tests are left out. */
-export function isRoot(): boolean {
-  if (Deno.build.os === "linux" && Deno.uid() === 0) return true;
-  console.log("left out: small file systems, because only root on Linux can mount them");
-  return false;
-}
+/** Tries a mount, because root in a container often lacks the capability for it. */
+export const MOUNTS = machineNeed("this user to mount file systems", () => {
+  const path = Deno.makeTempDirSync({ prefix: "keva-tmpfs-" });
+  const works = succeeds("mount", "-t", "tmpfs", "tmpfs", path) &&
+    succeeds("umount", "--lazy", path);
+  Deno.removeSync(path);
+  return works;
+});
 
 export async function withTmpfs(
   options: string,

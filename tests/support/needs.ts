@@ -1,0 +1,62 @@
+/**
+ * The only way to skip a test: it names what it needs. `deno task test` lists the skipped tests with
+ * their reasons, and fails if a test is ignored without one.
+ */
+
+import { skipLine } from "../../tools/test_output.ts";
+
+/** Returns why a test cannot run, or undefined if it can. */
+export type Need = () => string | undefined;
+
+/** Something that can be installed or switched on. `.ci/run` must provide it. */
+export function need(what: string, isMet: () => boolean): Need {
+  return checkedOnce(`needs ${what}`, isMet);
+}
+
+/** Something that depends on the kernel or on privileges. CI passes without it. */
+export function machineNeed(what: string, isMet: () => boolean): Need {
+  return checkedOnce(`this machine does not allow ${what}`, isMet);
+}
+
+/** A program, which is installed if `command` succeeds. */
+export function program(what: string, ...command: [string, ...string[]]): Need {
+  return need(what, () => succeeds(...command));
+}
+
+export function succeeds(command: string, ...args: string[]): boolean {
+  try {
+    return new Deno.Command(command, { args, stdin: "null" }).outputSync().success;
+  } catch {
+    return false; // It is not installed.
+  }
+}
+
+export function areMet(...needs: Need[]): boolean {
+  return needs.every((need) => need() === undefined);
+}
+
+/** Like `Deno.test`, but the test is skipped unless all its needs are met. */
+export function testWith(
+  name: string,
+  needs: readonly Need[],
+  fn: (context: Deno.TestContext) => void | Promise<void>,
+): void {
+  const reason = needs.values().map((need) => need()).find((reason) => reason !== undefined);
+  if (reason !== undefined) console.log(skipLine({ test: name, reason }));
+  Deno.test({ name, ignore: reason !== undefined, fn });
+}
+
+function checkedOnce(reason: string, isMet: () => boolean): Need {
+  let met: boolean | undefined;
+  return () => {
+    met ??= isMet();
+    return met ? undefined : reason;
+  };
+}
+
+export const LINUX = need("Linux", () => Deno.build.os === "linux");
+export const ROOT_USER = need("root", () => Deno.build.os !== "windows" && Deno.uid() === 0);
+export const CURL = program("curl", "curl", "--version");
+export const GIT = program("git", "git", "--version");
+export const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
+export const NPM_REGISTRY = program("the npm registry", "npm", "ping", "--fetch-retries=0");
