@@ -1,64 +1,55 @@
 /**
- * Notices when the command that started this process has ended, usually `npm start`.
- *
- * `npm start` runs npm, a shell, a launcher and deno task. A signal to npm ends only the first of them,
- * and the cluster would continue in the background.
+ * Writes the launcher, which replaces the binary where no runtime for `deno compile` can be had. It is
+ * a shell script that becomes Deno by `exec`. Deno and the bundle are in a folder next to it.
  */
 
-const POLL_MS = 500;
+import { MAIN_MODULE } from "./bundle.ts";
+import { FOREIGN_VARIABLES, variablesFor } from "./npm/deno_options.js";
 
-/** The limit for the number of parent processes. Enough to find npm. */
-const CHAIN_MAX = 16;
-
-interface Ancestor {
-  pid: number;
-  parent: number;
-  command: string;
+/** The folder that belongs to the launcher at `path`. */
+export function libraryOf(path: string): string {
+  return `${path}.lib`;
 }
 
-const LAUNCHER = /^np[mx] |\bdeno task /;
-
-/** Resolves when a process between the launcher and this one has ended. Never without a launcher. */
-export async function whenLauncherIsGone(): Promise<void> {
-  const chain = await chainToLauncher();
-  if (chain === "") return await new Promise(() => {});
-  do {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  } while (await chainToLauncher() === chain);
+export async function writeLauncher(
+  path: string,
+  { files, flags }: { files: Map<string, Uint8Array>; flags: readonly string[] },
+): Promise<void> {
+  const library = libraryOf(path);
+  await Deno.mkdir(library, { recursive: true });
+  for (const [name, content] of files) await Deno.writeFile(`${library}/${name}`, content);
+  // Otherwise the package.json of a folder further up would decide what kind of modules these are.
+  await Deno.writeTextFile(`${library}/package.json`, `{ "type": "module" }\n`);
+  // With its own Deno, the launcher survives `npm ci` and can be moved.
+  const deno = `${library}/deno`;
+  await Deno.link(Deno.execPath(), deno).catch(() => Deno.copyFile(Deno.execPath(), deno));
+  await Deno.writeTextFile(path, script(flags), { mode: 0o777 });
 }
 
-/** The processes from this one's parent up to the topmost launcher, or "" if there is none. */
-async function chainToLauncher(): Promise<string> {
-  const pids: number[] = [];
-  let chain = "";
-  let ancestor = await ancestorOf(Deno.ppid);
-  while (ancestor !== undefined && pids.length < CHAIN_MAX) {
-    pids.push(ancestor.pid);
-    if (LAUNCHER.test(ancestor.command)) chain = pids.join(" ");
-    ancestor = await ancestorOf(ancestor.parent);
-  }
-  return chain;
-}
-
-async function ancestorOf(pid: number): Promise<Ancestor | undefined> {
-  try {
-    return Deno.build.os === "linux" ? await fromProc(pid) : await fromPs(pid);
-  } catch {
-    return undefined; // It has ended meanwhile.
-  }
-}
-
-/** Reads /proc, because small Linux images may not have `ps`. */
-async function fromProc(pid: number): Promise<Ancestor> {
-  const stat = await Deno.readTextFile(`/proc/${pid}/stat`);
-  const [, , parent] = stat.slice(stat.lastIndexOf(")")).split(" "); // The name may contain spaces.
-  const command = (await Deno.readTextFile(`/proc/${pid}/cmdline`)).replaceAll("\0", " ");
-  return { pid, parent: Number(parent), command };
-}
-
-async function fromPs(pid: number): Promise<Ancestor> {
-  const ps = new Deno.Command("ps", { args: ["-o", "ppid=,command=", "-p", String(pid)] });
-  const line = new TextDecoder().decode((await ps.output()).stdout).trim();
-  const [parent = "", ...command] = line.split(/\s+/);
-  return { pid, parent: Number(parent), command: command.join(" ") };
+/**
+ * Deno parses every module at each start, which takes twice as long as the rest, unless it finds the
+ * result in its cache. That is in the library, where the build's trial run fills it for all users, also
+ * for those without a home directory.
+ */
+function script(flags: readonly string[]): string {
+  const variables = Object.entries(variablesFor(flags))
+    .map(([name, value]) => `export ${name}='${value}'`);
+  return `#!/bin/sh
+# Runs Keva on Deno. Both are in the folder ${libraryOf("keva")} next to this file.
+keva_path=$0
+case $0 in
+  [!/]* | */../*) keva_path=$(command -p readlink -f -- "$0") ;;
+  *) [ -L "$0" ] && keva_path=$(command -p readlink -f -- "$0") ;;
+esac
+keva_library=${libraryOf("$keva_path")}
+if [ ! -x "$keva_library/deno" ]; then
+  printf 'keva: this launcher cannot run %s; copy that folder with it, or use a symbolic link.\\n' \\
+    "$keva_library/deno" >&2
+  exit 1
+fi
+unset ${FOREIGN_VARIABLES.join(" ")}
+export DENO_DIR="$keva_library/cache"
+${variables.join("\n")}
+exec "$keva_library/deno" run ${flags.join(" ")} "$keva_library/${MAIN_MODULE}" "$@"
+`;
 }

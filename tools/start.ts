@@ -1,8 +1,8 @@
 /**
  * `deno task start [FLAG…]` builds if needed, then runs `keva dev` with these flags.
  *
- * With `npm start`, the parents of this process are deno task, the launcher of the npm package deno, and
- * npm. A signal ends the launcher without reaching its child. Therefore:
+ * With `npm start`, the parents of this process are deno task, the script of the npm package deno, and
+ * npm. A signal ends that script without reaching its child. Therefore:
  * - keva has its own process group, so that it gets each signal once, from this process;
  * - Ctrl-C is read as a key. As a signal it would end npm immediately, and the prompt would return while
  *   the cluster is still stopping;
@@ -10,7 +10,7 @@
  */
 
 import { buildBinary } from "./build.ts";
-import { whenLauncherIsGone } from "./launcher.ts";
+import { whenStarterIsGone } from "./starter.ts";
 
 const CTRL_C = 0x03;
 const ON_WINDOWS = Deno.build.os === "windows";
@@ -27,7 +27,7 @@ async function main(): Promise<number> {
   if (!ON_WINDOWS) {
     Deno.addSignalListener("SIGTERM", stop);
     Deno.addSignalListener("SIGHUP", stop);
-    void whenLauncherIsGone().then(stop);
+    void whenStarterIsGone().then(stop);
   }
   const restoreTerminal = onCtrlC(() => signal(keva, "SIGINT"));
   const { code } = await keva.status;
@@ -52,7 +52,7 @@ async function readKeys(onInterrupt: () => void): Promise<void> {
   }
 }
 
-/** Runs only at the first call, because a signal and the end of the launcher may both request a stop. */
+/** Runs only at the first call, because a signal and the end of npm may both request a stop. */
 function once(run: () => void): () => void {
   let done = false;
   return () => {

@@ -51,6 +51,7 @@ const OTHER_VARIABLES = [
   "KEVA_CERT",
   "KEVA_KEY",
   "KEVA_TRACE",
+  "KEVA_THIRD_PARTY_RUNTIME", // for the build, also in `npm start`
 ];
 
 const BEGINNING_LENGTH = 16 * 1024;

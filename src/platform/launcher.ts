@@ -6,6 +6,9 @@
 /** The launcher's process id. */
 const VARIABLE = "KEVA_LAUNCHER";
 
+/** The flags of `deno run`, which a process cannot ask for. `dist/keva` and the npm package set it. */
+const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
+
 const POLL_MS = 500;
 
 /**
@@ -37,7 +40,8 @@ export async function launchIfFirstProcess(): Promise<void> {
 
 /** This program with other arguments. */
 export function thisProgram(args: readonly string[], options: Deno.CommandOptions): Deno.Command {
-  const prefix = Deno.build.standalone ? [] : ["run", "--allow-all", Deno.mainModule];
+  const flags = (Deno.env.get(FLAGS_VARIABLE) ?? "--allow-all").split(" ");
+  const prefix = Deno.build.standalone ? [] : ["run", ...flags, Deno.mainModule];
   return new Deno.Command(Deno.execPath(), { ...options, args: [...prefix, ...args] });
 }
 

@@ -1,6 +1,7 @@
 /** What containers and systemd do differently: file modes, mounts, process 1, and restarts. */
 
 import assert from "node:assert/strict";
+import { isSingleBinary } from "../../tools/build.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { machineNeed, program, succeeds } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
@@ -42,6 +43,9 @@ clusterTest("containers: a node starts with the modes that Kubernetes gives secr
   Deno.writeTextFileSync(`${cluster.directory}/secret/..data/tls.key`, server.privateKey);
   // The test's user may not be able to reach the binary in its place.
   Deno.copyFileSync(BINARY, node.binary = `${cluster.directory}/keva`);
+  if (!isSingleBinary(BINARY)) {
+    await printed("cp", { args: ["-R", `${BINARY}.lib`, cluster.directory] });
+  }
   await shell(
     cluster,
     `chmod 755 .; ln -s ..data/tls.crt ..data/tls.key secret/

@@ -49,9 +49,8 @@ for (const [name, source] of [["npm pack", packed], ["a git URL", committed]] as
 Deno.test("the command reports a missing package of Deno", async () => {
   const folder = await Deno.makeTempDir({ prefix: "keva-install-" });
   try {
-    await Deno.mkdir(`${folder}/tools/npm`, { recursive: true });
     await Deno.writeTextFile(`${folder}/package.json`, `{ "type": "module" }`);
-    await Deno.copyFile(`${ROOT}/tools/npm/keva.js`, `${folder}/tools/npm/keva.js`);
+    copyTree(`${ROOT}/tools/npm`, `${folder}/tools/npm`);
     const { code, stderr } = await output("node", { args: [`${folder}/tools/npm/keva.js`] });
     assert.equal(code, 1);
     assert.match(

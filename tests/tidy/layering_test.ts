@@ -119,6 +119,6 @@ Deno.test("readGraph() distinguishes type imports, and leaves out packages", asy
   assert.deepEqual(imports, [
     edge(from, "tools/paths.ts"),
     edge(from, "tools/layers.ts", true),
-    edge(from, "tools/runtime.ts"),
+    edge(from, "tools/source_lines.ts"),
   ]);
 });

@@ -11,12 +11,9 @@ import { constants } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { FLAGS, FOREIGN_VARIABLES, variablesFor } from "./deno_options.js";
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
-
-/** The same heap size as in the compiled program; see tools/build.ts. */
-const FLAGS = ["--no-config", "--no-lock", "--no-prompt", "--quiet", "--allow-all"]
-  .concat("--v8-flags=--max-old-space-size=4096,--max-semi-space-size=8");
 
 const SIGNALS = ["SIGTERM", "SIGHUP", "SIGINT"];
 
@@ -72,9 +69,14 @@ function chainToNpx() {
   return "";
 }
 
-const child = spawn(denoOrFail(), ["run", ...FLAGS, MAIN, ...process.argv.slice(2)], {
+const flags = [...FLAGS, "--allow-all"];
+const env = { ...process.env, ...variablesFor(flags) };
+env.KEVA_LAUNCHER = String(process.pid); // See src/platform/launcher.ts.
+for (const name of FOREIGN_VARIABLES) delete env[name];
+
+const child = spawn(denoOrFail(), ["run", ...flags, MAIN, ...process.argv.slice(2)], {
   stdio: "inherit",
-  env: { ...process.env, KEVA_LAUNCHER: String(process.pid) }, // See src/platform/launcher.ts.
+  env,
 });
 child.on("error", (error) => fail(`Deno, which runs Keva, does not start: ${error.message}`));
 

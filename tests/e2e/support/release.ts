@@ -1,11 +1,19 @@
 /** Builds the binary of a released version from the history of this repository. */
 
 import { ROOT } from "../../../tools/paths.ts";
+import { fileOf, findRuntime, type Runtime } from "../../../tools/runtime.ts";
 import { type Need, need, NPM_REGISTRY, succeeds } from "../../support/needs.ts";
-import { SINGLE_BINARY } from "./cluster.ts";
 
 /** The versions from which a cluster can be upgraded, oldest first. */
 export const RELEASES = [{ commit: "09c01e0", level: 1 }, { commit: "40b597a", level: 2 }] as const;
+
+const runtime = await findRuntime();
+
+/** What a test needs to compile a single binary. */
+export const RUNTIME = need(
+  "a single binary: DENORT_BIN, or KEVA_THIRD_PARTY_RUNTIME=1",
+  () => runtime.kind !== "none",
+);
 
 /** What {@link releasedBinary} needs. */
 export function releaseNeeds(commit: string): Need[] {
@@ -14,7 +22,7 @@ export function releaseNeeds(commit: string): Need[] {
     "the history of the repository (git fetch --unshallow)",
     () => succeeds("git", "-C", ROOT, "cat-file", "-e", `${commit}^{commit}`),
   );
-  return [history, SINGLE_BINARY, NPM_REGISTRY];
+  return [history, RUNTIME, NPM_REGISTRY];
 }
 
 /**
@@ -24,34 +32,38 @@ export function releaseNeeds(commit: string): Need[] {
 export async function releasedBinary(commit: string): Promise<string> {
   const given = Deno.env.get(`E2E_RELEASE_${commit}`);
   if (given !== undefined) return given;
-  const directory = `${ROOT}/dist/.cache/release-${commit}`;
-  const binary = `${directory}/dist/keva`;
+  if (runtime.kind === "none") throw new Error(`Cannot build a release: ${runtime.reason}.`);
+  // The name says which runtime it contains, so that the third party's is not used without consent.
+  const binary = `${ROOT}/dist/.cache/keva-${commit}-${runtime.kind}`;
   // Several test files may ask at the same time.
   await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
-  using lock = await Deno.open(`${directory}.lock`, { create: true, write: true });
+  using lock = await Deno.open(`${binary}.lock`, { create: true, write: true });
   await lock.lock(true);
-  if (!await exists(binary)) await build(commit, directory);
+  if (!await exists(binary)) await build(commit, { runtime, binary });
   return binary;
 }
 
-async function build(commit: string, directory: string): Promise<void> {
-  if (await exists(directory)) await Deno.remove(directory, { recursive: true }); // interrupted
-  await Deno.mkdir(directory, { recursive: true });
-  const sources = `${directory}/sources.tar`;
-  await run("git", ["archive", "--output", sources, commit], ROOT);
-  await run("tar", ["-xf", sources], directory);
-  await run("npm", ["ci", "--no-audit", "--no-fund", "--prefer-offline"], directory);
-  // Without this flag, the releases fall back to the third-party runtime.
-  const flags = Deno.env.get("KEVA_THIRD_PARTY_RUNTIME") === "1" ? [] : ["--official-only"];
-  await run(
-    `${directory}/node_modules/.bin/deno`,
-    ["run", "-A", "tools/build.ts", ...flags],
-    directory,
-  );
+async function build(
+  commit: string,
+  { runtime, binary }: { runtime: Runtime; binary: string },
+): Promise<void> {
+  const cwd = `${binary}.sources`;
+  if (await exists(cwd)) await Deno.remove(cwd, { recursive: true }); // interrupted
+  await Deno.mkdir(cwd);
+  await run("git", { args: ["archive", "--output", `${cwd}/sources.tar`, commit], cwd: ROOT });
+  await run("tar", { args: ["-xf", "sources.tar"], cwd });
+  await run("npm", { args: ["ci", "--no-audit", "--no-fund", "--prefer-offline"], cwd });
+  // Without this flag, the build of a release takes the third-party runtime by itself.
+  const args = ["run", "-A", "tools/build.ts", "--official-only"];
+  const env = { DENORT_BIN: await fileOf(runtime) ?? "" };
+  await run(`${cwd}/node_modules/.bin/deno`, { args, cwd, env });
+  await Deno.rename(`${cwd}/dist/keva`, binary);
+  await Deno.remove(cwd, { recursive: true });
 }
 
-async function run(command: string, args: string[], cwd: string): Promise<void> {
-  const { success } = await new Deno.Command(command, { args, cwd }).spawn().status;
+async function run(command: string, options: Deno.CommandOptions): Promise<void> {
+  const { args = [], cwd } = options;
+  const { success } = await new Deno.Command(command, options).spawn().status;
   if (!success) {
     throw new Error(
       `Cannot build a release in ${cwd}: ${command} ${args.join(" ")} failed.`,

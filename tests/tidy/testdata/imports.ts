@@ -4,4 +4,4 @@ import type { Layer } from "../../../tools/layers.ts";
 import { parse } from "smol-toml";
 
 export const layer: Layer = { folder: ROOT, imports: [String(parse(""))] };
-export const runtime = import("../../../tools/runtime.ts");
+export const lines = import("../../../tools/source_lines.ts");

@@ -1,0 +1,51 @@
+/**
+ * How Deno runs the program: in the binary, in the launcher and in the npm package. This is JavaScript,
+ * because Node loads it too.
+ */
+
+/**
+ * By default the heap limit depends on the memory of the machine (2 or 4 GiB). A fixed one makes Keva's
+ * limits for data valid on every machine. Semi-spaces of 8 MiB save about 60 MiB of memory at the same
+ * speed, because few young objects survive a collection. V8 compiles functions in batches; with larger
+ * ones, a short command ends before most of them are compiled, which saves 2 ms.
+ */
+const V8_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
+  ",--baseline-batch-compilation-threshold=65536";
+
+/** For `deno compile` and `deno run`. No file in the working directory configures Deno. */
+export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
+  .concat(`--v8-flags=${V8_FLAGS}`);
+
+/**
+ * The permissions that all commands together need. They cannot be limited to certain files, addresses
+ * and variables, because these depend on the configuration. Only `keva dev` starts child processes;
+ * `main.ts` revokes this permission for all other commands.
+ */
+export const PERMISSIONS = [
+  "--allow-read",
+  "--allow-write",
+  "--allow-net",
+  "--allow-env",
+  "--allow-sys=hostname,osUptime,setPriority,statfs,uid",
+  "--allow-run",
+];
+
+/** `deno run` obeys these variables, which users set for other programs. They are removed. */
+export const FOREIGN_VARIABLES = [
+  "DENO_COMPAT",
+  "DENO_COVERAGE_DIR",
+  "DENO_V8_FLAGS",
+  "NODE_OPTIONS",
+  "OTEL_DENO",
+];
+
+/**
+ * The variables to set for `deno run` with these flags.
+ * @param {readonly string[]} flags
+ */
+export function variablesFor(flags) {
+  return {
+    DENO_NO_UPDATE_CHECK: "1", // Otherwise Deno asks its download server for a newer version.
+    _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/launcher.ts.
+  };
+}
