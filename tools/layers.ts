@@ -15,6 +15,7 @@ export interface Layer {
 
 export const LAYERS: Layer[] = [
   { folder: "base", imports: [] },
+  { folder: "wire", imports: [] },
   { folder: "raft", imports: ["base"] },
   { folder: "kv", imports: ["base"] },
   { folder: "keys", imports: ["base"] },
@@ -23,11 +24,19 @@ export const LAYERS: Layer[] = [
   { folder: "storage", imports: ["base", "raft"] },
   { folder: "peers", imports: ["base", "raft"] },
   { folder: "backup", imports: ["base", "kv", "storage"] },
-  { folder: "members", imports: ["base", "raft", "kv"] },
-  { folder: "node", imports: ["base", "raft", "kv", "storage", "peers", "backup", "members"] },
-  { folder: "service", imports: ["base", "keys", "access", "members", "node"], types: ["kv"] },
-  { folder: "api", imports: ["base", "service"] },
-  { folder: "client", imports: ["base"] },
+  { folder: "members", imports: ["base", "raft", "kv"], types: ["wire"] },
+  {
+    folder: "node",
+    imports: ["base", "raft", "kv", "storage", "peers", "backup", "members"],
+    types: ["wire"],
+  },
+  {
+    folder: "service",
+    imports: ["base", "keys", "access", "members", "node"],
+    types: ["kv", "wire"],
+  },
+  { folder: "api", imports: ["base", "service"], types: ["wire"] },
+  { folder: "client", imports: ["base"], types: ["wire"] },
   { folder: "config", imports: ["base", "keys"] },
   { folder: "platform", imports: ["base"] },
   { folder: "memory", imports: ["base"] },
@@ -48,6 +57,7 @@ export const LAYERS: Layer[] = [
       "service",
       "api",
     ],
+    types: ["wire"],
   },
   {
     folder: "server",
@@ -67,6 +77,24 @@ export const LAYERS: Layer[] = [
     manifest: true,
   },
 ];
+
+/**
+ * The order inside of folders. A subfolder may import those of earlier rows, and none of its own
+ * row: transport knows no protocol, and protocols do not know each other.
+ */
+export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
+  api: [
+    ["protobuf"],
+    ["http"],
+    ["http2"],
+    // A connection begins as HTTP/1.1, and is handed over if the client speaks HTTP/2.
+    ["http1", "grpc", "metrics"],
+    ["rest", "dkv", "distkv", "mokv", "deno_kv"],
+    ["server"],
+    ["threads"],
+  ],
+  cli: [["io"], ["setup", "reports"], ["commands"]],
+};
 
 /** The entry points. They may import the mod.ts of every folder. */
 export const ROOTS = ["main.ts", "src/mod.ts"];

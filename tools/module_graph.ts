@@ -4,7 +4,7 @@
  */
 
 import { fromFileUrl, ROOT, toFileUrl } from "./paths.ts";
-import { type Layer, LAYERS, ROOTS } from "./layers.ts";
+import { type Layer, LAYERS, ROOTS, SUBFOLDERS } from "./layers.ts";
 
 export interface Import {
   /** Relative to the root of the project, such as `src/raft/log.ts`. */
@@ -138,6 +138,30 @@ export function unreachable({ modules, imports }: ModuleGraph, roots: string[] =
  */
 export function folderCycles(imports: Import[]): string[] {
   return cyclesBy(imports, folderOf);
+}
+
+/** Import cycles between subfolders, such as `api/http`. A file outside of them stands for itself. */
+export function subfolderCycles(imports: Import[]): string[] {
+  return cyclesBy(imports, (path) => /^src\/([^/]+\/[^/]+)/.exec(path)?.[1]);
+}
+
+/** Imports between subfolders that are not from a later row of `SUBFOLDERS` to an earlier one. */
+export function subfolderFaults(imports: Import[]): string[] {
+  return imports.flatMap(({ from, to }) => {
+    const folder = folderOf(from);
+    const rows = SUBFOLDERS[folder ?? ""];
+    if (rows === undefined || folder !== folderOf(to)) return [];
+    const [source, target] = [from, to].map((path) => /^src\/[^/]+\/([^/]+)\//.exec(path)?.[1]);
+    if (source === undefined || target === undefined || source === target) return [];
+    const rowOf = (name: string) => rows.findIndex((row) => row.includes(name));
+    const missing = [source, target].find((name) => rowOf(name) === -1);
+    if (missing !== undefined) {
+      return [`${folder}/${missing} is not in SUBFOLDERS of tools/layers.ts`];
+    }
+    return rowOf(source) > rowOf(target)
+      ? []
+      : [`${from} imports ${to}: ${source} may only import earlier rows of SUBFOLDERS`];
+  });
 }
 
 /** Import cycles between files of src, type imports included. */

@@ -3,7 +3,7 @@
 import { randomValue, valueFault } from "../load/session.ts";
 import { KEY_BYTES, type Operation } from "../workload.ts";
 import { concat } from "../../src/base/mod.ts";
-import { encodeMessage, type MessageReader } from "../../src/api/protobuf.ts";
+import { encodeMessage, type MessageReader } from "../../src/api/protobuf/codec.ts";
 import { CallFrames, encodeRequestHeaders } from "./frames.ts";
 
 const PATH: Readonly<Record<Operation, string>> = {

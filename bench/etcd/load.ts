@@ -11,7 +11,7 @@ import type { Session } from "../load/session.ts";
 import type { Operation } from "../workload.ts";
 import { Http2Connection } from "./http2.ts";
 import { itemFault, KvCall, revisionOf } from "./kv.ts";
-import { MessageReader } from "../../src/api/protobuf.ts";
+import { MessageReader } from "../../src/api/protobuf/codec.ts";
 
 class GrpcSession implements Session {
   revision = 0;

@@ -1,15 +1,24 @@
 /**
  * Layer 4: the protocols for clients.
  *
- * Duty: each protocol decodes requests, calls the service, and encodes its answers.
- * Invariants: protocols have no replicated state.
- * May import: base, service.
+ * Duty: each protocol decodes requests, calls the service, and encodes its answers. Everything about
+ * data is decided by the service.
+ * Invariants:
+ * - protocols have no replicated state;
+ * - no input causes an exception, and none is read beyond the limits of `http/limits.ts`;
+ * - an ambiguous request is refused, because a proxy might understand it differently;
+ * - responses of HTTP/1.1 are sent in the order of the requests, and stored data cannot add headers.
+ * May import: base, service; wire types.
  *
- * `http/` has the server, HTTP/1.1, the router and Keva's own routes. `http2/` brings requests to the
- * same router. `grpc/` and `deno_kv/` are further routes, whose bodies are in `protobuf.ts`.
- * `threads/` moves the connections to other threads, which pass their requests to the router.
+ * A request passes through `server/server.ts`, a connection of `http1/` or `http2/`, `http/router.ts`,
+ * and the handler of its route in the folder of its protocol. `tools/layers.ts` has the order of the
+ * folders.
  */
 
-export * from "./http/mod.ts";
+export type { TlsCounters } from "./http/counters.ts";
+export type { HttpLimits } from "./http/limits.ts";
+export { type InProcessFetch, InProcessHttp } from "./server/in_process.ts";
+export { routes } from "./server/routes.ts";
+export { type HttpOptions, type HttpServer, serveHttp } from "./server/server.ts";
 export { serveInThread, type ThreadSettings } from "./threads/client_thread.ts";
 export { serveHttpInThreads, type ThreadedServer } from "./threads/server.ts";

@@ -27,8 +27,8 @@ const READ_BYTES = 1024 * 1024;
 const PIECE_BYTES_MIN = 1024 * 1024;
 const PIECE_BYTES_MAX = 8 * PIECE_BYTES_MIN;
 /** The program that writes into a pipe may take its time. */
-const PIPE_PATIENCE_MS = 24 * 3_600_000;
-const INTERRUPTED_PATIENCE_MS = CLEANUP_MS - 500;
+const PIPE_TIMEOUT_MS = 24 * 3_600_000;
+const INTERRUPTED_TIMEOUT_MS = CLEANUP_MS - 500;
 
 export class DirectoryStore implements BackupStore {
   readonly location: string;
@@ -42,7 +42,7 @@ export class DirectoryStore implements BackupStore {
   constructor(ports: OutsidePorts, directory: string, { mayReadPipes = false } = {}) {
     this.location = directory || ".";
     this.#files = new OutsideFiles(ports);
-    this.#sources = mayReadPipes ? new OutsideFiles(ports, PIPE_PATIENCE_MS) : this.#files;
+    this.#sources = mayReadPipes ? new OutsideFiles(ports, PIPE_TIMEOUT_MS) : this.#files;
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
   }
 
@@ -116,7 +116,7 @@ export class DirectoryStore implements BackupStore {
 
   /** Calls that do not hang may still end, so that an unfinished file can be removed. */
   interrupt(): void {
-    for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_PATIENCE_MS);
+    for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_TIMEOUT_MS);
   }
 
   /** If the directory hangs, this fails, and the file is removed when it answers again. */

@@ -61,7 +61,7 @@ export type S3Access = BucketPlace & { readonly credentials: Credentials; readon
 type Given = { readonly text: string; readonly name: string };
 type Profile = { readonly path: string; readonly name: string; readonly values: Section };
 
-const REGION_STANDARD = "us-east-1";
+const REGION_DEFAULT = "us-east-1";
 /** Enough for the certificates of all public authorities. */
 const FILE_BYTES_MAX = 1024 * 1024;
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
@@ -118,7 +118,7 @@ function endpointOf(given: Given | undefined): string | undefined {
 }
 
 function regionOf(given: Given | undefined, endpoint: string | undefined): string {
-  if (given === undefined) return REGION_STANDARD;
+  if (given === undefined) return REGION_DEFAULT;
   // Without an endpoint it is part of the host, which gets the data.
   const form = endpoint === undefined ? /^[a-z0-9-]{1,63}$/i : /^[\x21-\x7e]{1,64}$/;
   if (!form.test(given.text)) throw mustBe(given, "the name of a region, as in eu-central-1");

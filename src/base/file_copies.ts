@@ -22,7 +22,7 @@ export type Refresh = (again: () => void) => Promise<void>;
 type Copy = { readonly bytes: Uint8Array; readonly permissions: Permissions | undefined };
 
 /** Shorter than the time for which clients wait for the answer to a reload. */
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 
 export class FileCopies implements FileReader {
   readonly #outside: OutsideFiles;
@@ -34,7 +34,7 @@ export class FileCopies implements FileReader {
   #again: (() => void) | null = null;
 
   constructor(ports: OutsidePorts, files: () => readonly CopiedFile[]) {
-    this.#outside = new OutsideFiles(ports, PATIENCE_MS);
+    this.#outside = new OutsideFiles(ports, TIMEOUT_MS);
     this.#files = files;
   }
 

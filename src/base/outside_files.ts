@@ -31,30 +31,30 @@ export class HangError extends DiskError {
 export type OutsidePorts = { readonly disk: Disk; readonly clock: Pick<Clock, "after"> };
 
 /** Long enough for a disk to spin up, or for a share to be mounted on demand. */
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 /** Some file systems send all data only when a file is synced or closed. */
-const FLUSH_PATIENCE_FACTOR = 8;
+const FLUSH_TIMEOUT_FACTOR = 8;
 
 /** Its calls reject with DiskError, which is a {@link HangError} after the time limit. */
 export class OutsideFiles implements BackgroundDisk {
   readonly #disk: BackgroundDisk;
   readonly #clock: OutsidePorts["clock"];
-  readonly #patienceMs: number;
-  #patienceMsMax = Infinity;
+  readonly #timeoutMs: number;
+  #timeoutMsMax = Infinity;
   /** For each running call, a function that gives it another time limit. */
-  readonly #running = new Set<(patienceMs: number) => void>();
+  readonly #running = new Set<(timeoutMs: number) => void>();
   #hanging: Promise<void> | null = null;
 
-  constructor({ disk, clock }: OutsidePorts, patienceMs = PATIENCE_MS) {
+  constructor({ disk, clock }: OutsidePorts, timeoutMs = TIMEOUT_MS) {
     this.#disk = disk.background ?? asBackground(disk);
     this.#clock = clock;
-    this.#patienceMs = patienceMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   /** From now on, running and later calls have at most this time. For a process that is stopping. */
-  hurry(patienceMs: number): void {
-    this.#patienceMsMax = patienceMs;
-    for (const limit of this.#running) limit(patienceMs);
+  hurry(timeoutMs: number): void {
+    this.#timeoutMsMax = timeoutMs;
+    for (const limit of this.#running) limit(timeoutMs);
   }
 
   read(path: string, sizeBytesMax: number): Promise<Uint8Array> {
@@ -122,14 +122,14 @@ export class OutsideFiles implements BackgroundDisk {
         for (const timer of timers) timer.cancel();
         this.#running.delete(limit);
       };
-      const limit = (patienceMs: number): void => {
-        timers.push(this.#clock.after(Math.min(patienceMs, this.#patienceMsMax), () => {
+      const limit = (timeoutMs: number): void => {
+        timers.push(this.#clock.after(Math.min(timeoutMs, this.#timeoutMsMax), () => {
           end();
           this.#hanging ??= answered.then(() => void (this.#hanging = null));
           reject(new HangError(path, operation, this.#hanging));
         }));
       };
-      limit(this.#patienceMs * (isFlush ? FLUSH_PATIENCE_FACTOR : 1));
+      limit(this.#timeoutMs * (isFlush ? FLUSH_TIMEOUT_FACTOR : 1));
       this.#running.add(limit);
       void answered.then(end);
     });

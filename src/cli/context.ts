@@ -16,7 +16,8 @@ import type {
 import type { Gunzip, Outside } from "../backup/mod.ts";
 import type { Fetch } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
-import type { MemberList, Ports as NodePorts, StartError } from "../node/mod.ts";
+import type { Ports as NodePorts, StartError } from "../node/mod.ts";
+import type { MemberList } from "../wire/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
 
 export type Ports = Omit<NodePorts, "log"> & {

@@ -7,7 +7,7 @@
  * Invariants: a write is repeated only with an idempotency key, or if it certainly had no effect;
  * every call ends at its deadline; the code needs only `fetch`, timers and random bytes, so that it
  * runs in browsers and Node too.
- * May import: base.
+ * May import: base; wire types.
  */
 
 export { type Fetch, KevaClient, type KevaClientOptions } from "./client.ts";

@@ -29,8 +29,8 @@ export function locationSetting(absent: string): SettingType<string | undefined>
   return optionalSetting(type, absent, { unit: "place", allowed });
 }
 
-export function intervalSetting(standard: string): SettingType<string> {
-  return textSetting(standard, {
+export function intervalSetting(defaultValue: string): SettingType<string> {
+  return textSetting(defaultValue, {
     allowed: "a time from 1m to 1y in m, h, d, w or y",
     isValid: (text) => (durationMs(text) ?? Infinity) <= EVERY_MS_MAX,
   });
@@ -41,8 +41,8 @@ export function delaySetting(absent: string): SettingType<string | undefined> {
   return optionalSetting({ read }, absent, { unit, allowed });
 }
 
-export function keepSetting(standard: string): SettingType<string> {
-  return textSetting(standard, {
+export function keepSetting(defaultValue: string): SettingType<string> {
+  return textSetting(defaultValue, {
     allowed: "1 to 3 times, each longer than the one before",
     isValid: (text) => keepOf(text) !== null,
   });
@@ -74,13 +74,13 @@ export function keepOf(text: string): Keep | null {
 }
 
 function textSetting(
-  standard: string,
+  defaultValue: string,
   { allowed, isValid }: { readonly allowed: string; readonly isValid: (text: string) => boolean },
 ): SettingType<string> {
   const type: Type<string> = {
     read: (given) =>
       typeof given === "string" && isValid(given) ? ok(given) : mustBe(allowed, given),
   };
-  const about = { unit: "time", standard: JSON.stringify(standard), allowed };
-  return { ...withDefault(type, standard), ...about };
+  const about = { unit: "time", defaultValue: JSON.stringify(defaultValue), allowed };
+  return { ...withDefault(type, defaultValue), ...about };
 }

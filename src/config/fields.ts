@@ -19,7 +19,7 @@ import { fault, list, mustBe, type Type, withDefault } from "./value_types.ts";
 export type SettingMeta = {
   readonly unit: string;
   /** The default as written in a file, or a description if it depends on other settings. */
-  readonly standard: string;
+  readonly defaultValue: string;
   /** The allowed values, as text after "must be". */
   readonly allowed: string;
 };
@@ -47,10 +47,10 @@ export function wholeNumber(what: string, { min, max }: Range): Type<number> {
 /** A whole number with a default. */
 export function wholeSetting(
   unit: string,
-  { standard, min, max }: Range & { readonly standard: number },
+  { defaultValue, min, max }: Range & { readonly defaultValue: number },
 ): SettingType<number> {
   const type = wholeNumber(`a whole number of ${unit}`, { min, max });
-  return setting(type, standard, { unit, allowed: `${min} to ${max}` });
+  return setting(type, defaultValue, { unit, allowed: `${min} to ${max}` });
 }
 
 /** Seconds, which may have a fraction. Returns whole milliseconds. */
@@ -72,7 +72,7 @@ function isWithin(value: unknown, { min, max }: Range): value is number {
 
 export function choiceSetting<const T extends string>(
   choices: readonly T[],
-  standard: NoInfer<T>,
+  defaultValue: NoInfer<T>,
 ): SettingType<T> {
   const allowed = choices.map((choice) => `"${choice}"`).join(", ");
   const type: Type<T> = {
@@ -81,10 +81,10 @@ export function choiceSetting<const T extends string>(
       return choice === undefined ? mustBe(`one of ${allowed}`, given) : ok(choice);
     },
   };
-  return setting(type, standard, { unit: "choice", allowed });
+  return setting(type, defaultValue, { unit: "choice", allowed });
 }
 
-export function booleanSetting(standard: boolean): SettingType<boolean> {
+export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
   const allowed = "true or false";
   const type: Type<boolean> = {
     read: (given) => {
@@ -92,7 +92,7 @@ export function booleanSetting(standard: boolean): SettingType<boolean> {
       return given === false || given === "false" ? ok(false) : mustBe(allowed, given);
     },
   };
-  return setting(type, standard, { unit: "choice", allowed });
+  return setting(type, defaultValue, { unit: "choice", allowed });
 }
 
 /** A name without a default. `absent` describes what happens without it. */
@@ -108,8 +108,8 @@ export function visibleName(): Type<string> {
   };
 }
 
-export function nameSetting(standard: string): SettingType<string> {
-  return setting(visibleName(), standard, { unit: "text", allowed: NODE_NAME });
+export function nameSetting(defaultValue: string): SettingType<string> {
+  return setting(visibleName(), defaultValue, { unit: "text", allowed: NODE_NAME });
 }
 
 const HOST = "a host name or an IP address without a port";
@@ -186,7 +186,7 @@ function listSetting<T>(
           : given,
       ),
   };
-  return { ...withDefault(type, []), unit: "list", standard: "[]", allowed };
+  return { ...withDefault(type, []), unit: "list", defaultValue: "[]", allowed };
 }
 
 /** One public key, or several while one replaces another. */
@@ -213,8 +213,12 @@ export function nodeTables<T>(node: Type<T>): Type<T[]> {
 
 type About = Pick<SettingMeta, "unit" | "allowed">;
 
-function setting<T>(type: Type<T>, standard: T, about: About): SettingType<T> {
-  return { ...withDefault(type, standard), ...about, standard: JSON.stringify(standard) };
+function setting<T>(type: Type<T>, defaultValue: T, about: About): SettingType<T> {
+  return {
+    ...withDefault(type, defaultValue),
+    ...about,
+    defaultValue: JSON.stringify(defaultValue),
+  };
 }
 
 /** `absent` describes what happens without the setting. */
@@ -223,5 +227,5 @@ export function optionalSetting<T>(
   absent: string,
   about: About,
 ): SettingType<T | undefined> {
-  return { ...withDefault(type, undefined), ...about, standard: absent };
+  return { ...withDefault(type, undefined), ...about, defaultValue: absent };
 }

@@ -70,7 +70,7 @@ const tables = {
   http: table({
     hosts: hostNames(),
     client_threads: wholeSetting("threads", {
-      standard: 0,
+      defaultValue: 0,
       min: 0,
       max: limits.clientThreadsCeiling,
     }),
@@ -100,9 +100,13 @@ const tables = {
     ),
   }),
   storage: table({
-    segment_bytes: wholeSetting("bytes", { standard: 64 * MIB, min: 64 * KIB, max: GIB }),
-    snapshot_bytes: wholeSetting("bytes", { standard: 64 * MIB, min: 64 * KIB, max: 16 * GIB }),
-    snapshot_entries: wholeSetting("entries", { standard: 100_000, min: 100, max: 100_000_000 }),
+    segment_bytes: wholeSetting("bytes", { defaultValue: 64 * MIB, min: 64 * KIB, max: GIB }),
+    snapshot_bytes: wholeSetting("bytes", { defaultValue: 64 * MIB, min: 64 * KIB, max: 16 * GIB }),
+    snapshot_entries: wholeSetting("entries", {
+      defaultValue: 100_000,
+      min: 100,
+      max: 100_000_000,
+    }),
   }),
   backup: table({
     to: locationSetting("none, so that there are no scheduled backups"),
@@ -115,22 +119,22 @@ const tables = {
   }),
   limits: table({
     value_bytes_max: wholeSetting("bytes", {
-      standard: limits.valueBytesMax,
+      defaultValue: limits.valueBytesMax,
       min: 1,
       max: limits.valueBytesCeiling,
     }),
     connections_max: wholeSetting("connections", {
-      standard: limits.connectionsMax,
+      defaultValue: limits.connectionsMax,
       min: 8,
       max: 65_536,
     }),
     connections_per_address_max: wholeSetting("connections", {
-      standard: limits.connectionsPerAddressMax,
+      defaultValue: limits.connectionsPerAddressMax,
       min: 8,
       max: 65_536,
     }),
     request_timeout_ms: wholeSetting("milliseconds", {
-      standard: limits.requestTimeoutMs,
+      defaultValue: limits.requestTimeoutMs,
       min: 50,
       max: limits.requestTimeoutMsMax,
     }),
@@ -167,10 +171,10 @@ export function settings(): Setting[] {
   return all;
 }
 
-function setting(path: string[], { unit, standard, allowed }: SettingMeta): Setting {
+function setting(path: string[], { unit, defaultValue, allowed }: SettingMeta): Setting {
   return {
     unit,
-    standard,
+    defaultValue,
     allowed,
     path,
     name: path.join("."),

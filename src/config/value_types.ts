@@ -60,9 +60,9 @@ export function list<T>(element: Type<T>, { allowed, min = 0, max }: ListLimits)
   };
 }
 
-/** Returns `standard` if the value is missing. */
-export function withDefault<T, D>(type: Type<T>, standard: D): Type<T | D> {
-  return { read: (given) => given === undefined ? ok(standard) : type.read(given) };
+/** Returns `defaultValue` if the value is missing. */
+export function withDefault<T, D>(type: Type<T>, defaultValue: D): Type<T | D> {
+  return { read: (given) => given === undefined ? ok(defaultValue) : type.read(given) };
 }
 
 /** An error with the allowed values and the given one. */

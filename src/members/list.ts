@@ -1,23 +1,13 @@
 /** The members as users see them, and the events between two such lists. */
 
 import { hostAndPort } from "../base/mod.ts";
-import { isVoter, type Membership, type NodeId } from "../raft/mod.ts";
+import { isVoter, type Membership } from "../raft/mod.ts";
+import type { ListedMember, MemberEvent } from "../wire/mod.ts";
 import type { BookEntry } from "./book.ts";
 
 /** A node that is `joining` becomes a voter when it has all data. */
 export const MEMBER_ROLES = ["voter", "joining", "spare", "leaving"] as const;
 export const MEMBER_EVENTS = ["joined", "promoted", "moved", "leaving", "removed"] as const;
-
-export type ListedMember = {
-  readonly id: NodeId;
-  readonly role: typeof MEMBER_ROLES[number];
-  readonly peerAddress: string;
-  readonly clientAddress: string;
-  /** Empty until the cluster has an address book. */
-  readonly version: string;
-};
-
-export type MemberEvent = { readonly kind: typeof MEMBER_EVENTS[number]; readonly id: NodeId };
 
 export function listed(entry: BookEntry, membership: Membership): ListedMember {
   const { id, version, location: { host, peerPort, userPort } } = entry;

@@ -4,7 +4,7 @@
  * Duty: the address book and the invitations, in the replicated state, in calls between nodes and as
  * text; and the rules by which Raft's membership follows the address book.
  * Invariants: pure and synchronous; numbered M1… in the files that maintain them.
- * May import: base, raft, kv.
+ * May import: base, raft, kv; wire types.
  */
 
 export * from "./book.ts";

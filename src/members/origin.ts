@@ -4,7 +4,7 @@
  */
 
 import { type Hash, hex, utf8 } from "../base/mod.ts";
-import { isFounding, type Membership } from "../raft/mod.ts";
+import { isBootstrapping, type Membership } from "../raft/mod.ts";
 
 const ORIGIN_BYTES = 16;
 
@@ -13,7 +13,7 @@ const ORIGIN_BYTES = 16;
  * ids of the founders' data directories, which are random. Null until these are recorded.
  */
 export function originOfFounders(hash: Hash, membership: Membership): string | null {
-  if (membership.voters.length === 0 || isFounding(membership)) return null;
+  if (membership.voters.length === 0 || isBootstrapping(membership)) return null;
   const directories = membership.voters.map(({ directory }) => directory).sort();
   return hex(hash.sha256(utf8(directories.join())).slice(0, ORIGIN_BYTES));
 }

@@ -108,7 +108,7 @@ export function hasChangedSince(
 }
 
 /** Writes the first book of a cluster. In a restored one, it replaces the records of the old one. */
-export function foundingCommand(
+export function bootstrapCommand(
   state: RecordSource,
   book: Pick<StoredBook, "cluster" | "origin"> & Required<BookChange>,
 ): Write {

@@ -26,7 +26,7 @@ export type ApplierOptions = {
   readonly hash: Hash;
   readonly snapshots: SnapshotStore;
   /** Whether the state is wrong, and waits to be replaced by a snapshot. */
-  readonly isWrong: () => boolean;
+  readonly isDiverged: () => boolean;
   /** The highest level that this node supports. */
   readonly levelMax: number;
   readonly hooks: ApplierHooks;
@@ -65,11 +65,11 @@ export class Applier {
 
   /** Whether a snapshot at `index` would be of use: it is newer, or replaces a wrong state. */
   needs(index: Index): boolean {
-    return index > this.reaches || (this.isWrong && !this.#loading && index === this.applied);
+    return index > this.reaches || (this.isDiverged && !this.#loading && index === this.applied);
   }
 
-  get isWrong(): boolean {
-    return this.#options.isWrong();
+  get isDiverged(): boolean {
+    return this.#options.isDiverged();
   }
 
   get isRestoring(): boolean {
@@ -91,7 +91,7 @@ export class Applier {
    * Returns true if more are left.
    */
   advance(raft: Raft): boolean {
-    if (this.#loading || this.isWrong) return false;
+    if (this.#loading || this.isDiverged) return false;
     const { commit } = raft;
     const entries = this.applied < commit
       ? raft.entries(this.applied + 1, commit, {
@@ -102,7 +102,7 @@ export class Applier {
     const workMax = this.#kv.work + limits.applyWorkPerTurnMax;
     for (const entry of entries) {
       this.#apply(entry);
-      if (this.#kv.work >= workMax || this.isWrong) break;
+      if (this.#kv.work >= workMax || this.isDiverged) break;
     }
     raft.applied(Math.min(this.applied, commit));
     return this.applied < Math.max(commit, this.#unstoredEnd);

@@ -12,7 +12,7 @@
 import type { Clock, Log } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { NodeStatus } from "./types.ts";
+import type { NodeStatus } from "../wire/mod.ts";
 
 export type ClusterTimeOptions = {
   readonly clock: Clock;

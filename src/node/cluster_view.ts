@@ -13,7 +13,7 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { Index, NodeId } from "../raft/mod.ts";
-import type { NodeStatus } from "./types.ts";
+import type { NodeStatus } from "../wire/mod.ts";
 
 export type ClusterViewOptions = {
   readonly clock: Clock;

@@ -19,6 +19,7 @@ import type { KvState } from "../kv/mod.ts";
 import type { Links, StateDigest } from "../peers/mod.ts";
 import { type Index, majority, memberIds, type NodeId, type Raft } from "../raft/mod.ts";
 import { readNote, removeNote, writeNote } from "../storage/mod.ts";
+import type { Divergence } from "../wire/mod.ts";
 
 export type DigestsOptions = {
   readonly clock: Clock;
@@ -41,17 +42,9 @@ const LEVEL_MIN = 2;
 /** A node that was down gets so many digests of each other node, since it may have missed them. */
 const REPEATED = 8;
 /** How long the digests of a majority may take before a difference is reported as undecided. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 /** Time for the leader to take a snapshot. The next request then makes it send that. */
 const REQUEST_INTERVAL_MS = 5_000;
-
-export type WrongData = {
-  /** At this index, a majority had other data. */
-  readonly index: Index;
-  readonly agoMs: number;
-  /** Whether the data was replaced by that of the leader since. */
-  readonly isReplaced: boolean;
-};
 
 type Dispute = { readonly index: Index; readonly since: number; isReported: boolean };
 
@@ -81,12 +74,12 @@ export class Digests {
   }
 
   /** The index at which a majority had another state than this node; null: its state is right. */
-  get wrongAt(): Index | null {
+  get divergedAt(): Index | null {
     return this.#wrong?.isReplaced === false ? this.#wrong.index : null;
   }
 
   /** The last time that the state was wrong; null: never since the start. */
-  get wrongData(): WrongData | null {
+  get wrongData(): Divergence | null {
     if (this.#wrong === null) return null;
     const { at, ...wrong } = this.#wrong;
     return { ...wrong, agoMs: Math.round(this.#options.clock.now() - at) };
@@ -141,7 +134,7 @@ export class Digests {
 
   tick(): void {
     this.#reportDispute();
-    if (this.wrongAt !== null) this.#requestState();
+    if (this.divergedAt !== null) this.#requestState();
   }
 
   /** The log starts at another snapshot now. */
@@ -164,7 +157,7 @@ export class Digests {
   #compare(index: Index, digests: ReadonlyMap<NodeId, string>): void {
     const { self, raft, clock, log, onChange } = this.#options;
     const own = digests.get(self);
-    if (own === undefined || index < this.#decidedAt || this.wrongAt !== null) return;
+    if (own === undefined || index < this.#decidedAt || this.divergedAt !== null) return;
     const voters = raft.membership.voters.flatMap(({ id }) => digests.get(id) ?? []);
     const needed = majority(raft.membership.voters.length);
     const right = voters.find((one) => voters.filter((other) => other === one).length >= needed);
@@ -188,7 +181,7 @@ export class Digests {
     const { clock, log } = this.#options;
     const dispute = this.#dispute;
     if (dispute === null || dispute.isReported) return;
-    if (clock.now() < dispute.since + PATIENCE_MS) return;
+    if (clock.now() < dispute.since + TIMEOUT_MS) return;
     dispute.isReported = true;
     const { index } = dispute;
     const digests = Object.fromEntries(this.#known.get(index) ?? []);

@@ -19,8 +19,9 @@ import {
   sleep,
 } from "../base/mod.ts";
 import { type Index, majority, type NodeId, type Raft } from "../raft/mod.ts";
+import type { NodeStatus } from "../wire/mod.ts";
 import { lackOf } from "./cluster_view.ts";
-import type { Failure, NodeStatus } from "./types.ts";
+import type { Failure } from "./types.ts";
 
 export type DrainOptions = {
   readonly clock: Clock;
@@ -33,8 +34,8 @@ export type DrainOptions = {
   readonly committed: () => Index;
   /** Undefined without an answer in time. */
   readonly check: (member: NodeId, deadlineAt: number) => Promise<NodeStatus | undefined>;
-  /** Hands leadership over, and finishes the open requests for at most `patienceMs`. */
-  readonly finish: (patienceMs: number) => Promise<void>;
+  /** Hands leadership over, and finishes the open requests for at most `timeoutMs`. */
+  readonly finish: (timeoutMs: number) => Promise<void>;
   /** `isDrained` has changed. */
   readonly onChange: () => void;
   readonly isStopped: () => boolean;
@@ -136,7 +137,9 @@ export class Drain {
       const askedAt = clock.now();
       const others = this.#others = await this.#look(commit, deadlineAt);
       const complete = others.filter(({ lack }) => lack === null);
-      if (this.#canElect(complete) && !raft.isFounding) return ok(complete.map(({ id }) => id));
+      if (this.#canElect(complete) && !raft.isBootstrapping) {
+        return ok(complete.map(({ id }) => id));
+      }
       const now = clock.now();
       const nextEndsAt = now + 2 * RETRY_MS + (now - askedAt);
       if (nextEndsAt > deadlineAt || isStopped()) return err(this.#whyNeeded(others));
@@ -165,7 +168,7 @@ export class Drain {
 
   #whyNeeded(others: readonly Other[]): string {
     const { raft, self } = this.#options;
-    if (raft.isFounding) return "the cluster is new and needs all of its nodes once";
+    if (raft.isBootstrapping) return "the cluster is new and needs all of its nodes once";
     const lacks = others.flatMap(({ id, lack }) => lack === null ? [] : [`${id} ${lack}`]);
     const voters = raft.membership.voters.length;
     const left = others.length - lacks.length;

@@ -25,7 +25,7 @@ export type FullDiskOptions = {
   readonly links: Links;
   readonly applier: Applier;
   /** How long the report of another node is valid. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 };
 
 /** The id of status replies without a request. Requests have other ids. */
@@ -105,8 +105,8 @@ export class FullDisk {
 
   /** The other nodes with full disks, as far as this node knows. */
   get others(): ReadonlySet<NodeId> {
-    const { clock, patienceMs } = this.#options;
-    const since = clock.now() - patienceMs;
+    const { clock, timeoutMs } = this.#options;
+    const since = clock.now() - timeoutMs;
     return new Set([...this.#others].filter(([, { at }]) => at > since).map(([id]) => id));
   }
 
@@ -137,13 +137,13 @@ export class FullDisk {
    * entries in its log may be able to commit them.
    */
   #handOver(): void {
-    const { clock, raft, patienceMs } = this.#options;
+    const { clock, raft, timeoutMs } = this.#options;
     const { commit, last, term } = raft.status;
     if (commit === last.index) {
       if (this.#isFull) raft.transfer(this.others);
     } else if (raft.termAt(commit) !== term) {
       if (this.#stuck?.term !== term) this.#stuck = { term, since: clock.now() };
-      else if (clock.now() - this.#stuck.since > patienceMs) {
+      else if (clock.now() - this.#stuck.since > timeoutMs) {
         this.#stuck = null;
         raft.giveWay();
       }

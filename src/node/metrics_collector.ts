@@ -7,6 +7,7 @@ import { Histogram, limits, RecentHistogram } from "../base/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import type { NodeId, Raft, Role } from "../raft/mod.ts";
 import type { DataDirectory } from "../storage/mod.ts";
+import type { BackupStatus, NodeStatus } from "../wire/mod.ts";
 import type { Applier } from "./applier.ts";
 import type { ClusterLevel } from "./cluster_level.ts";
 import type { ClusterTime } from "./cluster_time.ts";
@@ -16,10 +17,10 @@ import type { AddressBook } from "./members/address_book.ts";
 import type { Members } from "./members/members.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Reads } from "./reads.ts";
-import type { Snapshots } from "./snapshots.ts";
-import { failures } from "./submission.ts";
-import type { BackupStatus, Failure, NodeMetrics, NodeStatus } from "./types.ts";
-import type { Writes } from "./writes.ts";
+import type { Snapshots } from "./snapshots/snapshots.ts";
+import { failures } from "./writes/submission.ts";
+import type { Failure, NodeMetrics } from "./types.ts";
+import type { Writes } from "./writes/writes.ts";
 
 export type MetricsCollectorOptions = {
   readonly node: NodeOptions;
@@ -191,7 +192,7 @@ export class NodeMetricsCollector {
       status: this.status(),
       startedAtMs: this.#startedAtWall,
       clockTimesSet: time.timesSet,
-      dataTimesWrong: digests.times,
+      timesDiverged: digests.times,
       members: { listed: members.list.members, events: members.eventCounts },
       raft: {
         leaderChanges: this.#leaderChanges,

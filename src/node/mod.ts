@@ -5,13 +5,13 @@
  * forwarding, snapshots, and the status of the node.
  * Invariants: N1 to N10, documented next to the state that they protect. Every request gets exactly
  * one answer, and a failed write says whether it may have happened.
- * May import: base, raft, kv, storage, peers, backup, members.
+ * May import: base, raft, kv, storage, peers, backup, members; wire types.
  */
 
-export { joinCluster } from "./members/join.ts";
+export { joinCluster } from "./startup/join.ts";
 export type { NodeMember, Ports } from "./options.ts";
-export { openRecovery, type RecoveredState, type Recovery } from "./recover.ts";
-export { type RestoredNode, restoreNode, type RestoreOptions } from "./restore.ts";
-export { type StartError, startNode } from "./start.ts";
+export { openRecovery, type RecoveredState, type Recovery } from "./startup/recover.ts";
+export { type RestoredNode, restoreNode, type RestoreOptions } from "./startup/restore.ts";
+export { type StartError, startNode } from "./startup/start.ts";
 export type { Node } from "./node.ts";
 export type * from "./types.ts";

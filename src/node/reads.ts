@@ -7,7 +7,7 @@
 
 import { err, Histogram, limits, ok, type Result } from "../base/mod.ts";
 import type { ConfirmedReads, Index, NodeId, ReadTicket } from "../raft/mod.ts";
-import { failures } from "./submission.ts";
+import { failures } from "./writes/submission.ts";
 import type { Failure } from "./types.ts";
 
 type Reader = {

@@ -22,10 +22,10 @@ export type ShutdownOptions = {
 
 const POLL_MS = 5;
 
-/** Resolves when no request is open and all messages are sent, or after `patienceMs`. */
-export async function finishRequests(options: ShutdownOptions, patienceMs: number): Promise<void> {
+/** Resolves when no request is open and all messages are sent, or after `timeoutMs`. */
+export async function finishRequests(options: ShutdownOptions, timeoutMs: number): Promise<void> {
   const { clock, heartbeatIntervalMs, handOver } = options;
-  const giveUpAt = clock.now() + patienceMs;
+  const giveUpAt = clock.now() + timeoutMs;
   const wasLeader = canHandOver(options);
   handOver();
   await untilIdle(options, giveUpAt);

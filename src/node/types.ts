@@ -13,15 +13,32 @@ import type {
   Secret,
 } from "../base/mod.ts";
 import type { Command, KvState, Outcome } from "../kv/mod.ts";
-import type { ListedMember, MemberEvent } from "../members/mod.ts";
 import type { Authorised, LinkKeys, Links } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { WalStatus } from "../storage/mod.ts";
-import type { Backup } from "./backup.ts";
-import type { WrongData } from "./digests.ts";
-import type { SnapshotMetrics } from "./snapshots.ts";
+import type {
+  ListedMember,
+  MemberEvent,
+  MemberList,
+  MemberView,
+  NodeStatus,
+  Removal,
+} from "../wire/mod.ts";
 
-export type { Backup };
+/** The state at one moment as a snapshot file. */
+export type Backup = {
+  readonly cluster: string;
+  /** The origin of the cluster, in hexadecimal. While it is being founded, the id of its name. */
+  readonly clusterId: string;
+  /** The last write that it contains. */
+  readonly revision: number;
+  /** The bytes of the file, in order. They are made as they are read, and valid until the next. */
+  readonly frames: Iterator<Uint8Array, void>;
+  /** Wait for this before each frame, so that the clients of the node are not delayed. */
+  pause(): Promise<void>;
+  /** Must be called, because old versions of changed items stay in memory until then. */
+  close(): void;
+};
 
 /**
  * Why a request failed. `effect` says whether a write may have happened: `none` means that it did
@@ -122,14 +139,6 @@ export interface Replica {
   clusterStatus(): Promise<ClusterStatus>;
 }
 
-export type MemberList = {
-  readonly cluster: string;
-  readonly leader: NodeId | null;
-  readonly members: readonly ListedMember[];
-  /** Those that can still be used. */
-  readonly invitations: readonly { readonly name: NodeId; readonly expiresMs: number }[];
-};
-
 export type MemberTerms = {
   readonly deadlineAt: number;
   /** Members and invitations that are newer than this revision are left alone. */
@@ -141,9 +150,9 @@ export type MemberTerms = {
 export interface MemberOperations {
   invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited>;
   /** Removes a member, or withdraws the invitation for this name. */
-  remove(name: NodeId, terms: MemberTerms): MemberAnswer<Removed>;
+  remove(name: NodeId, terms: MemberTerms): MemberAnswer<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
-  replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removed>;
+  replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removal>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
 }
@@ -167,107 +176,6 @@ export type Invited = {
   readonly expiresMs: number;
 };
 
-export type Removed = {
-  readonly name: NodeId;
-  /** False: the removal is stored, but the leader has not finished it yet. */
-  readonly isComplete: boolean;
-  /** Those that remain. */
-  readonly voters: readonly NodeId[];
-};
-
-export type NodeStatus = {
-  readonly id: NodeId;
-  readonly version: string;
-  /** The identity of its cluster. Absent while that is being founded, and in older versions. */
-  readonly clusterId?: string;
-  /** The level of the cluster, and the highest that this node supports. Absent: both are 1. */
-  readonly level?: number;
-  readonly levelMax?: number;
-  readonly role: "follower" | "candidate" | "leader" | "learner";
-  readonly term: number;
-  readonly leader: NodeId | null;
-  readonly lastIndex: number;
-  readonly commit: number;
-  readonly applied: number;
-  readonly snapshotIndex: number;
-  readonly firstIndex: number;
-  readonly items: number;
-  /** Digest of the replicated state at `applied`. Equal on all nodes at the same index. */
-  readonly digest: string;
-  readonly uptimeMs: number;
-  readonly diskFreeBytes: number;
-  readonly diskFull: boolean;
-  /** How long it has been waiting for its disk, if that is longer than `limits.diskStallMs`. */
-  readonly diskStalledMs?: number;
-  /** In answers to questions: the time since its last sync. Absent on a full disk. */
-  readonly syncedAgoMs?: number;
-  /** Added by the node that asked: it could not wait until the disk had answered or counted as stalled. */
-  readonly isDiskUnproven?: boolean;
-  /**
-   * Cluster time, by which items expire, as far as this node knows it. Older versions do not report
-   * it.
-   */
-  readonly clusterTimeMs?: number;
-  /** The clock of this node's machine. Older versions do not report it. */
-  readonly wallTimeMs?: number;
-  /** When that clock was last changed, and by how much. Absent: not since the start. */
-  readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
-  /** The node serves no clients, because it will be stopped. */
-  readonly drained?: boolean;
-  /** The revision of the address book on its disk. Absent: it has none. */
-  readonly bookRevision?: number;
-  /** The node is being removed, and has answered its last request. */
-  readonly hasLeft?: boolean;
-  /** The members with which it has links in both directions. Older versions: only of the leader. */
-  readonly linked?: readonly NodeId[];
-  /** Of the leader: the members that have not answered it for an election timeout, if there are any. */
-  readonly unheard?: readonly NodeId[];
-  /** Why it serves no clients. `isPlanned`: it is drained, joins or leaves. */
-  readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
-  /**
-   * The last time that a majority had other data than this node. It serves no clients until its data
-   * was replaced. Absent: never since the start.
-   */
-  readonly wrongData?: WrongData;
-  /** At this index, nodes had different data, and no majority had the same. */
-  readonly disputedAt?: number;
-  /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
-  readonly trouble?: string;
-  /** One sentence for each seed that leads to no member, if there are any. */
-  readonly seedProblems?: readonly string[];
-  /**
-   * 99th percentile, over the last one to two minutes, of the time to sync a frame to disk. Absent
-   * without measurements, and in older versions.
-   */
-  readonly fsyncP99Ms?: number;
-  /** The same for the delay of the event loop. */
-  readonly loopDelayP99Ms?: number;
-  readonly backup?: BackupStatus;
-};
-
-/** The last valid backup of the cluster that was made on schedule. */
-export type LastBackup = {
-  /** In milliseconds since 1970, in cluster time. */
-  readonly atMs: number;
-  readonly revision: number;
-  readonly path: string;
-  /** The node that made it; empty if that is not known. */
-  readonly by: NodeId;
-};
-
-/** Only of nodes with scheduled backups. */
-export type BackupStatus = {
-  readonly everyMs: number;
-  /** Absent: none is known. */
-  readonly last?: LastBackup;
-  /** Of the leader: who is to make the backup that is due. */
-  readonly task?: { readonly id: string; readonly by: NodeId };
-  /** The backup that this node makes or has made last, and why that failed. */
-  readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
-  /** Of the leader: why there is no newer backup. */
-  readonly problem?: string;
-};
-
 export type NodeMetrics = {
   readonly status: NodeStatus;
   /** Time of the start, by the clock of the machine. */
@@ -275,7 +183,7 @@ export type NodeMetrics = {
   /** How often that clock has been changed since. */
   readonly clockTimesSet: number;
   /** How often its data was wrong since. */
-  readonly dataTimesWrong: number;
+  readonly timesDiverged: number;
   readonly members: {
     readonly listed: readonly ListedMember[];
     readonly events: ReadonlyMap<MemberEvent["kind"], number>;
@@ -312,20 +220,18 @@ export type NodeMetrics = {
   readonly process: ProcessUsage;
 };
 
-export type MemberStatus = {
-  readonly id: NodeId;
-  readonly peerAddress: string;
-  readonly clientAddress: string;
-  readonly role?: ListedMember["role"];
-  /** Whether it counts for a majority. */
-  readonly isVoter?: boolean;
-  readonly reachable: boolean;
-  /** Absent if the member is unreachable. */
-  readonly status?: NodeStatus;
+export type SnapshotMetrics = {
+  /** Duration of each snapshot that was taken. */
+  readonly durationMs: Distribution;
+  readonly failed: number;
+  /** Size of the last snapshot. Undefined before the first. */
+  readonly lastBytes: number | undefined;
+  /** Snapshots received from the leader. */
+  readonly received: number;
 };
 
 export type ClusterStatus = {
   readonly cluster: string;
   readonly answeredBy: NodeId;
-  readonly members: readonly MemberStatus[];
+  readonly members: readonly Omit<MemberView, "lag">[];
 };

@@ -34,7 +34,7 @@ const RAFT_KINDS = {
   accepted: 13,
   rejected: 14,
   heartbeat: 15,
-  echo: 16,
+  heartbeatResponse: 16,
   readRequest: 17,
   readReply: 18,
   timeoutNow: 19,
@@ -110,7 +110,7 @@ function writeRaft(body: ByteWriter, message: Exclude<Message, { kind: "install"
     case "heartbeat":
       body.u64(message.commit).u64(message.round);
       return;
-    case "echo":
+    case "heartbeatResponse":
       body.u64(message.round);
       return;
     case "readRequest":
@@ -179,8 +179,8 @@ function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null 
         commit: reader.u64(),
         round: reader.u64(),
       };
-    case RAFT_KINDS.echo:
-      return { kind: "echo", from, to, term: term(), round: reader.u64() };
+    case RAFT_KINDS.heartbeatResponse:
+      return { kind: "heartbeatResponse", from, to, term: term(), round: reader.u64() };
     case RAFT_KINDS.readRequest:
       return { kind: "readRequest", from, to, term: term(), attempt: reader.u64() };
     case RAFT_KINDS.readReply:

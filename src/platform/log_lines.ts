@@ -54,9 +54,9 @@ export class LogLines {
     this.#running ??= this.#run();
   }
 
-  /** Resolves when everything is written, or the output refuses it, or `patienceMs` have passed. */
-  async flush(patienceMs: number): Promise<void> {
-    const giveUpAt = performance.now() + patienceMs;
+  /** Resolves when everything is written, or the output refuses it, or `timeoutMs` have passed. */
+  async flush(timeoutMs: number): Promise<void> {
+    const giveUpAt = performance.now() + timeoutMs;
     while (this.#running !== null && !this.#refused && performance.now() < giveUpAt) {
       await new Promise((resolve) => setTimeout(resolve, 2));
     }

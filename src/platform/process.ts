@@ -73,7 +73,7 @@ export async function giveUpChildren(): Promise<void> {
  */
 const LOW_PRIORITY = 5;
 /** The time to write the log at the end of the process. */
-const FLUSH_PATIENCE_MS = 1_000;
+const FLUSH_TIMEOUT_MS = 1_000;
 /** The pause before the next write to a non-blocking pipe that was full. */
 const REFUSED_PAUSE_MS = 5;
 
@@ -122,7 +122,7 @@ export function thisProcess(): ThisProcess {
       return Deno.exit(code);
     },
     end: async (code) => {
-      await Promise.all([stdout, stderr].map(({ lines }) => lines?.flush(FLUSH_PATIENCE_MS)));
+      await Promise.all([stdout, stderr].map(({ lines }) => lines?.flush(FLUSH_TIMEOUT_MS)));
       return Deno.exit(code);
     },
   };

@@ -14,7 +14,7 @@
 import { invariant, limits, type Random } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
 import { Log } from "./log.ts";
-import { isFounding, isVoter, memberIds, Memberships } from "./membership.ts";
+import { isBootstrapping, isVoter, memberIds, Memberships } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import { majority } from "./quorum.ts";
 import { type ReadState, startReads } from "./read_state.ts";
@@ -179,13 +179,13 @@ export class Core {
 
   #votesIn(membership: Membership): boolean {
     const { id, directory, hasJoined = false } = this.options;
-    return isVoter(membership, id, directory) && !(hasJoined && isFounding(membership));
+    return isVoter(membership, id, directory) && !(hasJoined && isBootstrapping(membership));
   }
 
-  /** How many voters must agree on a decision: a majority, or all of them during founding (R12). */
+  /** How many voters must agree on a decision: a majority, or all of them during bootstrap (R12). */
   get quorum(): number {
     const { voters } = this.membership;
-    const all = this.options.directory !== undefined && isFounding(this.membership);
+    const all = this.options.directory !== undefined && isBootstrapping(this.membership);
     return all ? voters.length : majority(voters.length);
   }
 

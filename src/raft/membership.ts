@@ -6,10 +6,10 @@
  * - R4 the indexes in the stack increase, and its first element is the membership of the snapshot.
  * - R5 consecutive memberships differ by at most one voter, so that their majorities intersect
  *   (§4.1). Binding a voter to its data directory does not count as a difference.
- * - R12 a cluster is founding until every voter is bound to its data directory. During this time
+ * - R12 a cluster is bootstrapping until every voter is bound to its data directory. During this time
  *   all voters must agree on every decision. A majority could include a node whose disk was
  *   emptied, which looks like a new one, and could elect a leader that lacks acknowledged writes.
- *   All voters together always include one that has them. A founded cluster never becomes founding
+ *   All voters together always include one that has them. A cluster never bootstraps
  *   again.
  */
 
@@ -77,7 +77,7 @@ export function isVoter(membership: Membership, id: NodeId, directory?: string):
 }
 
 /** Whether some voter is not yet bound to its data directory (R12). */
-export function isFounding(membership: Membership): boolean {
+export function isBootstrapping(membership: Membership): boolean {
   return membership.voters.some(({ directory }) => directory === "");
 }
 
@@ -98,8 +98,8 @@ export function refuseChange(current: Membership, next: Membership): string | nu
   const removed = current.voters.filter((was) => !next.voters.some((is) => isSame(was, is))).length;
   if (added + removed > 1) return "only one voter may be added or removed at a time";
   const unbound = next.voters.find(({ directory }) => directory === "");
-  if (unbound === undefined || isFounding(current)) return null;
-  // The cluster would be founding again (R12), and stop while any one voter is down.
+  if (unbound === undefined || isBootstrapping(current)) return null;
+  // The cluster would be bootstrapping again (R12), and stop while any one voter is down.
   return `the data directory of the new voter ${unbound.id} is unknown; start the node first`;
 }
 

@@ -9,7 +9,7 @@
 
 export * from "./codec.ts";
 export type { RaftOptions } from "./core.ts";
-export { isFounding, isVoter, memberIds, memberOf } from "./membership.ts";
+export { isBootstrapping, isVoter, memberIds, memberOf } from "./membership.ts";
 export { majority } from "./quorum.ts";
 export { type ChangeError, type ProposeError, Raft, type RaftStatus, type Ready } from "./raft.ts";
 export type { ConfirmedReads, ReadTicket } from "./read_state.ts";

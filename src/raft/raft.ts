@@ -18,9 +18,16 @@ import {
   tickElection,
   voteStored,
 } from "./election.ts";
-import { isFounding, refuseChange } from "./membership.ts";
+import { isBootstrapping, refuseChange } from "./membership.ts";
 import type { ConfirmedReads, ReadTicket } from "./read_state.ts";
-import { advanceReads, joinBatch, onEcho, onReadReply, onReadRequest, tickReads } from "./reads.ts";
+import {
+  advanceReads,
+  joinBatch,
+  onHeartbeatResponse,
+  onReadReply,
+  onReadRequest,
+  tickReads,
+} from "./reads.ts";
 import {
   advanceCommit,
   appendOwn,
@@ -80,7 +87,7 @@ export type RaftStatus = {
   readonly stable: Index;
   readonly snapshot: Position;
   readonly isVoter: boolean;
-  readonly isFounding: boolean;
+  readonly isBootstrapping: boolean;
   /** Counters since the start: ignored messages, own elections, and read rounds as leader. */
   readonly ignored: number;
   readonly elections: number;
@@ -314,9 +321,9 @@ export class Raft {
     return this.#core.memberships.at(this.#core.commit);
   }
 
-  /** Whether the committed membership is still founding (R12). */
-  get isFounding(): boolean {
-    return isFounding(this.committedMembership);
+  /** Whether the committed membership is still bootstrapping (R12). */
+  get isBootstrapping(): boolean {
+    return isBootstrapping(this.committedMembership);
   }
 
   /** Whether it has halted because its log cannot be trusted. The node must then never vote again. */
@@ -362,7 +369,7 @@ export class Raft {
       stable,
       snapshot: snapshot.position,
       isVoter,
-      isFounding: this.isFounding,
+      isBootstrapping: this.isBootstrapping,
       ignored,
       elections,
       readRounds,
@@ -407,7 +414,7 @@ export class Raft {
     if (kind === "voteRequest") {
       core.send.push({ kind: "voteReply", ...reply, pre: message.pre, granted: false });
     } else if (claimsLeadership(message)) {
-      core.send.push({ kind: "echo", ...reply, round: 0 });
+      core.send.push({ kind: "heartbeatResponse", ...reply, round: 0 });
     }
     return false;
   }
@@ -427,8 +434,8 @@ export class Raft {
         return core.leadership ? onRejected(core, message) : undefined;
       case "heartbeat":
         return onHeartbeat(core, message);
-      case "echo":
-        return onEcho(core, message);
+      case "heartbeatResponse":
+        return onHeartbeatResponse(core, message);
       case "readRequest":
         return onReadRequest(core, message);
       case "readReply":

@@ -19,7 +19,7 @@ import type { Core, Leadership } from "./core.ts";
 import { reachedByMajority } from "./quorum.ts";
 import { sendHeartbeat, tellCommit } from "./replication.ts";
 import type { ReadTicket } from "./read_state.ts";
-import type { Echo, NodeId, ReadReply, ReadRequest } from "./types.ts";
+import type { HeartbeatResponse, NodeId, ReadReply, ReadRequest } from "./types.ts";
 
 /** Joins the next batch. */
 export function joinBatch(core: Core): ReadTicket {
@@ -76,13 +76,13 @@ function startRound(core: Core, leadership: Leadership): void {
   for (const [id, progress] of leadership.progress) sendHeartbeat(core, id, progress);
 }
 
-export function onEcho(core: Core, echo: Echo): void {
+export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): void {
   const leadership = core.leadership;
-  const progress = leadership?.progress.get(echo.from);
+  const progress = leadership?.progress.get(response.from);
   if (!leadership || !progress) return;
   progress.ticksSilent = 0;
-  if (echo.round <= progress.round || echo.round > core.reads.round) return;
-  progress.round = echo.round;
+  if (response.round <= progress.round || response.round > core.reads.round) return;
+  progress.round = response.round;
   confirm(core, leadership);
 }
 

@@ -314,7 +314,7 @@ export function onHeartbeat(core: Core, message: Heartbeat): void {
   }
   core.commitTo(message.commit);
   const { id: from, term } = core;
-  core.send.push({ kind: "echo", from, to: message.from, term, round: message.round });
+  core.send.push({ kind: "heartbeatResponse", from, to: message.from, term, round: message.round });
 }
 
 /** The last index up to `from` whose term is not above `term`. */

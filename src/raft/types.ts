@@ -122,13 +122,16 @@ export type Rejected = Envelope & {
   readonly previous: Index;
   readonly hint: Position;
 };
-/** `round` is the leader's latest read round in its term. The echo returns it. */
+/** `round` is the leader's latest read round in its term. The response returns it. */
 export type Heartbeat = Envelope & {
   readonly kind: "heartbeat";
   readonly commit: Index;
   readonly round: number;
 };
-export type Echo = Envelope & { readonly kind: "echo"; readonly round: number };
+export type HeartbeatResponse = Envelope & {
+  readonly kind: "heartbeatResponse";
+  readonly round: number;
+};
 /** A follower asks for a read index. `attempt` is unique, also after a restart. */
 export type ReadRequest = Envelope & { readonly kind: "readRequest"; readonly attempt: number };
 export type ReadReply = Envelope & {
@@ -151,7 +154,7 @@ export type Message =
   | Accepted
   | Rejected
   | Heartbeat
-  | Echo
+  | HeartbeatResponse
   | ReadRequest
   | ReadReply
   | Install

@@ -23,9 +23,9 @@ const CONNECTIONS_MIN = 8;
  * After this time, `stop` answers pending requests with an error, which says whether a write may
  * happen.
  */
-const STOP_PATIENCE_MS = 3_000;
+const STOP_TIMEOUT_MS = 3_000;
 /** Longer, so that these answers are still sent. */
-const DRAIN_PATIENCE_MS = 4_000;
+const DRAIN_TIMEOUT_MS = 4_000;
 
 type Parts = {
   readonly config: Config;
@@ -185,7 +185,7 @@ export class KevaNode {
   async stop(): Promise<void> {
     const { node, api } = this.#parts;
     api.inProcess.close();
-    await Promise.all([api.http?.drain(DRAIN_PATIENCE_MS), node.stop(STOP_PATIENCE_MS)]);
+    await Promise.all([api.http?.drain(DRAIN_TIMEOUT_MS), node.stop(STOP_TIMEOUT_MS)]);
   }
 }
 

@@ -1,23 +1,28 @@
 /** What operators ask of a node and its cluster: status, metrics, keys, tokens and the policy. */
 
 import { assert, type Clock, err, ok, printableText, type Result } from "../base/mod.ts";
-import type { Backup, NodeMetrics, NodeStatus, Replica } from "../node/mod.ts";
+import type { Backup, NodeMetrics, Replica } from "../node/mod.ts";
+import type {
+  ClusterView,
+  DrainAnswer,
+  FinishedUpgrade,
+  KeysView,
+  NodeStatus,
+  PolicyChange,
+  PolicyVerdict,
+  PolicyView,
+  TokenChange,
+  TokenView,
+} from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { AdminAction, AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
-import type { KeyRing, KeysView } from "./key_ring.ts";
+import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
-import type {
-  Policies,
-  PolicyAddOptions,
-  PolicyChange,
-  PolicyQuestion,
-  PolicyVerdict,
-  PolicyView,
-} from "./policies.ts";
-import type { NewToken, TokenChange, Tokens, TokenView } from "./tokens.ts";
-import type { ClusterView, DrainView, RequestOptions } from "./types.ts";
-import { type FinishedUpgrade, finishUpgrade } from "./upgrade.ts";
+import type { Policies, PolicyAddOptions, PolicyQuestion } from "./policies.ts";
+import type { NewToken, Tokens } from "./tokens.ts";
+import type { RequestOptions } from "./types.ts";
+import { finishUpgrade } from "./upgrade.ts";
 
 export type AdministrationOptions = {
   readonly replica: Replica;
@@ -78,7 +83,7 @@ export class Administration {
    * Prepares this node for being stopped. `node` is its name, so that a wrong address drains no other
    * node.
    */
-  drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainView> {
+  drain(caller: Caller, node: string, options: AdminOptions = {}): Answer<DrainAnswer> {
     const { replica, gate, deadline } = this.#options;
     const request = { action: "drain", subject: node, ...options };
     if (node !== replica.id) return this.#elsewhere(caller, request);

@@ -1,7 +1,7 @@
 /** The status of all members, as the service passes it on. */
 
 import type { ClusterStatus, Replica } from "../node/mod.ts";
-import type { ClusterView } from "./types.ts";
+import type { ClusterView } from "../wire/mod.ts";
 
 /** Calls that arrive while the members are being asked get the same answer, to save messages. */
 export function sharedClusterView(replica: Replica): () => Promise<ClusterView> {

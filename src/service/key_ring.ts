@@ -16,6 +16,7 @@ import {
 } from "../base/mod.ts";
 import { fingerprint, type PublicKey, publicKeyLine } from "../keys/mod.ts";
 import type { Replica } from "../node/mod.ts";
+import type { KeysView, KeyView } from "../wire/mod.ts";
 import { refusal, type ServiceError } from "./errors.ts";
 
 /** A key that authenticates `node`. */
@@ -44,32 +45,6 @@ export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
 };
 
 type Links = ReturnType<Replica["linkKeys"]>;
-
-export type KeysView = {
-  readonly node: string;
-  /** False: nodes do not authenticate each other, and the other fields are absent. */
-  readonly keyed: boolean;
-  /** The line for this node in the files of the others. */
-  readonly own?: string;
-  readonly authorised?: readonly KeyView[];
-  readonly links?: readonly {
-    readonly node: string;
-    readonly up: boolean;
-    readonly trouble: string | null;
-  }[];
-  /** Connections that this node refused recently. */
-  readonly refused?: Links["refused"];
-};
-
-export type KeyView = {
-  readonly node: string;
-  readonly fingerprint: string;
-  /**
-   * `own`: the key of this node; `proven`: used on a link that is up; `absent`: not in use;
-   * `unknown`: the node is not in this cluster.
-   */
-  readonly state: "own" | "proven" | "absent" | "unknown";
-};
 
 export class KeyRing {
   readonly #options: KeyRingOptions;

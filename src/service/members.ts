@@ -12,19 +12,13 @@ import {
   type Result,
   servesClients,
 } from "../base/mod.ts";
-import { type MemberEvent, memberEvents } from "../members/mod.ts";
-import type {
-  Invited,
-  MemberAnswer,
-  MemberList,
-  MemberTerms,
-  Removed,
-  Replica,
-} from "../node/mod.ts";
+import { memberEvents } from "../members/mod.ts";
+import type { Invited, MemberAnswer, MemberTerms, Replica } from "../node/mod.ts";
+import type { ClusterView, MemberList, MemberUpdate, Removal } from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
-import type { ClusterView, RequestOptions } from "./types.ts";
+import type { RequestOptions } from "./types.ts";
 
 export type MemberServiceOptions = {
   readonly replica: Replica;
@@ -36,9 +30,6 @@ export type MemberServiceOptions = {
 };
 
 export type MemberRequest = AdminOptions & { readonly name: string };
-
-/** The list, and what has happened since the one before. */
-export type MemberUpdate = MemberList & { readonly events: readonly MemberEvent[] };
 
 type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
 
@@ -109,7 +100,7 @@ export class MemberService {
     );
   }
 
-  replace(caller: Caller, request: MemberRequest): Answer<Invited & Removed> {
+  replace(caller: Caller, request: MemberRequest): Answer<Invited & Removal> {
     const members = this.#options.replica.memberOperations;
     return this.#change(
       caller,
@@ -118,7 +109,7 @@ export class MemberService {
     );
   }
 
-  remove(caller: Caller, request: MemberRequest): Answer<Removed> {
+  remove(caller: Caller, request: MemberRequest): Answer<Removal> {
     const members = this.#options.replica.memberOperations;
     return this.#change(
       caller,

@@ -6,10 +6,10 @@
  * - every failure is a `ServiceError`; the service does not throw;
  * - a refused request has had no effect; for a failed write, the replica reports the effect;
  * - a request means the same in every protocol, because protocols only convert it.
- * May import: base, keys, access, members, node; kv types.
+ * May import: base, keys, access, members, node; kv and wire types.
  */
 
-export type { Backup, ClusterStatus, MemberStatus, NodeMetrics, NodeStatus } from "../node/mod.ts";
+export type { Backup, ClusterStatus, NodeMetrics } from "../node/mod.ts";
 export type { Cursor, Item, Lifetime, Revision, StepResult } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
@@ -21,7 +21,6 @@ export {
   byNode,
   KeyRing,
   type KeySource,
-  type KeysView,
   type NodeKey,
   type NodeKeys,
   type OwnKey,
@@ -29,17 +28,10 @@ export {
 export type { ListAnswer, Listed, ListRequest } from "./list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export type { MemberRequest } from "./members.ts";
-export {
-  Policies,
-  type PolicyAddOptions,
-  type PolicyChange,
-  type PolicyQuestion,
-  type PolicyVerdict,
-  type PolicyView,
-} from "./policies.ts";
+export { Policies, type PolicyAddOptions, type PolicyQuestion } from "./policies.ts";
 export { type PolicyFiles, PolicyInForce } from "./policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
-export { type NewToken, type TokenChange, Tokens, type TokenView } from "./tokens.ts";
+export { type NewToken, Tokens } from "./tokens.ts";
 export type { KeyCheck, TransactAnswer, TransactRequest, WantedStep } from "./transaction.ts";
 export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";

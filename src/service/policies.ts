@@ -28,12 +28,13 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
+import type { PolicyChange, PolicyVerdict, PolicyView } from "../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "./access.ts";
 import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import type { PolicyInForce } from "./policy_in_force.ts";
-import { changeRecord, type RecordChange, settled } from "./record_change.ts";
+import { changeRecord, settled } from "./record_change.ts";
 import { storedTokens } from "./tokens.ts";
 
 export type PoliciesOptions = {
@@ -45,18 +46,6 @@ export type PoliciesOptions = {
   /** Whether every client must authenticate. */
   readonly required: boolean;
 };
-
-export type PolicyView = {
-  /** The node whose files are included. */
-  readonly node: string;
-  /** False: there are no rules, and every client may do everything. */
-  readonly inForce: boolean;
-  readonly rules: readonly { readonly rule: string; readonly source: string }[];
-  /** The error in the files of this node, if they could not be reloaded. */
-  readonly trouble: string | null;
-};
-
-export type PolicyChange = RecordChange & { readonly rule: string };
 
 export type PolicyAddOptions = {
   /** Refuse a first rule that would not let the caller add or remove others. */
@@ -70,14 +59,6 @@ export type PolicyQuestion = {
   readonly action: Action;
   /** Absent for actions that are not about a key. */
   readonly key?: Uint8Array | undefined;
-};
-
-export type PolicyVerdict = {
-  readonly allowed: boolean;
-  readonly roles: readonly string[];
-  /** The rule that decided; null: no rule matches, or there is no policy. */
-  readonly by: { readonly rule: string; readonly source: string } | null;
-  readonly inForce: boolean;
 };
 
 export class Policies {

@@ -20,11 +20,12 @@ import {
 import { isName } from "../access/mod.ts";
 import type { Revision } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
+import type { TokenChange, TokenView } from "../wire/mod.ts";
 import type { Caller } from "./access.ts";
 import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
 import { type Answer, refusal } from "./errors.ts";
 import { linearize } from "./linearize.ts";
-import { changeRecord, type RecordChange, settled } from "./record_change.ts";
+import { changeRecord, settled } from "./record_change.ts";
 import { storedRecords } from "./stored_records.ts";
 import {
   decodeTokenCheck,
@@ -43,17 +44,6 @@ export type TokensOptions = {
   readonly random: Random;
   readonly log: Log;
 };
-
-export type TokenView = {
-  readonly name: string;
-  /** The part of the token's text that is not secret. */
-  readonly id: string;
-  readonly roles: readonly string[];
-  /** By the clock of the node that created it. */
-  readonly createdAtMs: number;
-};
-
-export type TokenChange = RecordChange & { readonly name: string };
 
 export type NewToken = TokenView & TokenChange & { readonly token: Secret };
 

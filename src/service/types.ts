@@ -1,6 +1,5 @@
 /** The requests and answers of the service. */
 
-import type { MemberStatus } from "../node/mod.ts";
 import type { Item, Lifetime, Revision } from "../kv/mod.ts";
 
 /**
@@ -57,17 +56,3 @@ export type ReadAnswer = { readonly item: Item | null; readonly consistency: Con
 export type Written = { readonly revision: Revision; readonly replayed?: true };
 export type PutAnswer = Written & { readonly created: boolean };
 export type DeleteAnswer = Written & { readonly existed: boolean };
-
-/** A node that can be stopped, and the other nodes that have all data. */
-export type DrainView = { readonly node: string; readonly complete: readonly string[] };
-
-export type MemberView = MemberStatus & {
-  /** Committed entries that the member has not applied; null if it cannot be reached. */
-  readonly lag: number | null;
-};
-
-export type ClusterView = {
-  readonly cluster: string;
-  readonly answeredBy: string;
-  readonly members: readonly MemberView[];
-};

@@ -2,16 +2,10 @@
 
 import { type Clock, err, ok, type Result } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
+import type { FinishedUpgrade } from "../wire/mod.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import { revisionOf, settled } from "./record_change.ts";
-
-export type FinishedUpgrade = {
-  /** The level of the cluster. */
-  readonly level: number;
-  /** Members that have not confirmed it yet. */
-  readonly pending: readonly string[];
-};
 
 /** Refused while a member is older than others or away, because it could not read new data. */
 export async function finishUpgrade(

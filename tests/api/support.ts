@@ -20,7 +20,7 @@ import { FakeReplica } from "../support/fake_replica.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimNetwork } from "../support/sim_network.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
-import { MemoryThreads } from "./memory_threads.ts";
+import { MemoryThreads } from "./threads/memory_threads.ts";
 
 export type Options = {
   readonly limits?: Partial<HttpLimits>;

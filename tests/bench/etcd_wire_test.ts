@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { CallFrames, frame, opening } from "../../bench/etcd/frames.ts";
 import { bytesField, itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
-import { MessageReader } from "../../src/api/protobuf.ts";
+import { MessageReader } from "../../src/api/protobuf/codec.ts";
 import { concat, hex, utf8 } from "../../src/base/mod.ts";
 
 function unhex(text: string): Uint8Array {

@@ -30,11 +30,11 @@ for (const setting of settings()) {
   Deno.test(`keva.toml.example has the unit, default and bounds of ${setting.name}`, () => {
     const { text, value } = documentation(setting);
     const unit = setting.unit[0]?.toUpperCase() + setting.unit.slice(1);
-    const expected = `${unit}; default ${setting.standard}; ${setting.allowed}.`;
+    const expected = `${unit}; default ${setting.defaultValue}; ${setting.allowed}.`;
     assert.ok(text.includes(expected), `"${expected}" is missing in:${text}`);
     const isSentence = ["timing.heartbeat_ms", "cluster.replace_after"].includes(setting.name) ||
       ["path", "address", "place", "URL", "name"].includes(setting.unit);
-    if (!isSentence) assert.equal(value, setting.standard);
+    if (!isSentence) assert.equal(value, setting.defaultValue);
   });
 }
 

@@ -5,8 +5,8 @@ import { limits } from "../../src/base/mod.ts";
 import { encodeCommand, KvState, type Write } from "../../src/kv/mod.ts";
 import {
   type Book,
+  bootstrapCommand,
   changeCommand,
-  foundingCommand,
   nextStep,
   refuseRemoval,
   type StoredBook,
@@ -80,7 +80,12 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write)).kind;
   const book = () => storedBook(state, "old") as StoredBook;
   apply(
-    foundingCommand(state, { cluster: "old", origin: "1", entries: [entry("a")], invitations: [] }),
+    bootstrapCommand(state, {
+      cluster: "old",
+      origin: "1",
+      entries: [entry("a")],
+      invitations: [],
+    }),
   );
   const first = book();
   for (let count = 0; count < 2 * limits.removedMembersMax; count++) {
@@ -92,7 +97,7 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
   assert.equal(book().removed[0]?.id, `gone${limits.removedMembersMax}`);
 
   const entries = Array.from({ length: limits.nodesMax }, (_, at) => entry(`new${at}`));
-  const founding = foundingCommand(state, {
+  const founding = bootstrapCommand(state, {
     cluster: "new",
     origin: "2",
     entries,

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { limits, utf8 } from "../../src/base/mod.ts";
 import { encodeCommand, KvState, type Step } from "../../src/kv/mod.ts";
 import { Applier } from "../../src/node/applier.ts";
-import { PendingWrites } from "../../src/node/pending_writes.ts";
+import { PendingWrites } from "../../src/node/writes/pending_writes.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import type { Entry, Raft } from "../../src/raft/mod.ts";
 import type { SnapshotStore } from "../../src/storage/mod.ts";
@@ -24,8 +24,8 @@ function worldOf(payloads: readonly Uint8Array[]) {
   const hooks = { onApplied: () => {}, onRestored: () => {}, onFailure: () => {} };
   const hash = nativeHash();
   const snapshots = {} as SnapshotStore;
-  const isWrong = () => false;
-  const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, isWrong, hooks };
+  const isDiverged = () => false;
+  const options = { clock: new VirtualClock(), hash, snapshots, levelMax: 2, isDiverged, hooks };
   return { raft, applier: new Applier(options, new KvState(hash)) };
 }
 

@@ -53,7 +53,7 @@ for (const role of ["leader", "follower"] as const) {
     assert.deepEqual(outages, ["dataWrong", undefined]);
     const { index, isReplaced } = node.status().wrongData ?? assert.fail();
     assert.deepEqual([index % INTERVAL, isReplaced], [0, true]);
-    assert.equal(node.metrics().dataTimesWrong, 1);
+    assert.equal(node.metrics().timesDiverged, 1);
     await cluster.converged();
     assert.equal(new Set(cluster.digests()).size, 1);
     assert.equal(node.state.records("policy").length, 1);
@@ -74,7 +74,9 @@ Deno.test("digests: while its data is wrong, a node answers no request and does 
   const node = cluster.node(wrong);
   const open = cluster.node(other);
   // Nobody sends it a snapshot.
-  for (const id of cluster.ids) if (id !== wrong) cluster.node(id).onMessage = quiet(cluster, id);
+  for (const id of cluster.ids) {
+    if (id !== wrong) cluster.node(id).inbox.onMessage = quiet(cluster, id);
+  }
   await writeMuch(cluster, other);
   await cluster.clock.until(() => node.outage !== null);
   await cluster.clock.until(() => node.status().role !== "leader");
@@ -91,11 +93,14 @@ Deno.test("digests: while its data is wrong, a node answers no request and does 
 });
 
 /** Ignores requests for a snapshot. */
-function quiet(cluster: SimCluster, id: string): ReturnType<SimCluster["node"]>["onMessage"] {
-  const node = cluster.node(id);
-  const { onMessage } = node;
+function quiet(
+  cluster: SimCluster,
+  id: string,
+): ReturnType<SimCluster["node"]>["inbox"]["onMessage"] {
+  const { inbox } = cluster.node(id);
+  const { onMessage } = inbox;
   return (from, message) => {
-    if (message.kind !== "stateRequest") onMessage.call(node, from, message);
+    if (message.kind !== "stateRequest") onMessage.call(inbox, from, message);
   };
 }
 
@@ -126,7 +131,7 @@ Deno.test("digests: a node that was down compares what it has missed", async () 
   cluster.kill(wrong);
   await writeMuch(cluster, other);
   await cluster.start(wrong);
-  await cluster.clock.until(() => cluster.node(wrong).metrics().dataTimesWrong === 1);
+  await cluster.clock.until(() => cluster.node(wrong).metrics().timesDiverged === 1);
   await cluster.clock.until(() => new Set(cluster.digests()).size === 1);
   assert.equal(await cluster.get(wrong, "key"), "value");
 });
@@ -145,8 +150,12 @@ Deno.test("digests: nodes of level 1 are not asked", async () => {
 Deno.test("digests: a restart does not make a node forget that its data is wrong", async () => {
   const options = { nodes: 3, snapshotEntries: 10 };
   const { cluster, wrong, other } = await damaged(options, (cluster) => cluster.follower());
-  const loud = cluster.ids.map((id) => [cluster.node(id), cluster.node(id).onMessage] as const);
-  for (const id of cluster.ids) if (id !== wrong) cluster.node(id).onMessage = quiet(cluster, id);
+  const loud = cluster.ids.map((id) =>
+    [cluster.node(id), cluster.node(id).inbox.onMessage] as const
+  );
+  for (const id of cluster.ids) {
+    if (id !== wrong) cluster.node(id).inbox.onMessage = quiet(cluster, id);
+  }
   for (let count = 0; cluster.node(wrong).outage === null; count++) {
     await cluster.put(other, `${count}`, "value");
   }
@@ -154,7 +163,7 @@ Deno.test("digests: a restart does not make a node forget that its data is wrong
   cluster.crash(wrong);
   await cluster.start(wrong);
   assert.equal(cluster.node(wrong).outage?.code, "dataWrong");
-  for (const [node, onMessage] of loud) node.onMessage = onMessage;
+  for (const [node, onMessage] of loud) node.inbox.onMessage = onMessage;
   await cluster.clock.until(() => cluster.node(wrong).outage === null);
   await cluster.converged();
   assert.equal(new Set(cluster.digests()).size, 1);

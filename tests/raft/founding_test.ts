@@ -110,16 +110,16 @@ Deno.test("R12 before all are bound nothing commits and no read is confirmed wit
   cores.settle();
   assert.equal(leader.commit, 1);
   assert.deepEqual([leader.take().confirmedReads, follower.take().confirmedReads], [[], []]);
-  assert.equal(leader.isFounding, true);
+  assert.equal(leader.isBootstrapping, true);
 });
 
 Deno.test("R12 once all are bound a majority is enough", () => {
   const cores = founded();
-  assert.equal(cores.core("n1").isFounding, false);
+  assert.equal(cores.core("n1").isBootstrapping, false);
   cores.end("n1");
   cores.elapse("n2");
-  const { role, isFounding } = cores.core("n2").status;
-  assert.deepEqual({ role, isFounding }, { role: "leader", isFounding: false });
+  const { role, isBootstrapping } = cores.core("n2").status;
+  assert.deepEqual({ role, isBootstrapping }, { role: "leader", isBootstrapping: false });
 });
 
 Deno.test("R12 a cluster of one is founded by itself", () => {
@@ -129,7 +129,7 @@ Deno.test("R12 a cluster of one is founded by itself", () => {
   assert.equal(alone.role, "leader");
   assert.ok(alone.change(membershipOf({ n1: "n1-dir" })).ok);
   cores.settle();
-  assert.equal(alone.isFounding, false);
+  assert.equal(alone.isBootstrapping, false);
 });
 
 Deno.test("R12 who knows the binding needs a majority, who does not needs all", () => {
@@ -197,7 +197,7 @@ Deno.test("R12 a founded cluster refuses a voter without a data directory, and g
     JSON.stringify(result),
     /"refused":"the data directory of the new voter n4 is unknown/,
   );
-  assert.equal(leader.isFounding, false);
+  assert.equal(leader.isBootstrapping, false);
   const proposed = leader.propose([new Uint8Array(1)]);
   cores.settle();
   assert.ok(proposed.ok && leader.commit === proposed.value.index);

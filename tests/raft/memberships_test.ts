@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isFounding, memberIds, Memberships, refuseChange } from "../../src/raft/membership.ts";
+import {
+  isBootstrapping,
+  memberIds,
+  Memberships,
+  refuseChange,
+} from "../../src/raft/membership.ts";
 import { majority } from "../../src/raft/quorum.ts";
 import type { Index, Membership } from "../../src/raft/mod.ts";
 import { crowdedMembershipArbitrary } from "./arbitraries.ts";
@@ -68,7 +73,7 @@ Deno.test("R5 refuseChange() allows what differs by one voter at most", () => {
       const changed = old.filter((one) => !young.includes(one)).length +
         young.filter((one) => !old.includes(one)).length;
       const ids = memberIds(next);
-      const isFoundedAgain = !isFounding(current) && isFounding(next); // R12
+      const isFoundedAgain = !isBootstrapping(current) && isBootstrapping(next); // R12
       const isLegal = young.length > 0 && new Set(ids).size === ids.length && changed <= 1 &&
         !isFoundedAgain;
       assert.equal(refuseChange(current, next) === null, isLegal);

@@ -17,7 +17,7 @@ const GOOD: readonly Message[] = [
   { ...envelope, kind: "accepted", matched: 4 },
   { ...envelope, kind: "rejected", previous: 4, hint: { index: 4, term: 2 } },
   { ...envelope, kind: "heartbeat", commit: 0, round: 0 },
-  { ...envelope, kind: "echo", round: 3 },
+  { ...envelope, kind: "heartbeatResponse", round: 3 },
   { ...envelope, kind: "readRequest", attempt: 2 ** 40 },
   { ...envelope, kind: "readReply", attempt: 2 ** 40, index: 3 },
   { ...envelope, kind: "install", snapshot },

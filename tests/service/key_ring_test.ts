@@ -4,14 +4,8 @@ import assert from "node:assert/strict";
 import { err, ok, type Result } from "../../src/base/mod.ts";
 import { fingerprint, publicKeyLine } from "../../src/keys/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
-import {
-  KeyRing,
-  type KeysView,
-  nobody,
-  type NodeKey,
-  type OwnKey,
-  Service,
-} from "../../src/service/mod.ts";
+import { KeyRing, nobody, type NodeKey, type OwnKey, Service } from "../../src/service/mod.ts";
+import type { KeysView } from "../../src/wire/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";

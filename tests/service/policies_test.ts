@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { err, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
 import { parsePolicy, type SourcedRule } from "../../src/access/mod.ts";
-import type { MemberStatus } from "../../src/node/mod.ts";
+import type { ClusterStatus } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
   Authentication,
@@ -186,7 +186,7 @@ Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its
 
 Deno.test("Policies.add() waits for the members that can be reached", async () => {
   const { policies, replica, clock } = await setUp();
-  const member = (id: string, applied: number | null): MemberStatus => ({
+  const member = (id: string, applied: number | null): ClusterStatus["members"][number] => ({
     id,
     peerAddress: "",
     clientAddress: "",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ChangeNotifier, latin1Text, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
-import type { Failure, NodeStatus } from "../../src/node/mod.ts";
+import type { Failure } from "../../src/node/mod.ts";
 import { openAccess } from "../../src/service/access.ts";
 import {
   type Access,
@@ -12,6 +12,7 @@ import {
   Service,
   type ServiceError,
 } from "../../src/service/mod.ts";
+import type { NodeStatus } from "../../src/wire/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { hex, type Result, utf8 } from "../../src/base/mod.ts";
-import type { MemberStatus } from "../../src/node/mod.ts";
+import type { ClusterStatus } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
   Authentication,
@@ -124,7 +124,7 @@ Deno.test("Authentication accepts the operator token only on its node, until the
 Deno.test("Tokens.revoke() waits at most a second for the members that can be reached", async () => {
   const { tokens, replica, clock } = setUp();
   valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
-  const member = (id: string, applied: number | null): MemberStatus => ({
+  const member = (id: string, applied: number | null): ClusterStatus["members"][number] => ({
     id,
     peerAddress: "",
     clientAddress: "",

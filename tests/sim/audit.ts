@@ -8,7 +8,7 @@
 
 import assert from "node:assert/strict";
 import { decodeBook, lists } from "../../src/members/mod.ts";
-import { latestMembership } from "../../src/node/start.ts";
+import { latestMembership } from "../../src/node/startup/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { decodeMessage } from "../../src/peers/codec.ts";
 import {

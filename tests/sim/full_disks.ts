@@ -41,7 +41,7 @@ export async function bearFullDisks(options: FullDisksOptions): Promise<void> {
     } else if ((await cluster.put(id, key, VALUE, 1_000)).ok) written.set(key, VALUE);
     await assertReadable(options, written);
   }
-  if (!all || running.some((id) => cluster.node(id).consensus.isFounding)) return;
+  if (!all || running.some((id) => cluster.node(id).consensus.isBootstrapping)) return;
   nemesis.blackoutOnFullDisks();
   await served("all nodes start on full disks", () => {
     return Promise.resolve(cluster.running.length === running.length);

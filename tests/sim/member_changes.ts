@@ -12,7 +12,7 @@ import assert from "node:assert/strict";
 import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
 import { entryOf, isSettled, type StoredBook, storedBook } from "../../src/members/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
-import { clusterId } from "../../src/node/start.ts";
+import { clusterId } from "../../src/node/startup/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { isVoter, majority, type Membership } from "../../src/raft/mod.ts";
 import { nobody, type Service, type ServiceError } from "../../src/service/mod.ts";

@@ -253,7 +253,7 @@ export class Nemesis {
     const { cluster, random, trace } = this.#options;
     const bearable = Math.floor((cluster.ids.length - 1) / 2);
     if (this.damaged.size >= bearable || this.damaged.has(id) || !cluster.isRunning(id)) return;
-    if (cluster.node(id).consensus.isFounding) return; // During the founding, all nodes are needed.
+    if (cluster.node(id).consensus.isBootstrapping) return; // During the founding, all nodes are needed.
     this.#end(id, "crash", "drop");
     const disk = cluster.disk(id);
     const paths = ["data/wal", "data/snapshots"].flatMap((folder) =>

@@ -33,7 +33,7 @@ export async function loseAndReplaceData(
   });
   await served(`the wrong data of ${wrong} is found`, async () => {
     await cluster.put(anyOther(), "more", "x", TIMEOUT_MS);
-    return node.metrics().dataTimesWrong > 0;
+    return node.metrics().timesDiverged > 0;
   });
   await served(`${wrong} has the right data`, async () => {
     await cluster.put(anyOther(), "more", "x", TIMEOUT_MS);

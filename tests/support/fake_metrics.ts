@@ -1,13 +1,14 @@
 /** Metrics in which every number is different, so that tests notice swapped values. */
 
 import { type Distribution, Histogram } from "../../src/base/mod.ts";
-import type { NodeMetrics, NodeStatus } from "../../src/node/mod.ts";
+import type { NodeMetrics } from "../../src/node/mod.ts";
+import type { NodeStatus } from "../../src/wire/mod.ts";
 
 export function fakeMetrics(status: NodeStatus): NodeMetrics {
   return {
     status,
     startedAtMs: 1_700_000_000_000,
-    dataTimesWrong: 0,
+    timesDiverged: 0,
     clockTimesSet: 11,
     members: {
       listed: [{

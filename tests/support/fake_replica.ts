@@ -13,14 +13,13 @@ import type {
   Backup,
   ClusterStatus,
   Failure,
-  MemberList,
   MemberOperations,
   NodeMetrics,
-  NodeStatus,
   Replica,
 } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { snapshotFrames } from "../../src/storage/mod.ts";
+import type { MemberList, NodeStatus } from "../../src/wire/mod.ts";
 import { fakeMetrics } from "./fake_metrics.ts";
 
 const INVITED = { invitation: new Secret("keva1_0000"), expiresMs: 1 };

@@ -383,7 +383,9 @@ export class SimCluster {
       const confirmed = await this.wait(this.node(id).linearize(this.clock.now() + 30_000));
       assert(confirmed.ok, `${id} serves reads`);
     }
-    await this.clock.until(() => this.running.every((id) => !this.node(id).consensus.isFounding));
+    await this.clock.until(() =>
+      this.running.every((id) => !this.node(id).consensus.isBootstrapping)
+    );
   }
 
   /** Waits until all running nodes have applied the same entries. */

@@ -9,6 +9,8 @@ import {
   type Import,
   importFaults,
   readGraph,
+  subfolderCycles,
+  subfolderFaults,
   tableFaults,
   unreachable,
 } from "../../tools/module_graph.ts";
@@ -27,6 +29,19 @@ Deno.test("every import points downward and through mod.ts", () => {
 
 Deno.test("there is no import cycle between folders of src", () => {
   assert.deepEqual(folderCycles(graph.imports), []);
+});
+
+Deno.test("there is no import cycle between subfolders of src", () => {
+  assert.deepEqual(subfolderCycles(graph.imports), []);
+  const circle = [edge("src/a/x/1.ts", "src/a/y/1.ts"), edge("src/a/y/2.ts", "src/a/x/2.ts")];
+  assert.deepEqual(subfolderCycles(circle), ["a/x → a/y → a/x"]);
+});
+
+Deno.test("transport imports no protocol, and no protocol imports another", () => {
+  assert.deepEqual(subfolderFaults(graph.imports), []);
+  for (const [from, to] of [["http", "rest"], ["dkv", "rest"], ["etcd", "http"]]) {
+    assert.equal(subfolderFaults([edge(`src/api/${from}/a.ts`, `src/api/${to}/a.ts`)]).length, 1);
+  }
 });
 
 Deno.test("there is no import cycle between files of src", () => {

@@ -13,7 +13,7 @@ import {
   type Encodable,
   encodeMessage,
   type Schema,
-} from "../protobuf.ts";
+} from "../protobuf/codec.ts";
 import { grpcStatus } from "./status.ts";
 
 export type Call = {

@@ -6,7 +6,7 @@
 import { assert, EMPTY, withoutRest } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { BodyMemory } from "./body_memory.ts";
-import { CHUNKED } from "./head_parser.ts";
+import { CHUNKED } from "./request.ts";
 
 /** Up to here a body gets all of its memory at once. */
 const FIRST_BYTES_MAX = 64 * 1024;

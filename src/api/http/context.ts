@@ -1,15 +1,15 @@
 /** What all connections of a server share. */
 
 import type { Clock, Log } from "../../base/mod.ts";
-import type { Http2Budget } from "../http2/budget.ts";
+import type { Http2Budget } from "./http2_budget.ts";
 import type { BodyMemory } from "./body_memory.ts";
 import type { HttpCounters, RouteCounter } from "./counters.ts";
 import type { HttpError } from "./errors.ts";
 import type { HttpLimits } from "./limits.ts";
 import type { ArrivingRequest } from "./request.ts";
-import type { RequestLimits } from "./request_reader.ts";
+import type { RequestLimits } from "./limits.ts";
 import type { Response } from "./response.ts";
-import type { DateHeader } from "./response_writer.ts";
+import type { DateHeader } from "./date_header.ts";
 
 /** The `Router`, which answers later if it is in another thread. */
 export interface Routing {

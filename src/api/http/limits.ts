@@ -1,6 +1,7 @@
 /** The limits of the HTTP server. Their defaults are in `base/limits.ts`. */
 
 import { limits } from "../../base/mod.ts";
+import type { Hosts } from "./hosts.ts";
 
 const DEFAULTS = {
   targetBytesMax: limits.targetBytesMax,
@@ -24,6 +25,16 @@ const DEFAULTS = {
 export type HttpLimits =
   & { readonly [Name in keyof typeof DEFAULTS]: number }
   & { readonly bodyBytesMax: number };
+
+export type HeadLimits = {
+  readonly targetBytesMax: number;
+  readonly headerBytesMax: number;
+  readonly headerFieldsMax: number;
+  /** Absent: every `Host` is accepted. */
+  readonly hosts?: Hosts;
+};
+
+export type RequestLimits = HeadLimits & { readonly bodyBytesMax: number };
 
 /** `bodyBytesMax` is the size limit of values, because no other body is larger. */
 export function httpLimits(bodyBytesMax: number, overrides: Partial<HttpLimits>): HttpLimits {

@@ -35,3 +35,6 @@ export interface ArrivingRequest extends Request {
 export function joinValues(name: string, earlier: string | null, value: string): string {
   return earlier === null ? value : `${earlier}${name === "cookie" ? ";" : ","} ${value}`;
 }
+
+/** The length of a body that is not known in advance. */
+export const CHUNKED = -1;

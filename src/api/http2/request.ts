@@ -7,7 +7,7 @@ import { type ByteWriter, type Connection, EMPTY, latin1Bytes } from "../../base
 import { isHost, isTarget } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { type ArrivingRequest, joinValues } from "../http/request.ts";
-import type { RequestLimits } from "../http/request_reader.ts";
+import type { RequestLimits } from "../http/limits.ts";
 import { quote } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
 

@@ -13,7 +13,7 @@ import { AssertionError, EMPTY, latin1Bytes, NetworkError, withoutRest } from ".
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { CHUNKED } from "../http/head_parser.ts";
+import { CHUNKED } from "../http/request.ts";
 import { discard, type Response, type ResponseStream } from "../http/response.ts";
 import { isKeyTarget } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";

@@ -20,7 +20,7 @@ export function nodeFamilies(metrics: NodeMetrics): Family[] {
 
 const ROLES = ["leader", "follower", "candidate", "learner"] as const;
 
-function stateFamilies({ status, dataTimesWrong }: NodeMetrics): Family[] {
+function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
   const { id: node, version, outage, disputedAt } = status;
   return [
     gauge("keva_node_info", "Who this node is; always 1.", [
@@ -44,7 +44,7 @@ function stateFamilies({ status, dataTimesWrong }: NodeMetrics): Family[] {
     counter(
       "keva_data_wrong_total",
       "Times that a majority of the nodes had other data than this one.",
-      dataTimesWrong,
+      timesDiverged,
     ),
     gauge(
       "keva_data_disputed",

@@ -14,7 +14,7 @@ import {
   type ConnectionServer,
   type ConnectionSettings,
   serveConnections,
-} from "../http/server.ts";
+} from "../server/server.ts";
 import { Kind, type LogLine, Mailbox, type Order, readJson, writeJson } from "./mailbox.ts";
 import { RemoteRouter } from "./remote_router.ts";
 

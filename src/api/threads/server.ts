@@ -8,11 +8,11 @@ import {
   type Random,
   type TlsCredentials,
 } from "../../base/mod.ts";
-import { endpoints } from "../endpoints.ts";
+import { endpoints } from "../server/endpoints.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { httpLimits } from "../http/limits.ts";
 import { Router } from "../http/router.ts";
-import type { HttpOptions, HttpServer } from "../http/server.ts";
+import type { HttpOptions, HttpServer } from "../server/server.ts";
 import type { ThreadSettings } from "./client_thread.ts";
 import type { Order } from "./mailbox.ts";
 import { ThreadHandle, type ThreadHandleOptions } from "./thread_handle.ts";

@@ -45,16 +45,16 @@ import {
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { isVoter, type Member, type NodeId } from "../../raft/mod.ts";
+import type { Removal } from "../../wire/mod.ts";
 import { lackOf } from "../cluster_view.ts";
 import { ownLocation } from "../options.ts";
-import { failures } from "../submission.ts";
+import { failures } from "../writes/submission.ts";
 import type {
   Invited,
   MemberAnswer,
   MemberError,
   MemberOperations,
   MemberTerms,
-  Removed,
 } from "../types.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
@@ -84,7 +84,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  async replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removed> {
+  async replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removal> {
     const invited = await this.#invite(name, terms, async (book) => {
       const entry = stayingEntry(book, name);
       if (entry === undefined) return await this.#planRemoval(book, name);
@@ -110,7 +110,7 @@ export class MemberChanges implements MemberOperations {
     return (version === "" || isDue) && removed.some((one) => one.id === id);
   }
 
-  async remove(name: NodeId, { deadlineAt, asOf }: MemberTerms): MemberAnswer<Removed> {
+  async remove(name: NodeId, { deadlineAt, asOf }: MemberTerms): MemberAnswer<Removal> {
     const changed = await this.#change(deadlineAt, async (book) => {
       const invitations = this.#withdrawn(book, name);
       const hasTarget = invitations.length > 0 || stayingEntry(book, name) !== undefined;
@@ -283,7 +283,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   /** The leader does the rest, also if this takes longer than the request may. */
-  async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removed> {
+  async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removal> {
     const { book, raft } = this.#parts;
     const isComplete = await this.#until(
       deadlineAt,
@@ -326,7 +326,7 @@ export class MemberChanges implements MemberOperations {
     const { book, raft, level, linearize } = this.#parts;
     const confirmed = await linearize(deadlineAt);
     if (!confirmed.ok) return confirmed;
-    const isOld = () => level.min < BOOK_LEVEL && !raft.isFounding;
+    const isOld = () => level.min < BOOK_LEVEL && !raft.isBootstrapping;
     // A new cluster writes its first book a moment after it has begun to serve.
     await this.#until(deadlineAt, () => book.applied !== null || isOld());
     if (book.applied !== null) return ok(book.applied);

@@ -13,16 +13,14 @@ import {
   entryOf,
   isProvisional,
   listed,
-  type ListedMember,
   lists,
-  type MemberEvent,
   memberEvents,
   openInvitations,
   originOfFounders,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import {
-  isFounding,
+  isBootstrapping,
   isVoter,
   memberIds,
   memberOf,
@@ -31,8 +29,8 @@ import {
   type NodeId,
 } from "../../raft/mod.ts";
 import { writeNote } from "../../storage/mod.ts";
-import { twoClustersRemedy } from "../second_cluster.ts";
-import type { MemberList } from "../types.ts";
+import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
+import { twoClustersRemedy } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
 import { FounderKeys } from "./founder_keys.ts";
@@ -41,14 +39,14 @@ import type { MemberParts } from "./parts.ts";
 import { Reconciler } from "./reconciler.ts";
 
 /** The time that other nodes have to start before their absence is logged. */
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 const REPEAT_MS = 60_000;
 /** A removed node runs on for a moment, so that its clients can ask it for the other members. */
 const FAREWELL_MS = 2_000;
 
 /** What a follower or voter says. All other messages come from a leader or a candidate. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
-  ["voteReply", "accepted", "rejected", "echo", "readRequest"],
+  ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
 
 export class Members {
@@ -74,7 +72,7 @@ export class Members {
   #logAt: number;
   #compareAt: number;
   #contradictions = "";
-  #hasWarnedOfFounding = false;
+  #hasWarnedOfBootstrap = false;
   #haltAt = Infinity;
 
   constructor(parts: MemberParts) {
@@ -87,7 +85,7 @@ export class Members {
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
     this.#listed = book.entries.map((entry) => listed(entry, raft.membership));
-    this.#logAt = this.#compareAt = node.ports.clock.now() + PATIENCE_MS;
+    this.#logAt = this.#compareAt = node.ports.clock.now() + TIMEOUT_MS;
     book.onChange = () => this.#bookChanged();
     this.#refresh();
   }
@@ -137,7 +135,7 @@ export class Members {
       return `other nodes refuse ${self} (${refusals.join("; ")})`;
     }
     // Elections use the last membership in the log, even if it is not known to be committed.
-    if (!isFounding(raft.membership) || book.newest !== null) return null;
+    if (!isBootstrapping(raft.membership) || book.newest !== null) return null;
     const missing = memberIds(raft.membership).filter((id) => id !== self && !links.isUp(id));
     return missing.length === 0
       ? "the cluster is new and is being founded"
@@ -240,7 +238,7 @@ export class Members {
     // At once, because with its vote the other old nodes may have a majority.
     if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
     this.#discovery.hurry();
-    this.#compareAt = node.ports.clock.now() + PATIENCE_MS;
+    this.#compareAt = node.ports.clock.now() + TIMEOUT_MS;
   }
 
   /** The note keeps this node from serving when the other cluster does not call for a while. */
@@ -290,8 +288,8 @@ export class Members {
     if (clock.now() < this.#compareAt) return;
     this.#compareAt = Infinity;
     const couldFound = members.length === 1 && mayFound !== false && book.entries.length > 1;
-    if (couldFound && !this.#hasWarnedOfFounding) {
-      this.#hasWarnedOfFounding = true;
+    if (couldFound && !this.#hasWarnedOfBootstrap) {
+      this.#hasWarnedOfBootstrap = true;
       log.warn(
         "this node is alone in its configuration, and could found a second cluster after the loss " +
           "of its disk; set may_found = false under [cluster]",

@@ -4,8 +4,9 @@ import type { Levels, Result } from "../../base/mod.ts";
 import type { Command, KvState, Outcome } from "../../kv/mod.ts";
 import type { Links } from "../../peers/mod.ts";
 import type { NodeId, Raft } from "../../raft/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
 import type { NodeOptions } from "../options.ts";
-import type { Failure, NodeStatus } from "../types.ts";
+import type { Failure } from "../types.ts";
 import type { AddressBook } from "./address_book.ts";
 
 export type MemberParts = {

@@ -9,9 +9,9 @@ import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
   BOOK_LEVEL,
   type BookEntry,
+  bootstrapCommand,
   changeCommand,
   continues,
-  foundingCommand,
   inheritedBook,
   isSettled,
   nextStep,
@@ -25,15 +25,15 @@ import {
 } from "../../members/mod.ts";
 import {
   type Index,
-  isFounding,
+  isBootstrapping,
   isVoter,
   type Member,
   memberIds,
   memberOf,
   type NodeId,
 } from "../../raft/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
 import { lackOf } from "../cluster_view.ts";
-import type { NodeStatus } from "../types.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
@@ -61,7 +61,7 @@ export class Reconciler {
   tick(): void {
     const { raft } = this.#parts;
     if (raft.role !== "leader") return this.#silentSince.clear();
-    if (isFounding(raft.membership)) return this.#bind();
+    if (isBootstrapping(raft.membership)) return this.#bind();
     this.#noteSilence();
     if (this.#isBusy || this.#now < this.#retryAt || !this.#isCurrent) return;
     const work = this.#work();
@@ -84,10 +84,10 @@ export class Reconciler {
       raft.membership === raft.committedMembership;
   }
 
-  // --- Founding ---------------------------------------------------------------------------------
+  // --- Bootstrap --------------------------------------------------------------------------------
 
   /**
-   * Records all directories in one entry, so that the founding ends for all members at once. If
+   * Records all directories in one entry, so that the bootstrap ends for all members at once. If
    * Raft refuses the change, the next tick tries again. The new cluster gets the highest level that
    * all its nodes support.
    */
@@ -97,7 +97,7 @@ export class Reconciler {
     const founded = { voters, learners: raft.membership.learners };
     const others = memberIds(founded).filter((id) => id !== node.self);
     const common = Math.min(level.max, ...others.map((id) => links.levelOf(id) ?? 0));
-    if (isFounding(founded) || common === 0) return;
+    if (isBootstrapping(founded) || common === 0) return;
     const position = raft.change(founded);
     if (!position.ok) return;
     const directories = Object.fromEntries(voters.map(({ id, directory }) => [id, directory]));
@@ -137,7 +137,7 @@ export class Reconciler {
       return { hash: returnHash(hash, id), name: id, expiresMs, keys: all, usedBy: null };
     });
     const origin = originOfFounders(hash, raft.membership) as string;
-    const command = foundingCommand(state(), { cluster, origin, entries, invitations });
+    const command = bootstrapCommand(state(), { cluster, origin, entries, invitations });
     if (old === null || level.min < ORIGIN_LEVEL) return this.#execute(command);
     const keys = old.entries.flatMap((entry) => entry.keys);
     const predecessor = predecessorMutation(continues(founders, old) ? { ...old, keys } : null);

@@ -3,7 +3,8 @@
  * a test fails, it prints the logs of the nodes.
  */
 
-import type { ClusterStatus, NodeStatus } from "../../../src/node/mod.ts";
+import type { ClusterStatus } from "../../../src/node/mod.ts";
+import type { NodeStatus } from "../../../src/wire/mod.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import { type Need, need, testWith } from "../../support/needs.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";

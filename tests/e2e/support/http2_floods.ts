@@ -8,7 +8,7 @@ import {
   PREFACE,
   Setting,
 } from "../../../src/api/http2/frames.ts";
-import { writeRequest } from "../../api/http2_client.ts";
+import { writeRequest } from "../../api/http2/client.ts";
 
 type Flood = (frames: FrameWriter, stream: number) => unknown;
 

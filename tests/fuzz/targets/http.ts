@@ -2,7 +2,8 @@
 
 import { bytesEqual, Count, hex, latin1Bytes } from "../../../src/base/mod.ts";
 import { BodyMemory } from "../../../src/api/http/body_memory.ts";
-import { type RequestLimits, RequestReader } from "../../../src/api/http/request_reader.ts";
+import { RequestReader } from "../../../src/api/http1/request_reader.ts";
+import type { RequestLimits } from "../../../src/api/http/limits.ts";
 import {
   isKeyTarget,
   KEY_PREFIX,

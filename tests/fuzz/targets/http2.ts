@@ -7,15 +7,15 @@ import type { ServerContext } from "../../../src/api/http/context.ts";
 import { HttpCounters } from "../../../src/api/http/counters.ts";
 import { httpLimits } from "../../../src/api/http/limits.ts";
 import { Router, type RouterOptions } from "../../../src/api/http/router.ts";
-import { Http2Budget } from "../../../src/api/http2/budget.ts";
+import { Http2Budget } from "../../../src/api/http/http2_budget.ts";
 import { Http2Connection } from "../../../src/api/http2/connection.ts";
 import { FrameReader } from "../../../src/api/http2/frame_reader.ts";
 import { Flag, FrameType, FrameWriter, PREFACE, Setting } from "../../../src/api/http2/frames.ts";
 import { HpackDecoder } from "../../../src/api/http2/hpack.ts";
 import { Http2Request } from "../../../src/api/http2/request.ts";
-import { decodeMessage, encodeMessage } from "../../../src/api/protobuf.ts";
+import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import { type Clock, concat, Count, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { writeRequest } from "../../api/http2_client.ts";
+import { writeRequest } from "../../api/http2/client.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";
 

@@ -10,7 +10,7 @@ import {
   KvState,
   stampCommand,
 } from "../../../src/kv/mod.ts";
-import { decodeReply, encodeReplies, type Reply } from "../../../src/node/reply.ts";
+import { decodeReply, encodeReplies, type Reply } from "../../../src/node/writes/reply.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
 import { encodeOutcome } from "../../kv/outcome_bytes.ts";

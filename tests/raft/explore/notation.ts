@@ -41,7 +41,7 @@ function details(message: Message): string {
       return `previous ${message.previous} hint ${at(message.hint)}`;
     case "heartbeat":
       return `commit ${message.commit} round ${message.round}`;
-    case "echo":
+    case "heartbeatResponse":
       return `round ${message.round}`;
     case "readRequest":
       return `attempt ${message.attempt % 2 ** 20}`;

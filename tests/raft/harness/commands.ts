@@ -20,7 +20,7 @@
  *     deliver all                until the network is quiet
  *     forge n1 n2 KIND term=3 …  delivers a message that nobody sent [receiver=n3]
  *     partition n1 n2 | n3 · cut n1 n2 · heal   cut works in one direction
- *     mute heartbeat echo stores · unmute   leaves such lines out of the transcript
+ *     mute heartbeat heartbeatResponse stores · unmute   leaves such lines out of the transcript
  *     status · log n1
  */
 

@@ -48,7 +48,7 @@ function withContent(kind: Message["kind"], envelope: Envelope, words: Words): M
       const [commit, round] = [words.number("commit", 0), words.number("round", 0)];
       return { kind, ...envelope, commit, round };
     }
-    case "echo":
+    case "heartbeatResponse":
       return { kind, ...envelope, round: words.number("round", 0) };
     case "readRequest":
       return { kind, ...envelope, attempt: words.number("attempt") };

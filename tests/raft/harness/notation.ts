@@ -76,8 +76,8 @@ function showContent(message: Message, attempts: AttemptNames): string {
       return `rejected ${message.previous}, try ${showPosition(message.hint)}`;
     case "heartbeat":
       return `heartbeat commit ${message.commit} round ${message.round}`;
-    case "echo":
-      return `echo round ${message.round}`;
+    case "heartbeatResponse":
+      return `heartbeatResponse round ${message.round}`;
     case "readRequest":
       return `read? ${attempts(message.from, message.attempt)}`;
     case "readReply":

@@ -110,7 +110,7 @@ export const MESSAGE_KINDS: readonly Message["kind"][] = [
   "accepted",
   "rejected",
   "heartbeat",
-  "echo",
+  "heartbeatResponse",
   "readRequest",
   "readReply",
   "install",

@@ -115,7 +115,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     story: "An answer to an earlier round confirms the current one.",
     ...of("reads.ts"),
     net: "core",
-    find: "  progress.round = echo.round;",
+    find: "  progress.round = response.round;",
     replace: "  progress.round = core.reads.round;",
   },
 ];

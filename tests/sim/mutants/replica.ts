@@ -22,28 +22,28 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "forward-sent-again",
     story: "A forwarded write is sent again after its link broke, although it may have happened.",
-    ...of("node/pending_writes.ts"),
+    ...of("node/writes/pending_writes.ts"),
     find: "      settleAll(frame.submissions, failures.connectionLost(peer));",
     replace: "      for (const one of frame.submissions) this.putBack(one, peer);",
   },
   {
     name: "timeout-reported-as-failure",
     story: "A write without an answer is reported as having no effect.",
-    ...of("node/submission.ts"),
+    ...of("node/writes/submission.ts"),
     find: '    code: "timeout",\n    effect: "unknown",',
     replace: '    code: "timeout",\n    effect: "none",',
   },
   {
     name: "own-proposals-given-up",
     story: "A new leader's own proposals are reported as replaced by another leader's.",
-    ...of("node/proposals.ts"),
+    ...of("node/writes/proposals.ts"),
     find: "(at, { term }) => at > entry.index && term < entry.term,",
     replace: "(at) => at > entry.index,",
   },
   {
     name: "answer-of-another-entry",
     story: "A write gets the outcome of another leader's entry at its index.",
-    ...of("node/proposals.ts"),
+    ...of("node/writes/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
       // Otherwise they wait until their deadline, if no entry ever follows at their indexes.
@@ -62,7 +62,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "skipped-outcome-reported-as-failure",
     story: "A write whose outcome a snapshot has skipped is reported as having no effect.",
-    ...of("node/submission.ts"),
+    ...of("node/writes/submission.ts"),
     find: '    effect: "unknown",\n    reason: "this node caught up by a snapshot',
     replace: '    effect: "none",\n    reason: "this node caught up by a snapshot',
     // A leader must be cut off with writes under way, and then be too far behind for the log.
@@ -94,7 +94,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "wrong-data-kept",
     story: "A node with wrong data ignores the snapshot that should replace it.",
-    ...of("node/snapshots.ts"),
+    ...of("node/snapshots/snapshots.ts"),
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
   },
@@ -108,8 +108,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "old-node-gets-new-command",
     story: "A node of an older version receives a command that it cannot read.",
-    ...of("node/node.ts"),
-    find: "if (this.#level.appended(ready.write?.entries ?? [])) this.#levelRaised();",
+    ...of("node/loop.ts"),
+    find: "if (parts.level.appended(ready.write?.entries ?? [])) this.levelRaised();",
     replace: "",
   },
   {
@@ -144,11 +144,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "checks-before-the-log",
     story:
       "The condition of a write is checked by the node that accepts it, not when it is applied.",
-    ...of("node/node.ts"),
+    ...of("node/loop.ts"),
     find: "submit(encodeCommand(command));",
     replace: "submit(encodeCommand(\n" +
       "      command.checks.every((check) => check.kind === 'revision' &&\n" +
-      "          (this.state.get(check.key)?.revision ?? 0) === check.revision)\n" +
+      "          (this.parts.applier.kv.get(check.key)?.revision ?? 0) === check.revision)\n" +
       "        ? { ...command, checks: [] }\n" +
       "        : command,\n" +
       "    ));",
@@ -156,7 +156,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "mark-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
-    ...of("node/snapshots.ts"),
+    ...of("node/snapshots/snapshots.ts"),
     find: "    const durable = await this.#snapshotter.take(ref, image);\n    if (durable) input",
     replace: "    const durable = true;\n    void this.#snapshotter.take(ref, image);\n    input",
   },
@@ -164,13 +164,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "applied-while-restoring",
     story: "Entries are applied to the old state while a snapshot is loaded.",
     ...of("node/applier.ts"),
-    find: "    if (this.#loading || this.isWrong) return false;\n",
-    replace: "    if (this.isWrong) return false;\n",
+    find: "    if (this.#loading || this.isDiverged) return false;\n",
+    replace: "    if (this.isDiverged) return false;\n",
   },
   {
     name: "installed-before-verified",
     story: "A received snapshot is installed before its file is verified and renamed.",
-    ...of("node/snapshot_intake.ts"),
+    ...of("node/snapshots/intake.ts"),
     find: "    const finished = await transfer.receiver.finish();",
     replace: "    const finishing = transfer.receiver.finish();\n" +
       "    this.#deliver(from, chunk);\n    const finished = await finishing;",
@@ -316,7 +316,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "backup-of-uncommitted-state",
     story: "A backup contains all entries of the node's log, also those that are not committed.",
-    ...of("node/snapshots.ts"),
+    ...of("node/snapshots/snapshots.ts"),
     find: `    const ref = raft.snapshotAt(applier.applied);
     const image = applier.kv.freeze();
     const head`,
@@ -339,14 +339,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "restored-revisions-reused",
     story: "A restored cluster assigns the revisions after its backup again.",
-    ...of("node/restore.ts"),
+    ...of("node/startup/restore.ts"),
     find: "const REVISIONS_SKIPPED = 1e12;",
     replace: "const REVISIONS_SKIPPED = 1;",
   },
   {
     name: "recovery-from-the-longest-log",
     story: "A recovery uses the longest log, even if another one has a later term.",
-    ...of("node/recover.ts"),
+    ...of("node/startup/recover.ts"),
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",
   },

@@ -1,0 +1,176 @@
+/**
+ * Where a request body ends, and which of the bytes that come are its content (RFC 9112 §6, §7).
+ *
+ * Every byte given is consumed, so nothing has to be looked at twice however the body is cut.
+ * Chunk extensions are skipped, as RFC 9112 section 7.1.1 wants those that one does not know. They
+ * and the trailers together have a bound, and no control byte: so nobody can hide a line end there
+ * in the hope that two parsers disagree.
+ * Trailers are checked like header lines, counted, and dropped.
+ */
+
+import { type HttpError, refusal } from "../http/errors.ts";
+import { hexDigit } from "../http/ascii.ts";
+import { CHUNKED } from "../http/request.ts";
+
+const TAB = 0x09;
+const SPACE = 0x20;
+const SEMICOLON = 0x3b;
+const CR = 0x0d;
+const LF = 0x0a;
+/** Hexadecimal digits of a chunk size: 4 GiB, far beyond what any limit on bodies lets through. */
+const SIZE_DIGITS_MAX = 8;
+
+type State =
+  | "fixed"
+  | "size"
+  | "extension"
+  | "sizeLf"
+  | "data"
+  | "dataCr"
+  | "dataLf"
+  | "trailerStart"
+  | "trailer"
+  | "trailerLf"
+  | "endLf"
+  | "done"
+  | "failed";
+
+export class BodyDecoder {
+  /** Content found by the last `next()`, when it returned "data". */
+  dataStart = 0;
+  dataEnd = 0;
+  /** Where `next()` stopped. */
+  at = 0;
+  error: HttpError | null = null;
+
+  readonly #droppedBytesMax: number;
+  #state: State = "done";
+  /** Bytes of content still to come: of the body, or of the present chunk. */
+  #left = 0;
+  #digits = 0;
+  #droppedBytes = 0;
+
+  constructor(droppedBytesMax: number) {
+    this.#droppedBytesMax = droppedBytesMax;
+  }
+
+  start(bodyLength: number): void {
+    this.error = null;
+    this.#left = bodyLength === CHUNKED ? 0 : bodyLength;
+    this.#digits = 0;
+    this.#droppedBytes = 0;
+    if (bodyLength === CHUNKED) this.#state = "size";
+    else this.#state = bodyLength === 0 ? "done" : "fixed";
+  }
+
+  /**
+   * Consumes bytes from `at` on. "data": the content in [dataStart, dataEnd), then call again from
+   * `this.at`; "more": all consumed; "done": the body ended at `this.at`; "error": see `error`.
+   */
+  next(bytes: Uint8Array, at: number, end: number): "data" | "more" | "done" | "error" {
+    while (at < end && this.#state !== "done" && this.#state !== "failed") {
+      if (this.#state === "fixed" || this.#state === "data") return this.#content(at, end);
+      this.#framing(bytes[at++] as number);
+    }
+    this.at = at;
+    if (this.#state === "done") return "done";
+    return this.#state === "failed" ? "error" : "more";
+  }
+
+  /** The bytes of a fixed body that were read straight to their place. */
+  skip(count: number): void {
+    this.#left -= count;
+    if (this.#left === 0) this.#state = "done";
+  }
+
+  /** Content that is sure to come next without framing in between, as far as is known. */
+  get contiguous(): number {
+    return this.#state === "fixed" ? this.#left : 0;
+  }
+
+  #content(at: number, end: number): "data" {
+    this.dataStart = at;
+    this.dataEnd = Math.min(end, at + this.#left);
+    this.at = this.dataEnd;
+    this.#left -= this.dataEnd - at;
+    if (this.#left === 0) this.#state = this.#state === "fixed" ? "done" : "dataCr";
+    return "data";
+  }
+
+  #framing(byte: number): void {
+    switch (this.#state) {
+      case "size":
+        return this.#size(byte);
+      case "extension":
+        return this.#extension(byte);
+      case "sizeLf":
+        return this.#expect(byte, LF, this.#left > 0 ? "data" : "trailerStart");
+      case "dataCr":
+        return this.#expect(byte, CR, "dataLf");
+      case "dataLf":
+        this.#digits = 0;
+        return this.#expect(byte, LF, "size");
+      case "trailerStart":
+      case "trailer":
+        return this.#trailer(byte);
+      case "trailerLf":
+        return this.#expect(byte, LF, "trailerStart");
+      case "endLf":
+        return this.#expect(byte, LF, "done");
+    }
+  }
+
+  #size(byte: number): void {
+    const digit = hexDigit(byte);
+    if (digit >= 0 && this.#digits < SIZE_DIGITS_MAX) {
+      this.#left = this.#left * 16 + digit;
+      this.#digits++;
+    } else if (byte === CR && this.#digits > 0) {
+      this.#state = "sizeLf";
+    } else if (this.#digits > 0 && (byte === SEMICOLON || byte === SPACE || byte === TAB)) {
+      this.#state = "extension";
+    } else {
+      this.#fail("A chunk does not start with its size in hexadecimal and a line end.");
+    }
+  }
+
+  #extension(byte: number): void {
+    if (!this.#fits()) return;
+    if (byte === CR) this.#state = "sizeLf";
+    else if (isControl(byte)) this.#fail("A control byte stands in a chunk extension.");
+  }
+
+  /** Counts a byte that is dropped. */
+  #fits(): boolean {
+    if (++this.#droppedBytes <= this.#droppedBytesMax) return true;
+    const detail = `Chunk extensions and trailers have at most ${this.#droppedBytesMax} bytes.`;
+    this.error = refusal("headersTooLarge", detail);
+    this.#state = "failed";
+    return false;
+  }
+
+  #trailer(byte: number): void {
+    if (!this.#fits()) return;
+    if (byte === CR) {
+      this.#state = this.#state === "trailerStart" ? "endLf" : "trailerLf";
+    } else if (isControl(byte)) {
+      this.#fail("A control byte stands in a trailer.");
+    } else {
+      this.#state = "trailer";
+    }
+  }
+
+  #expect(byte: number, expected: number, next: State): void {
+    if (byte === expected) this.#state = next;
+    else this.#fail("A chunk is longer than its size, or a line does not end in CR LF.");
+  }
+
+  #fail(detail: string): void {
+    this.error = refusal("malformedRequest", detail);
+    this.#state = "failed";
+  }
+}
+
+function isControl(byte: number): boolean {
+  return byte < 0x20 && byte !== TAB || byte === 0x7f;
+}

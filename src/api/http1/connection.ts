@@ -1,0 +1,407 @@
+/**
+ * One client connection: reads requests, calls the router, and writes the responses in the order of
+ * the requests. If it begins with the preface of HTTP/2, `Http2Connection` takes over.
+ *
+ * Pipelined requests with safe methods, such as GET, are handled concurrently, and their responses
+ * are sent in one write. Other requests are handled one at a time (RFC 9112, section 9.3.2).
+ *
+ * Invariants:
+ * - at most one read and one write are outstanding; while a client does not read its responses, no
+ *   more requests are read from it;
+ * - whenever the connection waits for the client, there is a deadline, which `expire` checks;
+ * - after a response that closes the connection, no further bytes are parsed as requests.
+ */
+
+import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
+import { Http2Connection, type Http2Start } from "../http2/connection.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import type { Routing, ServerContext } from "../http/context.ts";
+import type { HttpLimits } from "../http/limits.ts";
+import { RequestReader } from "./request_reader.ts";
+import {
+  closing,
+  discard,
+  problemResponse,
+  type Response,
+  type ResponseStream,
+} from "../http/response.ts";
+import { type Framing, ResponseWriter } from "./response_writer.ts";
+
+type Phase = "idle" | "head" | "body" | "serving" | "writing" | "lingering" | "closed";
+
+type Pending = {
+  readonly answer: Response | Promise<Response>;
+  readonly counter: Routing["counter"];
+  readonly headOnly: boolean;
+  readonly keepAlive: boolean;
+  readonly minorVersion: number;
+};
+
+const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
+/** Longer bodies are not copied into the buffer with the headers, but written on their own. */
+const COPIED_BYTES_MAX = 16 * 1024;
+/** Bytes that are not needed are read into this. */
+const DISCARDED = new Uint8Array(16 * 1024);
+
+export class ServerConnection {
+  readonly #connection: Connection;
+  readonly #context: ServerContext;
+  readonly #reader: RequestReader;
+  readonly #writer: ResponseWriter;
+  /** Requests whose responses are not written completely. */
+  #pending: Pending[] = [];
+  /** Bytes of a body that were read since others were served. */
+  #bytesOfTurn = 0;
+  /** A new connection is not idle, so a client has to send its first request soon. */
+  #phase: Phase = "head";
+  #phaseStartMs: number;
+  /** The last response has been written; further bytes are discarded. */
+  #ending = false;
+  /** The stream that is being sent. */
+  #stream: ResponseStream | null = null;
+  #http2: Http2Connection | null = null;
+
+  constructor(connection: Connection, context: ServerContext) {
+    this.#connection = connection;
+    this.#context = context;
+    this.#writer = new ResponseWriter(context.date);
+    this.#reader = new RequestReader(context.requests, context.memory, connection);
+    this.#phaseStartMs = context.clock.now();
+  }
+
+  /** No request is in progress, and no byte of the next one has arrived. */
+  get idle(): boolean {
+    if (this.#http2 !== null) return this.#http2.idle;
+    return (this.#phase === "idle" || this.#phase === "head") && !this.#reader.midRequest;
+  }
+
+  /** Serves until the connection ends. */
+  run(): Promise<void> {
+    return this.#guard(() => this.#serve());
+  }
+
+  /** Sends `response` without waiting for a request, and ends the connection. */
+  dismiss(response: Response): Promise<void> {
+    return this.#guard(() =>
+      this.#connection.alpn === "h2"
+        ? this.#serveHttp2({ first: EMPTY, refused: response })
+        : this.#sendLast(response)
+    );
+  }
+
+  /** Ends the streams that are being sent, because the node stops serving. */
+  endStream(): void {
+    this.#stream?.end();
+    this.#http2?.drain();
+  }
+
+  close(): void {
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.#http2?.close();
+    this.endStream();
+    this.#reader.close();
+    this.#writer.close();
+    this.#connection.close();
+  }
+
+  /** Ends the connection if the current phase has taken too long. */
+  expire(nowMs: number): void {
+    if (this.#http2 !== null) return this.#http2.expire(nowMs);
+    const { limits, counters } = this.#context;
+    const timeoutMs = phaseTimeoutMs(this.#phase, limits);
+    if (nowMs - this.#phaseStartMs < timeoutMs) return;
+    if (this.#phase !== "idle" && this.#phase !== "lingering") counters.timeouts.add(1);
+    const unfinished = (this.#phase === "head" || this.#phase === "body") &&
+      this.#reader.midRequest;
+    if (!unfinished) return this.close();
+    // `#serve` is waiting in a read. It returns when the client has received this and closed its
+    // side.
+    const detail = `The ${this.#phase} of the request took more than ${timeoutMs} ms.`;
+    this.#sendLast(problemResponse(refusal("requestTimeout", detail))).catch(() => this.close());
+  }
+
+  async #guard(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      if (this.#ending) await this.#linger();
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      if (!(error instanceof NetworkError)) {
+        this.#context.log.error("connection failed", { reason: String(error) });
+      }
+    } finally {
+      this.close();
+      for (const { answer } of this.#pending) void Promise.resolve(answer).then(discard);
+    }
+  }
+
+  async #serve(): Promise<void> {
+    while (!this.#over) {
+      switch (this.#reader.next()) {
+        case "more":
+          if (this.#pending.length > 0) await this.#flush();
+          else if (!await this.#fill()) return;
+          break;
+        case "head": {
+          const refused = this.#context.router.refuse(this.#reader);
+          if (refused === null && !this.#reader.awaitsContinue) this.#reader.acceptBody();
+          else await this.#decide(refused);
+          break;
+        }
+        case "request": {
+          const flushed = this.#dispatch();
+          if (flushed !== null) await flushed;
+          break;
+        }
+        case "error": {
+          const first = this.#reader.http2Bytes;
+          if (first !== null) return await this.#serveHttp2({ first, refused: null });
+          this.#context.counters.malformed.add(1);
+          await this.#flush();
+          if (this.#over) break;
+          await this.#sendLast(problemResponse(this.#reader.error as HttpError));
+          break;
+        }
+      }
+    }
+  }
+
+  #serveHttp2(start: Http2Start): Promise<void> {
+    this.#http2 = new Http2Connection(this.#connection, this.#context, start);
+    return this.#http2.run();
+  }
+
+  get #over(): boolean {
+    return this.#ending || this.#phase === "closed";
+  }
+
+  /** False if the client has closed its side, or if the connection ended during the read. */
+  async #fill(): Promise<boolean> {
+    const reader = this.#reader;
+    if (reader.inBody) this.#enter("body");
+    else if (reader.midRequest) this.#enter("head");
+    else if (this.#phase !== "head") this.#enter("idle");
+    const space = reader.space().subarray(0, limits.turnBytesMax);
+    const count = await this.#connection.read(space);
+    if (count === null || this.#over) return false;
+    reader.received(count);
+    this.#bytesOfTurn = reader.inBody ? this.#bytesOfTurn + count : 0;
+    if (this.#bytesOfTurn >= limits.turnBytesMax) {
+      this.#bytesOfTurn = 0;
+      await this.#context.clock.yield();
+    }
+    return true;
+  }
+
+  /**
+   * Called before a body is read. Refuses the request, or sends `100 Continue` if the client waits
+   * for it.
+   */
+  async #decide(refused: ReturnType<Routing["refuse"]>): Promise<void> {
+    const reader = this.#reader;
+    if (refused instanceof Promise) {
+      this.#enter("serving");
+      refused = await refused;
+      if (this.#over) return;
+    }
+    if (refused !== null) {
+      this.#push(closing(refused));
+      return await this.#flush();
+    }
+    if (reader.awaitsContinue) {
+      await this.#flush();
+      if (this.#over) return;
+      this.#writer.writeContinue();
+      await this.#send();
+    }
+    reader.acceptBody();
+  }
+
+  /** Starts a request. If it returns a promise, the next request has to wait for it. */
+  #dispatch(): Promise<void> | null {
+    const safe = SAFE_METHODS.includes(this.#reader.method);
+    if (!safe && this.#pending.length > 0) return this.#dispatchAfterOthers();
+    this.#handle();
+    const mayGoOn = safe && this.#pending.length < this.#context.limits.pipelinedRequestsMax;
+    return mayGoOn ? null : this.#flush();
+  }
+
+  async #dispatchAfterOthers(): Promise<void> {
+    await this.#flush();
+    if (this.#over) return;
+    this.#handle();
+    await this.#flush();
+  }
+
+  #handle(): void {
+    this.#push(this.#context.router.handle(this.#reader));
+    this.#reader.finish();
+  }
+
+  #push(answer: Response | Promise<Response>): void {
+    const { method, keepAlive, minorVersion } = this.#reader;
+    const { counter } = this.#context.router;
+    this.#pending.push({ answer, counter, headOnly: method === "HEAD", keepAlive, minorVersion });
+  }
+
+  /** Waits for the pending responses and writes them. */
+  async #flush(): Promise<void> {
+    const pending = this.#pending;
+    if (pending.length === 0) return;
+    this.#enter("serving");
+    const startMs = this.#phaseStartMs;
+    for (let i = 0; i < pending.length; i++) {
+      this.#enter("serving");
+      const { answer, counter, headOnly, keepAlive, minorVersion } = pending[i] as Pending;
+      const response = answer instanceof Promise ? await answer : answer;
+      counter.answered(
+        response.countedStatus ?? response.status,
+        this.#context.clock.now() - startMs,
+      );
+      if (response.stream !== undefined) {
+        return await this.#sendStream(response, response.stream, { headOnly, minorVersion });
+      }
+      const last = i === pending.length - 1 && this.#context.draining;
+      const close = response.close === true || !keepAlive || last;
+      const connection = close ? "close" : minorVersion === 0 ? "keep-alive" : null;
+      const sent = this.#write(response, { headOnly, connection });
+      if (sent !== null) await sent;
+      if (close) return await this.#hangUp();
+    }
+    this.#pending = [];
+    await this.#send();
+    this.#reader.release();
+  }
+
+  /** HTTP/1.0 has no chunks, so for its clients the stream ends when the connection is closed. */
+  async #sendStream(
+    response: Response,
+    stream: ResponseStream,
+    { headOnly, minorVersion }: Pick<Pending, "headOnly" | "minorVersion">,
+  ): Promise<void> {
+    const chunked = minorVersion > 0;
+    this.#stream = stream;
+    if (headOnly || this.#over || this.#context.draining) stream.end();
+    this.#writer.writeHead(response, { headOnly, connection: "close", chunked });
+    await this.#send();
+    const hungUp = this.#untilHungUp(stream);
+    for (let bytes = await stream.next(); bytes !== null; bytes = await stream.next()) {
+      await (chunked ? this.#sendChunk(bytes) : this.#sendWith(bytes));
+      this.#enter("serving");
+    }
+    if (chunked && !headOnly) this.#writer.writeChunk(EMPTY);
+    this.#enter("lingering");
+    await this.#send();
+    await this.#connection.closeWrite();
+    await hungUp;
+    this.close();
+  }
+
+  async #sendChunk(bytes: Uint8Array): Promise<void> {
+    if (bytes.length <= COPIED_BYTES_MAX) {
+      this.#writer.writeChunk(bytes);
+      return await this.#send();
+    }
+    this.#writer.beginChunk(bytes.length);
+    await this.#sendWith(bytes);
+    this.#writer.endChunk(); // sent with what follows, because the client has all bytes already
+  }
+
+  /**
+   * Ends the stream when the client disconnects. Whatever the client sends until then is discarded.
+   */
+  async #untilHungUp(stream: ResponseStream): Promise<void> {
+    try {
+      while (await this.#connection.read(DISCARDED) !== null) { /* dropped */ }
+    } catch {
+      // The connection broke, so the client is gone too.
+    }
+    stream.end();
+  }
+
+  /** Adds a response to the batch, and sends the batch if it has become large. */
+  #write(response: Response, framing: Framing): Promise<void> | null {
+    const { body, longBody } = response;
+    if (longBody !== undefined) {
+      this.#writer.writeHead(response, framing);
+      if (framing.headOnly) discard(response);
+      return this.#sendPieces(longBody.pieces);
+    }
+    if (body instanceof Uint8Array && body.length > COPIED_BYTES_MAX && !framing.headOnly) {
+      this.#writer.writeHead(response, framing);
+      return this.#sendWith(body);
+    }
+    this.#writer.write(response, framing);
+    return this.#writer.length < this.#context.limits.responseBatchBytes ? null : this.#send();
+  }
+
+  async #sendPieces(pieces: ResponseStream): Promise<void> {
+    await this.#send();
+    for (let bytes = await pieces.next(); bytes !== null; bytes = await pieces.next()) {
+      await this.#connection.write(bytes);
+    }
+  }
+
+  async #sendWith(body: Uint8Array): Promise<void> {
+    await this.#send();
+    this.#enter("writing");
+    await this.#connection.write(body);
+  }
+
+  /** The buffer must not be changed until the promise has settled. */
+  #send(): Promise<void> {
+    this.#enter("writing");
+    return this.#connection.write(this.#writer.take());
+  }
+
+  /** Writes the last response of this connection. */
+  async #sendLast(response: Response): Promise<void> {
+    this.#writer.write(response, { headOnly: this.#reader.method === "HEAD", connection: "close" });
+    await this.#hangUp();
+  }
+
+  /**
+   * Sends the batch and closes the sending side only. Closing the whole socket while it has unread
+   * bytes would reset the connection, and the client might lose the response.
+   */
+  async #hangUp(): Promise<void> {
+    this.#ending = true;
+    await this.#send();
+    this.#enter("lingering");
+    await this.#connection.closeWrite();
+  }
+
+  /**
+   * Discards what the client sends until it closes its side, or until `expire` ends the connection.
+   */
+  async #linger(): Promise<void> {
+    while (this.#phase !== "closed") {
+      if (await this.#connection.read(DISCARDED) === null) return;
+    }
+  }
+
+  #enter(phase: Phase): void {
+    if (this.#phase === phase || this.#phase === "closed") return;
+    this.#phase = phase;
+    this.#phaseStartMs = this.#context.clock.now();
+  }
+}
+
+/** None while a request is served, because the service has its own deadlines. */
+function phaseTimeoutMs(phase: Phase, limits: HttpLimits): number {
+  switch (phase) {
+    case "idle":
+      return limits.idleTimeoutMs;
+    case "head":
+      return limits.headerTimeoutMs;
+    case "body":
+    case "writing":
+      return limits.bodyTimeoutMs;
+    case "lingering":
+      return limits.lingerTimeoutMs;
+    case "serving":
+    case "closed":
+      return Infinity;
+  }
+}

@@ -1,0 +1,69 @@
+/** GET /v1/backup: the state of the cluster as a snapshot file. */
+
+import { NetworkError } from "../../base/mod.ts";
+import type { Backup, Caller, Service } from "../../service/mod.ts";
+import type { Request } from "../http/request.ts";
+import {
+  problemResponse,
+  type Response,
+  type ResponseStream,
+  UNBUFFERED,
+} from "../http/response.ts";
+import { READ_ERRORS, type Route, success } from "../http/route.ts";
+
+export const backupRoute: Route = {
+  method: "GET",
+  path: "/v1/backup",
+  id: "backup",
+  summary: "All data as a snapshot file",
+  description: "Items, tokens, policy and remembered requests as of one moment, after all writes " +
+    "acknowledged before, as a snapshot file that keva restore reads.",
+  permission: "admin",
+  handle: backUp,
+  responses: success("The file.", { "application/octet-stream": null }),
+  errors: [...READ_ERRORS, "diskFull"],
+};
+
+async function backUp(request: Request, service: Service, caller: Caller): Promise<Response> {
+  const { method } = request;
+  const backup = await service.admin.backup(caller);
+  if (!backup.ok) return problemResponse(backup.error);
+  const { cluster, clusterId, revision } = backup.value;
+  const headers = {
+    "Content-Type": "application/octet-stream",
+    "Keva-Cluster": cluster,
+    "Keva-Cluster-Id": clusterId,
+    "Keva-Revision": String(revision),
+    ...UNBUFFERED,
+  };
+  const stream = new BackupStream(backup.value);
+  if (method === "HEAD") stream.end();
+  return { status: 200, headers, body: null, ...method !== "HEAD" && { stream } };
+}
+
+/** The state as of the request stays in memory until the client has read it or is gone. */
+class BackupStream implements ResponseStream {
+  readonly #backup: Backup;
+  #state: "open" | "complete" | "ended" = "open";
+
+  constructor(backup: Backup) {
+    this.#backup = backup;
+  }
+
+  async next(): Promise<Uint8Array | null> {
+    await this.#backup.pause();
+    // An incomplete file must not end like a complete one, so the connection breaks.
+    if (this.#state === "ended") throw new NetworkError("reset", "the backup was given up");
+    const frame = this.#backup.frames.next();
+    if (frame.done !== true) return frame.value;
+    this.#state = "complete";
+    this.#backup.close();
+    return null;
+  }
+
+  end(): void {
+    if (this.#state !== "open") return;
+    this.#state = "ended";
+    this.#backup.close();
+  }
+}

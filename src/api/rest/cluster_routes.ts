@@ -1,0 +1,148 @@
+/** The status of the members, their upgrade, and the keys by which they know each other. */
+
+import * as z from "zod";
+import { type Caller, MEMBER_ROLES, type Service } from "../../service/mod.ts";
+import type { NodeStatus } from "../../wire/mod.ts";
+import type { Request } from "../http/request.ts";
+import { type Response, resultResponse } from "../http/response.ts";
+import { json, RECORD_ERRORS, type Route, success } from "../http/route.ts";
+
+const text = z.string();
+const count = z.int().min(0);
+
+const ms = z.number();
+
+/** The type checker refuses this list if it lacks a field of the type, or has another. */
+const statusFields = {
+  id: text,
+  version: text,
+  clusterId: text.optional(),
+  level: count.optional(),
+  levelMax: count.optional(),
+  role: z.enum(["follower", "candidate", "leader", "learner"]),
+  term: count,
+  leader: text.nullable(),
+  lastIndex: count,
+  commit: count,
+  applied: count,
+  snapshotIndex: count,
+  firstIndex: count,
+  items: count,
+  digest: text,
+  uptimeMs: ms,
+  diskFreeBytes: z.number(),
+  diskFull: z.boolean(),
+  diskStalledMs: count.optional(),
+  syncedAgoMs: ms.optional(),
+  isDiskUnproven: z.boolean().optional(),
+  clusterTimeMs: ms.optional(),
+  wallTimeMs: ms.optional(),
+  clockSet: z.looseObject({ byMs: ms, agoMs: ms }).optional(),
+  drained: z.boolean().optional(),
+  bookRevision: count.optional(),
+  hasLeft: z.boolean().optional(),
+  linked: z.array(text).optional(),
+  unheard: z.array(text).optional(),
+  outage: z.looseObject({ reason: text, isPlanned: z.boolean() }).optional(),
+  wrongData: z.looseObject({ index: count, agoMs: ms, isReplaced: z.boolean() }).optional(),
+  disputedAt: count.optional(),
+  trouble: text.optional(),
+  seedProblems: z.array(text).optional(),
+  fsyncP99Ms: ms.optional(),
+  loopDelayP99Ms: ms.optional(),
+  backup: z.looseObject({
+    everyMs: ms,
+    last: z.looseObject({ atMs: ms, revision: count, path: text, by: text }).optional(),
+    task: z.looseObject({ id: text, by: text }).optional(),
+    job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
+    problem: text.optional(),
+  }).optional(),
+} satisfies Record<keyof NodeStatus, z.ZodType>;
+
+const clusterAnswer = z.strictObject({
+  cluster: text,
+  answeredBy: text,
+  members: z.array(z.strictObject({
+    id: text,
+    peerAddress: text,
+    clientAddress: text,
+    role: z.enum(MEMBER_ROLES).optional(),
+    isVoter: z.boolean().optional(),
+    reachable: z.boolean(),
+    lag: count.nullable(),
+    status: z.looseObject(statusFields).optional(),
+  })),
+});
+
+const keysAnswer = z.strictObject({
+  node: text,
+  keyed: z.boolean(),
+  own: text.optional(),
+  authorised: z.array(z.strictObject({
+    node: text,
+    fingerprint: text,
+    state: z.enum(["own", "proven", "absent", "unknown"]),
+  })).optional(),
+  links: z.array(z.strictObject({ node: text, up: z.boolean(), trouble: text.nullable() }))
+    .optional(),
+  refused: z.array(z.looseObject({ host: text, reason: text })).optional(),
+});
+
+export const clusterRoutes: readonly Route[] = [
+  {
+    method: "GET",
+    path: "/v1/cluster/status",
+    id: "clusterStatus",
+    summary: "Every member's view",
+    description: "How each member is, as it says itself.",
+    permission: "inspect",
+    handle: async (_request, service, caller) =>
+      resultResponse(await service.admin.clusterStatus(caller)),
+    responses: success("The members.", json(clusterAnswer)),
+    errors: [],
+  },
+  {
+    method: "POST",
+    path: "/v1/upgrade/finish",
+    id: "finishUpgrade",
+    summary: "Let the cluster use what a new version adds",
+    description:
+      "Raises the level of the cluster to that of the new version, once all nodes have " +
+      "it. They cannot return to the old version afterwards.",
+    permission: "admin",
+    handle: async (_request, service, caller) =>
+      resultResponse(await service.admin.finishUpgrade(caller)),
+    responses: success(
+      "The level.",
+      json(z.strictObject({ level: count, pending: z.array(text) })),
+    ),
+    errors: [...RECORD_ERRORS, "upgradeIncomplete"],
+  },
+  {
+    method: "GET",
+    path: "/v1/cluster/keys",
+    id: "keys",
+    summary: "The keys that this node knows others by",
+    description: "By which keys this node knows the others, and what its links make of them.",
+    permission: "inspect",
+    handle: (_request, service, caller) => resultResponse(service.admin.keys(caller)),
+    responses: success("The keys.", json(keysAnswer)),
+    errors: [],
+  },
+  {
+    method: "POST",
+    path: "/v1/cluster/keys/reload",
+    id: "reloadKeys",
+    summary: "Read the keys of nodes anew, on this node",
+    description: "Reads the files with the keys of nodes anew, on this node.",
+    permission: "admin",
+    handle: reloadKeys,
+    responses: success("The keys as they are now.", json(keysAnswer)),
+    errors: ["keysAbsent", "keysInvalid"],
+  },
+];
+
+async function reloadKeys(_request: Request, service: Service, caller: Caller): Promise<Response> {
+  const reloaded = await service.admin.reloadKeys(caller);
+  return resultResponse(reloaded.ok ? service.admin.keys(caller) : reloaded);
+}

@@ -1,0 +1,256 @@
+/** GET, PUT, POST and DELETE of one key. Most requests go here, so this code is kept fast. */
+
+import * as z from "zod";
+import { err, ok, type Result } from "../../base/mod.ts";
+import type {
+  Caller,
+  Consistency,
+  ReadAnswer,
+  ReadOptions,
+  Service,
+  WriteOptions,
+  Written,
+} from "../../service/mod.ts";
+import { conditionHeaders, entityTag, namesRevision, writeConditions } from "./conditions.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
+import { EXPIRES, expiresHeader, lifetimeOf, ttl } from "./lifetime.ts";
+import {
+  base64urlParameter,
+  consistency,
+  invalid,
+  readOptions,
+  timeout,
+  timeoutOf,
+} from "./parameters.ts";
+import type { Request } from "../http/request.ts";
+import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
+import {
+  IDEMPOTENCY_ERRORS,
+  json,
+  KEY_ERRORS,
+  READ_ERRORS,
+  type Route,
+  success,
+  textParameter,
+  WRITE_ERRORS,
+} from "../http/route.ts";
+import { KEY_PATH, type Parameters, type Target } from "../http/target.ts";
+
+const key = textParameter(
+  "The rest of the path, percent-decoded to bytes; a slash need not be encoded.",
+  "greeting",
+);
+const key64 = base64urlParameter("The key", "Z3JlZXRpbmc");
+const writeHeaders = { ...conditionHeaders, ...idempotencyHeader };
+const done = { done: z.literal("true"), revision: z.int().min(0) };
+
+const put = {
+  path: KEY_PATH,
+  summary: "Store an item under a key",
+  description: "Stores the body under the key, with the content type of the request. The answer " +
+    "comes when a majority of the nodes has it on disk.",
+  permission: "write",
+  handle: putKey,
+  key,
+  query: { timeout, ttl, key64 },
+  headers: { ...writeHeaders, ...expiresHeader },
+  body: { type: "application/octet-stream", schema: null, example: "hello" },
+  responses: success("It is stored.", json(z.strictObject({ ...done, created: z.boolean() }))),
+  errors: [
+    ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
+    ...["conditionInvalid", "conditionFailed", "contentTypeInvalid", "valueTooLarge"] as const,
+    ...["encodingUnsupported", "notImplemented"] as const,
+  ],
+} as const satisfies Omit<Route, "method" | "id">;
+
+export const keyRoutes: readonly Route[] = [
+  {
+    method: "GET",
+    path: KEY_PATH,
+    id: "read",
+    summary: "The item under a key",
+    description: "The stored bytes with their content type; the ETag is the revision.",
+    permission: "read",
+    handle: readKey,
+    key,
+    query: {
+      consistency,
+      missing: {
+        description: "The status where there is no item.",
+        schema: { type: "string", enum: ["204", "404"], default: "204" },
+        example: "404",
+      },
+      timeout,
+      key64,
+    },
+    headers: conditionHeaders,
+    responses: {
+      200: { description: "The value.", content: { "*/*": null } },
+      204: { description: "There is no item.", content: {} },
+      304: { description: "The item has the revision named in If-None-Match.", content: {} },
+    },
+    errors: [...KEY_ERRORS, ...READ_ERRORS, "keyMissing", "conditionFailed"],
+  },
+  { method: "PUT", id: "put", ...put },
+  { method: "POST", id: "putByPost", ...put },
+  {
+    method: "DELETE",
+    path: KEY_PATH,
+    id: "delete",
+    summary: "Remove the item under a key",
+    description: "Removes the item; that there was none is no error.",
+    permission: "write",
+    handle: deleteKey,
+    key,
+    query: { timeout, key64 },
+    headers: writeHeaders,
+    responses: success(
+      "There is no item any more.",
+      json(z.strictObject({ ...done, existed: z.boolean() })),
+    ),
+    errors: put.errors,
+  },
+];
+
+const DEFAULT_CONTENT_TYPE = "application/octet-stream";
+const LINEARIZABLE: ReadQuery = {
+  options: { consistency: "linearizable" },
+  missingStatus: 204,
+};
+
+type ReadQuery = { readonly options: ReadOptions; readonly missingStatus: 204 | 404 };
+type Preconditions = { readonly ifMatch: string | null; readonly ifNoneMatch: string | null };
+
+async function readKey(
+  request: Request,
+  service: Service,
+  caller: Caller,
+  target: Target,
+): Promise<Response> {
+  const query = readQuery(target.parameters, service);
+  if (!query.ok) return problemResponse(query.error);
+  const ifMatch = request.header("if-match");
+  const ifNoneMatch = request.header("if-none-match");
+  const answer = await service.read(caller, target.key, query.value.options);
+  if (!answer.ok) return problemResponse(answer.error);
+  return itemResponse(answer.value, query.value.missingStatus, { ifMatch, ifNoneMatch });
+}
+
+async function putKey(
+  request: Request,
+  service: Service,
+  caller: Caller,
+  { key, parameters }: Target,
+): Promise<Response> {
+  const options = writeOptions(request, parameters, service);
+  if (!options.ok) return problemResponse(options.error);
+  const lifetime = lifetimeOf(request, parameters);
+  if (!lifetime.ok) return problemResponse(lifetime.error);
+  const contentType = request.header("content-type") ?? "";
+  const { body: value, bodyRoomBytes: valueRoomBytes } = request;
+  const put = { key, value, valueRoomBytes, contentType, ...lifetime.value };
+  const answer = await service.put(caller, put, options.value);
+  if (!answer.ok) return problemResponse(answer.error);
+  const { revision, created } = answer.value;
+  const body = `{"done":"true","revision":${revision},"created":${created}}\n`;
+  return written(answer.value, body, true);
+}
+
+async function deleteKey(
+  request: Request,
+  service: Service,
+  caller: Caller,
+  { key, parameters }: Target,
+): Promise<Response> {
+  const options = writeOptions(request, parameters, service);
+  if (!options.ok) return problemResponse(options.error);
+  const answer = await service.delete(caller, key, options.value);
+  if (!answer.ok) return problemResponse(answer.error);
+  const { revision, existed } = answer.value;
+  const body = `{"done":"true","existed":${existed},"revision":${revision}}\n`;
+  return written(answer.value, body, false);
+}
+
+/** `tagged`: with an ETag, which only an existing item has. */
+function written({ revision, replayed }: Written, body: string, tagged: boolean): Response {
+  const headers: Record<string, string> = { "Content-Type": "application/json" };
+  if (tagged) headers["ETag"] = entityTag(revision);
+  headers["Keva-Revision"] = String(revision);
+  if (replayed === true) headers[REPLAYED] = "true";
+  return { status: 200, headers, body };
+}
+
+function itemResponse(
+  answer: ReadAnswer,
+  missingStatus: 204 | 404,
+  preconditions: Preconditions,
+): Response {
+  const { item, consistency } = answer;
+  const { ifMatch, ifNoneMatch } = preconditions;
+  const revision = item === null ? 0 : item.revision;
+  if (ifMatch !== null && (item === null || !namesRevision(ifMatch, revision, false))) {
+    const detail = item === null
+      ? "There is no item under this key."
+      : `The item under this key has revision ${revision}.`;
+    return problemResponse({ ...refusal("conditionFailed", detail), revision });
+  }
+  if (item === null) return missingResponse(missingStatus, consistency);
+  const headers = {
+    "Content-Type": item.contentType === "" ? DEFAULT_CONTENT_TYPE : item.contentType,
+    // Any client can store HTML. Without this, a browser would run its scripts as a page of this
+    // node.
+    "Content-Security-Policy": "sandbox",
+    "ETag": entityTag(revision),
+    "Keva-Revision": String(revision),
+    "Keva-Consistency": consistency,
+    ...item.expiresMs !== undefined && { [EXPIRES]: String(item.expiresMs) },
+  };
+  if (ifNoneMatch !== null && namesRevision(ifNoneMatch, revision, true)) {
+    return { status: 304, headers, body: null };
+  }
+  return { status: 200, headers, body: item.value };
+}
+
+function missingResponse(status: 204 | 404, consistency: Consistency): Response {
+  const headers = { "Keva-Consistency": consistency };
+  if (status === 204) return { status, headers, body: null };
+  return problemResponse(refusal("keyMissing", "There is no item under this key."), headers);
+}
+
+function readQuery(parameters: Parameters, service: Service): Result<ReadQuery, HttpError> {
+  if (parameters.size === 0) return ok(LINEARIZABLE);
+  const options = readOptions(parameters, service);
+  if (!options.ok) return options;
+  const missing = parameters.get("missing") ?? "204";
+  if (missing !== "204" && missing !== "404") return invalid("missing", missing, "204 or 404");
+  return ok({ options: options.value, missingStatus: missing === "404" ? 404 : 204 });
+}
+
+function writeOptions(
+  request: Request,
+  parameters: Parameters,
+  service: Service,
+): Result<WriteOptions, HttpError> {
+  const refused = refusedHeader(request);
+  if (refused !== null) return err(refused);
+  const timeout = timeoutOf(parameters, service);
+  if (!timeout.ok) return timeout;
+  const conditions = writeConditions(request);
+  if (!conditions.ok) return conditions;
+  const once = idempotencyKeyOf(request);
+  if (conditions.value === undefined) return ok({ ...timeout.value, ...once });
+  return ok({ ...timeout.value, ...once, conditions: conditions.value });
+}
+
+/** Refuses headers that say that the body is not the value itself: they cannot be obeyed. */
+export function refusedHeader(request: Request): HttpError | null {
+  if (request.header("content-range") !== null) {
+    return refusal("notImplemented", "A part of a value cannot be written.");
+  }
+  const encoding = request.header("content-encoding");
+  if (encoding !== null && encoding.toLowerCase() !== "identity") {
+    return refusal("encodingUnsupported", "Content-Encoding cannot be stored with a value.");
+  }
+  return null;
+}

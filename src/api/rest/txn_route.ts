@@ -1,0 +1,141 @@
+/**
+ * POST /v1/storage/txn: a transaction. If all its checks hold, its steps in `then` are done, else
+ * those in `else`, as one revision.
+ */
+
+import * as z from "zod";
+import type { Caller, Service, StepResult, TransactAnswer } from "../../service/mod.ts";
+import { refusal } from "../http/errors.ts";
+import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
+import { jsonBody, pauseIfLong } from "../http/json_body.ts";
+import { JsonWriter } from "../http/json_bytes.ts";
+import { refusedHeader } from "./key_routes.ts";
+import { timeout, timeoutOf } from "./parameters.ts";
+import type { Request } from "../http/request.ts";
+import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
+import {
+  IDEMPOTENCY_ERRORS,
+  json,
+  KEY_ERRORS,
+  type Route,
+  success,
+  WRITE_ERRORS,
+} from "../http/route.ts";
+import type { Target } from "../http/target.ts";
+import { transactRequest } from "./txn_body.ts";
+import { transactionSchema } from "./txn_schema.ts";
+
+const count = z.int().min(0);
+
+const answer = z.strictObject({
+  done: z.literal("true"),
+  revision: count,
+  branch: z.enum(["then", "else"]),
+  failedCheck: count.optional(),
+  results: z.array(z.union([
+    z.strictObject({ found: z.literal(false) }),
+    z.strictObject({
+      found: z.literal(true),
+      revision: count,
+      contentType: z.string(),
+      expiresMs: count.optional(),
+      value: z.string().optional(),
+      valueBase64: z.base64().optional(),
+    }),
+    z.strictObject({ existed: z.boolean() }),
+    z.strictObject({ deleted: count }),
+    z.strictObject({ value: z.string() }),
+    z.strictObject({ bytes: count }),
+  ])),
+});
+
+export const transactRoute: Route = {
+  method: "POST",
+  path: "/v1/storage/txn",
+  id: "transact",
+  summary: "Check, read and change many keys at once",
+  description: "Does all steps of `then` where all checks hold, else all of `else`: as one " +
+    "revision, or nothing at all. Bytes are text, or base64 under the same name with Base64.",
+  permission: "write",
+  handle: transact,
+  query: { timeout },
+  headers: idempotencyHeader,
+  body: {
+    type: "application/json",
+    schema: transactionSchema,
+    example: {
+      checks: [{ check: "absent", key: "lock" }],
+      then: [
+        { op: "put", key: "lock", value: "mine" },
+        { op: "get", key: "greeting" },
+        { op: "sum", key: "visits", value: 1 },
+      ],
+      else: [{ op: "get", key: "lock" }, { op: "delete-range", prefix: "tmp/" }],
+    },
+  },
+  responses: success("One of the branches was done.", json(answer)),
+  errors: [
+    ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
+    ...["bodyInvalid", "stepFailed", "valueTooLarge", "contentTypeInvalid"] as const,
+    ...["encodingUnsupported", "notImplemented"] as const,
+  ],
+};
+
+async function transact(
+  request: Request,
+  service: Service,
+  caller: Caller,
+  { parameters }: Target,
+): Promise<Response> {
+  const refused = refusedHeader(request);
+  if (refused !== null) return problemResponse(refused);
+  const options = timeoutOf(parameters, service);
+  if (!options.ok) return problemResponse(options.error);
+  const once = { ...options.value, ...idempotencyKeyOf(request) };
+  const body = await jsonBody(request.body, service);
+  if (!body.ok) return problemResponse(refusal("bodyInvalid", body.error));
+  const wanted = transactRequest(body.value);
+  if (!wanted.ok) return problemResponse(wanted.error);
+  await pauseIfLong(request.body, service);
+  const answer = await service.transact(caller, wanted.value, once);
+  return answer.ok ? await transacted(answer.value, service) : problemResponse(answer.error);
+}
+
+async function transacted(
+  { revision, failedCheck, results, replayed }: TransactAnswer,
+  service: Service,
+): Promise<Response> {
+  const branch = failedCheck === null ? { branch: "then" } : { branch: "else", failedCheck };
+  const start = JSON.stringify({ done: "true", revision, ...branch }).slice(0, -1);
+  const writer = new JsonWriter(service).raw(`${start},"results":[`);
+  for (const [position, result] of results.entries()) {
+    if (position > 0) writer.raw(",");
+    await writer.object(fieldsOf(result));
+  }
+  const body = await writer.raw("]}\n").finish();
+  const headers = {
+    "Content-Type": "application/json",
+    "Keva-Revision": String(revision),
+    ...replayed === true && { [REPLAYED]: "true" },
+  };
+  return { status: 200, headers, body };
+}
+
+function fieldsOf(result: StepResult): Record<string, unknown> {
+  switch (result.kind) {
+    case "got": {
+      if (result.item === null) return { found: false };
+      const { revision, contentType, value, expiresMs } = result.item;
+      const expires = expiresMs === undefined ? {} : { expiresMs };
+      return { found: true, revision, contentType, ...expires, value };
+    }
+    case "changed":
+      return { existed: result.existed };
+    case "deleted":
+      return { deleted: result.count };
+    case "number":
+      return { value: String(result.value) };
+    case "appended":
+      return { bytes: result.bytes };
+  }
+}

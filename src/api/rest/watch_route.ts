@@ -1,0 +1,288 @@
+/**
+ * GET /v1/storage/watch: changes as Server-Sent Events. Browsers read them with `EventSource`,
+ * which also resumes a broken watch.
+ *
+ * The id of an event is a position among the changes: `42` is after all changes of revision 42,
+ * `42.0` after the first of them. A client that sends the last id it received gets every later
+ * change once. A new watch therefore begins with an event that has an id. Initial items have no id,
+ * and the `reset` before them clears the previous one, so a client that loses its connection while
+ * it receives them starts again from the beginning.
+ */
+
+import { EMPTY, ok, type Result } from "../../base/mod.ts";
+import type {
+  Caller,
+  Cursor,
+  Service,
+  ServiceError,
+  Watch,
+  WatchEvent,
+  WatchRequest,
+} from "../../service/mod.ts";
+import { Accept } from "../http/accept.ts";
+import { explain, type HttpError } from "../http/errors.ts";
+import { JsonWriter } from "../http/json_bytes.ts";
+import {
+  bytesOf,
+  consistency,
+  consistencyOf,
+  flagOf,
+  flagParameter,
+  prefix,
+  wrong,
+} from "./parameters.ts";
+import type { Request } from "../http/request.ts";
+import {
+  EVENT_HEADERS,
+  problemResponse,
+  type Response,
+  type ResponseStream,
+} from "../http/response.ts";
+import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
+import { type Parameters, quote, type Target } from "../http/target.ts";
+
+export const watchRoute: Route = {
+  method: "GET",
+  path: "/v1/storage/watch",
+  id: "watch",
+  summary: "Changes under a prefix, as they happen",
+  description: "Changes under a prefix as Server-Sent Events, in order and each once, until the " +
+    "connection ends.",
+  permission: "watch",
+  handle: watchKeys,
+  query: {
+    ...prefix,
+    from: {
+      description: "Begin with the changes of this revision.",
+      schema: { type: "integer", minimum: 1 },
+      example: 1,
+    },
+    initial: flagParameter("Begin with the items that there are."),
+    consistency: {
+      ...consistency,
+      description:
+        "linearizable begins after every write acknowledged before; stale asks no other " +
+        "node.",
+    },
+  },
+  headers: {
+    "Last-Event-ID": textParameter("The id of the last event that was seen: go on behind it.", "1"),
+  },
+  responses: success("Events, without an end.", { "text/event-stream": null }),
+  errors: [...READ_ERRORS, "keyTooLong"],
+};
+
+/** Makes a browser reconnect after 1 s; its default is 3 s. */
+const RETRY_LINE = "retry: 1000\n";
+/**
+ * How often a watch tries to begin while there is no leader. One attempt takes up to a request
+ * timeout.
+ */
+const WAITS_MAX = 2;
+/** A number holds integers of up to 15 digits exactly. */
+const REVISION = /^[1-9][0-9]{0,14}$/;
+const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
+
+async function watchKeys(
+  request: Request,
+  service: Service,
+  caller: Caller,
+  { parameters }: Target,
+): Promise<Response> {
+  const lastEventId = request.header("last-event-id");
+  const asked = watchRequest(parameters, lastEventId || null);
+  if (!asked.ok) return problemResponse(asked.error);
+  const { initial, after } = asked.value;
+  // A client without an id reconnects to the same URL. With `from` in it, it would miss the items.
+  const idBeforeItems = parameters.has("from") ? "0" : "";
+  const stream = new EventStream({ service, caller, request: asked.value, idBeforeItems });
+  const waits = waitsForLeader(request);
+  const refused = await stream.begin();
+  if (refused !== null && !(isRetryable(refused) && waits)) {
+    return problemResponse(refused);
+  }
+  const headers = initial || after !== undefined || refused !== null
+    ? EVENT_HEADERS
+    : { ...EVENT_HEADERS, "Keva-Revision": String(stream.revision) };
+  return { status: 200, headers, body: null, stream };
+}
+
+/**
+ * `EventSource` does not reconnect after any status but 200, so its watch has to wait while there
+ * is no leader. A client that accepts problem documents gets the error instead.
+ */
+function waitsForLeader(request: Request): boolean {
+  const accept = new Accept(request.header("accept"));
+  if (accept.names("application/problem+json")) return false;
+  return accept.names("text/event-stream") || request.header("last-event-id") !== null;
+}
+
+type EventStreamOptions = {
+  readonly service: Service;
+  readonly caller: Caller;
+  readonly request: WatchRequest;
+  /** The id of the `reset` before the initial items; see above. */
+  readonly idBeforeItems: string;
+};
+
+class EventStream implements ResponseStream {
+  readonly #options: EventStreamOptions;
+  #watch: Watch | null = null;
+  #isOpened = false;
+  #ended = false;
+  /** Resolves when the watch has begun (null), was refused, or the client is gone (null). */
+  readonly #waited = Promise.withResolvers<ServiceError | null>();
+
+  constructor(options: EventStreamOptions) {
+    this.#options = options;
+  }
+
+  /** The position of a watch that has begun. */
+  get revision(): number {
+    return this.#watch?.revision ?? 0;
+  }
+
+  /** Why the watch cannot begin, or null. */
+  async begin(timeout: { readonly timeoutMs?: number } = {}): Promise<ServiceError | null> {
+    const { service, caller, request } = this.#options;
+    const watch = await service.watch(caller, request, timeout);
+    if (!watch.ok) return watch.error;
+    this.#watch = watch.value;
+    if (this.#ended) watch.value.end();
+    return null;
+  }
+
+  async next(): Promise<Uint8Array | null> {
+    if (this.#watch === null) {
+      if (this.#ended) return null;
+      void this.#wait().then(this.#waited.resolve, this.#waited.reject);
+      const refused = await this.#waited.promise;
+      if (refused !== null) return await this.#written([{ kind: "closed", error: refused }]);
+    }
+    if (this.#watch === null) return null;
+    if (!this.#isOpened) {
+      this.#isOpened = true;
+      const opening = this.#opening();
+      if (opening !== null && !this.#ended) return await this.#written([opening]);
+    }
+    const events = await this.#watch.next();
+    if (events === null) return null;
+    const bytes = await this.#written(events);
+    return this.#ended ? null : bytes;
+  }
+
+  end(): void {
+    this.#ended = true;
+    this.#waited.resolve(null);
+    this.#watch?.end();
+  }
+
+  /** Waits for a leader. If that takes too long, the stream ends and the client reconnects. */
+  async #wait(): Promise<ServiceError | null> {
+    const timeoutMs = this.#options.service.requestTimeoutMsMax;
+    for (let left = WAITS_MAX; left > 0 && !this.#ended; left--) {
+      const refused = await this.begin({ timeoutMs });
+      if (refused === null) return null;
+      if (!isRetryable(refused)) {
+        this.#ended = true;
+        return refused;
+      }
+      if (refused.code !== "noLeader" && refused.code !== "timeout") break;
+    }
+    this.end();
+    return null;
+  }
+
+  /**
+   * An event that gives the client the id of the beginning, or clears its id before initial items.
+   */
+  #opening(): WatchEvent | null {
+    const { initial, after } = this.#options.request;
+    if (after !== undefined) return null;
+    const { revision } = this;
+    return { kind: initial ? "reset" : "progress", revision };
+  }
+
+  async #written(events: readonly WatchEvent[]): Promise<Uint8Array> {
+    const { service, request: { initial }, idBeforeItems } = this.#options;
+    const writer = new JsonWriter(service);
+    for (const event of events) {
+      const isBeforeItems = event.kind === "reset" && initial;
+      const id = idBeforeItems === "" ? "id:" : `id: ${idBeforeItems}`;
+      const idLines = isBeforeItems ? `${id}\n${RETRY_LINE}` : idLine(event);
+      writer.raw(`event: ${event.kind}\n${idLines}data: `);
+      await writer.object(dataOf(event));
+      writer.raw("\n\n");
+    }
+    return await writer.finish();
+  }
+}
+
+function isRetryable(error: ServiceError): boolean {
+  return explain(error).retryAfterSeconds !== null;
+}
+
+function dataOf(event: WatchEvent): Record<string, unknown> {
+  switch (event.kind) {
+    case "put": {
+      const { value, contentType, revision, expiresMs } = event.item;
+      return { key: event.key, revision, contentType, expiresMs, value };
+    }
+    case "delete":
+      return { key: event.key, revision: event.at.revision };
+    case "closed":
+      return { code: event.error.code, detail: event.error.detail };
+    default:
+      return { revision: event.revision };
+  }
+}
+
+/** Empty for an event after which a watch cannot resume. */
+function idLine(event: WatchEvent): string {
+  if (event.kind === "closed") return "";
+  if (event.kind !== "put" && event.kind !== "delete") return `id: ${event.revision}\n`;
+  return event.at === undefined ? "" : `id: ${idText(event.at)}\n`;
+}
+
+function idText({ revision, position }: Cursor): string {
+  return position === Infinity ? `${revision}` : `${revision}.${position}`;
+}
+
+function watchRequest(
+  parameters: Parameters,
+  lastEventId: string | null,
+): Result<WatchRequest, HttpError> {
+  const prefix = bytesOf(parameters, "prefix");
+  if (!prefix.ok) return prefix;
+  const initial = flagOf(parameters, "initial");
+  if (!initial.ok) return initial;
+  const consistency = consistencyOf(parameters);
+  if (!consistency.ok) return consistency;
+  const after = lastEventId === null ? startOf(parameters) : resumed(lastEventId);
+  if (!after.ok) return after;
+  return ok({
+    prefix: prefix.value ?? EMPTY,
+    initial: initial.value,
+    after: after.value,
+    resumes: lastEventId !== null,
+    consistency: consistency.value,
+  });
+}
+
+/** `from` is the first revision whose changes are sent. */
+function startOf(parameters: Parameters): Result<Cursor | undefined, HttpError> {
+  const from = parameters.get("from");
+  if (from === undefined) return ok(undefined);
+  if (!REVISION.test(from)) return wrong(`from is ${quote(from)}; it must be a revision above 0.`);
+  return ok({ revision: Number(from) - 1, position: Infinity });
+}
+
+function resumed(lastEventId: string): Result<Cursor, HttpError> {
+  const parts = EVENT_ID.exec(lastEventId);
+  if (parts === null) return wrong("Last-Event-ID is not the id of a watch event.");
+  const [, revision, position] = parts;
+  return ok({
+    revision: Number(revision),
+    position: position === undefined ? Infinity : Number(position),
+  });
+}

@@ -1,0 +1,93 @@
+/**
+ * The HTTP API as a `fetch` function, without a connection, for programs that embed a node. The
+ * client library uses it like the real `fetch`.
+ */
+
+import { type Log, utf8 } from "../../base/mod.ts";
+import type { Service } from "../../service/mod.ts";
+import { HttpCounters } from "../http/counters.ts";
+import type { Response as Answer, ResponseStream } from "../http/response.ts";
+import { Router } from "../http/router.ts";
+import { routes } from "./routes.ts";
+
+export type InProcessFetch = (
+  input: string | URL | Request,
+  init?: RequestInit,
+) => Promise<Response>;
+
+export class InProcessHttp {
+  readonly #router: Router;
+  readonly #streams = new Set<ResponseStream>();
+  #closed = false;
+
+  constructor({ service, log }: { readonly service: Service; readonly log: Log }) {
+    this.#router = new Router({ routes, service, log, counters: new HttpCounters() });
+    service.outages.listen(() => {
+      if (service.isOut) this.#endStreams();
+    });
+  }
+
+  readonly fetch: InProcessFetch = async (input, init) => {
+    if (this.#closed) throw notListening();
+    const request = new Request(input, init);
+    const { method, headers, signal } = request;
+    // Not from a `URL`, which would change keys that contain "..".
+    const url = typeof input === "string" ? input : request.url;
+    const target = utf8(url.replace(/^\w+:\/\/[^/]*/, ""));
+    const body = new Uint8Array(await request.arrayBuffer());
+    signal.throwIfAborted();
+    const header = (name: string) => headers.get(name);
+    const answer = await this.#router.handle({ method, target, body, header });
+    return this.#responseTo(method, answer, signal);
+  };
+
+  /** Ends all watches and refuses new requests. */
+  close(): void {
+    this.#closed = true;
+    this.#endStreams();
+  }
+
+  #endStreams(): void {
+    for (const stream of this.#streams) stream.end();
+  }
+
+  #responseTo(method: string, answer: Answer, signal: AbortSignal): Response {
+    const { status, headers, body, stream } = answer;
+    if (method === "HEAD") {
+      stream?.end();
+      return new Response(null, { status, headers });
+    }
+    const content = stream === undefined ? contentOf(body) : this.#follow(stream, signal);
+    return new Response(content, { status, headers });
+  }
+
+  #follow(stream: ResponseStream, signal: AbortSignal): ReadableStream<Uint8Array> {
+    this.#streams.add(stream);
+    const end = (): void => {
+      this.#streams.delete(stream);
+      signal.removeEventListener("abort", end);
+      stream.end();
+    };
+    signal.addEventListener("abort", end);
+    return new ReadableStream<Uint8Array>({
+      async pull(controller): Promise<void> {
+        const bytes = await stream.next();
+        if (bytes !== null) return controller.enqueue(bytes.slice());
+        end();
+        controller.close();
+      },
+      cancel: end,
+    }, { highWaterMark: 0 });
+  }
+}
+
+/** Copies the bytes, because they may be part of the memory of the store. */
+function contentOf(body: Answer["body"]): BodyInit | null {
+  return typeof body === "string" ? body : body && body.slice() as BodyInit;
+}
+
+/** The error of Node's `fetch` for a refused connection. */
+function notListening(): TypeError {
+  const cause = Object.assign(new Error("the node has stopped"), { code: "ECONNREFUSED" });
+  return new TypeError("fetch failed", { cause });
+}

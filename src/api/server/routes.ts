@@ -1,0 +1,78 @@
+/** All routes, and the two that describe them. */
+
+import * as z from "zod";
+import { backupRoute } from "../rest/backup_route.ts";
+import { clusterRoutes } from "../rest/cluster_routes.ts";
+import { drainRoutes } from "../rest/drain_routes.ts";
+import { distkvRoutes } from "../distkv/routes.ts";
+import { dkvRoutes } from "../dkv/routes.ts";
+import { healthRoutes } from "../rest/health_routes.ts";
+import { keyRoutes } from "../rest/key_routes.ts";
+import { listRoute } from "../rest/list_route.ts";
+import { memberRoutes } from "../rest/member_routes.ts";
+import { openApiDocument } from "./openapi.ts";
+import { policyRoutes } from "../rest/policy_routes.ts";
+import { requestRoute } from "../rest/request_route.ts";
+import { jsonResponse, type Response, textResponse } from "../http/response.ts";
+import { json, type Route, success, TEXT } from "../http/route.ts";
+import { tokenRoutes } from "../rest/token_routes.ts";
+import { transactRoute } from "../rest/txn_route.ts";
+import { watchRoute } from "../rest/watch_route.ts";
+
+export const routes: readonly Route[] = [
+  ...keyRoutes,
+  listRoute,
+  transactRoute,
+  requestRoute,
+  watchRoute,
+  backupRoute,
+  ...clusterRoutes,
+  ...drainRoutes,
+  ...memberRoutes,
+  ...tokenRoutes,
+  ...policyRoutes,
+  ...healthRoutes,
+  {
+    method: "GET",
+    path: "/openapi.json",
+    id: "describeApi",
+    summary: "This API as an OpenAPI document",
+    description: "This document, in OpenAPI 3.1.",
+    permission: "public",
+    handle: describeApi,
+    responses: success("The document.", json(z.looseObject({ openapi: z.string() }))),
+    errors: [],
+  },
+  {
+    method: "GET",
+    path: "/",
+    id: "describe",
+    summary: "What this server is",
+    description: "The routes in a few lines of text.",
+    permission: "public",
+    handle: describe,
+    responses: success("The routes.", TEXT),
+    errors: [],
+  },
+  ...distkvRoutes,
+  ...dkvRoutes,
+];
+
+/** Made at the first request, because most nodes are never asked for it. */
+let document: Response | null = null;
+
+function describeApi(): Response {
+  document ??= jsonResponse(openApiDocument(routes));
+  return document;
+}
+
+function describe(): Response {
+  const lines = routes.map(({ method, path, summary }) =>
+    `  ${method.padEnd(6)} ${path.padEnd(24)}  ${summary}`
+  );
+  const others = "This port also serves gRPC, and databases for Deno.openKv at /deno/NAME.";
+  return textResponse(
+    200,
+    ["Keva, a distributed key-value store.", "", ...lines, "", others].join("\n"),
+  );
+}

@@ -1,0 +1,301 @@
+/** The HTTP server: accepts connections within limits, checks their deadlines, and shuts down. */
+
+import {
+  type Address,
+  AddressLimit,
+  type Clock,
+  type Connection,
+  Count,
+  type ListenAddress,
+  type Listener,
+  type Log,
+  type SharedAddresses,
+  sleep,
+} from "../../base/mod.ts";
+import type { Service } from "../../service/mod.ts";
+import { endpoints } from "./endpoints.ts";
+import { Http2Budget, type SharedBudget } from "../http/http2_budget.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import { BodyMemory } from "../http/body_memory.ts";
+import { ServerConnection } from "../http1/connection.ts";
+import type { Routing, ServerContext } from "../http/context.ts";
+import { HttpCounters, type TlsCounters } from "../http/counters.ts";
+import { Hosts } from "../http/hosts.ts";
+import { type HttpLimits, httpLimits } from "../http/limits.ts";
+import { closing, problemResponse } from "../http/response.ts";
+import { DateHeader } from "../http/date_header.ts";
+import { Router } from "../http/router.ts";
+
+/** A `Network`, or one that also counts the TLS connections that it refuses. */
+export type ClientNetwork = {
+  listen(
+    address: ListenAddress,
+    accept: (connection: Connection) => void,
+    counters: TlsCounters,
+  ): Promise<Listener>;
+};
+
+export type HttpOptions = {
+  readonly network: ClientNetwork;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly service: Service;
+  readonly address: Address;
+  readonly limits?: Partial<HttpLimits>;
+  /** Names that clients may use in `Host`, in addition to localhost and IP addresses. */
+  readonly hosts: readonly string[];
+  /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
+  readonly dated?: boolean;
+};
+
+export type HttpServer = {
+  /** Has the actual port if the requested one was 0. */
+  readonly address: Address;
+  readonly counters: HttpCounters;
+  /**
+   * Shuts down gracefully: refuses new connections, and closes the existing ones after their last
+   * response, or after a short grace period if they are idle. After `timeoutMs` it closes them all.
+   * Resolves when no connection is left.
+   */
+  drain(timeoutMs: number): Promise<void>;
+  /** Closes all connections immediately. */
+  close(): void;
+};
+
+/** The same for all threads of a server. */
+export type ConnectionSettings = {
+  readonly limits: HttpLimits;
+  readonly hosts: HttpOptions["hosts"];
+  readonly dated: HttpOptions["dated"];
+  /** Where threads count what the limits apply to. */
+  readonly shared?: {
+    readonly connections: SharedAddresses;
+    readonly refused: BigInt64Array;
+    readonly bodyBytes: BigInt64Array;
+    readonly busyThreads: BigInt64Array;
+    readonly http2: SharedBudget;
+  };
+};
+
+type ConnectionParts = Pick<HttpOptions, "network" | "clock" | "log"> & {
+  readonly address: ListenAddress;
+  readonly router: Routing;
+  readonly counters: HttpCounters;
+};
+
+/** The part of a server that runs in each thread with connections. */
+export type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
+  /** Whether the node serves no clients although it runs. Do not call it after `drain`. */
+  setOutage(isOut: boolean): void;
+};
+
+/**
+ * How often the deadlines of all connections are checked. Separate timers for each request would be
+ * more expensive. A timeout can take effect this much too late, but never too early.
+ */
+const SWEEP_INTERVAL_MS = 250;
+
+/**
+ * How long a graceful shutdown waits before it closes idle connections. A request that is on its
+ * way during the closing would get no response, and its client would not know whether it was
+ * executed.
+ */
+const DRAIN_GRACE_MS = 200;
+
+/** Rejects with a NetworkError if it cannot listen on `address`. */
+export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
+  const { log, service, hosts, dated } = options;
+  const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
+  const counters = new HttpCounters();
+  const router = new Router({ routes: endpoints, service, log, counters });
+  const server = await serveConnections({ limits, hosts, dated }, { ...options, router, counters });
+  const follow = () => server.setOutage(service.isOut);
+  follow();
+  const unfollow = service.outages.listen(follow);
+  return {
+    address: server.address,
+    counters,
+    drain: (timeoutMs) => {
+      unfollow();
+      return server.drain(timeoutMs);
+    },
+    close: () => {
+      unfollow();
+      server.close();
+    },
+  };
+}
+
+export async function serveConnections(
+  { limits, hosts, dated, shared }: ConnectionSettings,
+  { network, address, clock, log, router, counters }: ConnectionParts,
+): Promise<ConnectionServer> {
+  const context: ServerContext = {
+    clock,
+    date: dated ? new DateHeader(clock) : undefined,
+    log,
+    limits,
+    requests: { ...limits, hosts: new Hosts(hosts) },
+    memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
+    http2: new Http2Budget(limits.unsentBytesMax, shared?.http2),
+    router,
+    counters,
+    draining: false,
+  };
+  const connections = new Connections(context, shared);
+  const listener = await network.listen(
+    address,
+    (connection) => connections.accept(connection),
+    counters,
+  );
+  const sweep = clock.every(SWEEP_INTERVAL_MS, () => connections.expire(clock.now()));
+  const close = (): void => {
+    listener.close();
+    sweep.cancel();
+    connections.close();
+  };
+  return {
+    address: listener.address,
+    setOutage(isOut: boolean): void {
+      // Idle connections stay open: their next request is refused safely, while it would be lost if it
+      // were on its way when they are closed.
+      context.draining = isOut;
+      if (isOut) connections.endStreams();
+    },
+    async drain(timeoutMs: number): Promise<void> {
+      context.draining = true;
+      connections.refuse();
+      const deadline = clock.after(timeoutMs, close);
+      if (counters.open.value > 0) {
+        const graceMs = Math.min(DRAIN_GRACE_MS, timeoutMs);
+        await sleep(clock, graceMs);
+      }
+      listener.close();
+      await connections.drained();
+      deadline.cancel();
+      close();
+    },
+    close,
+  };
+}
+
+class Connections {
+  readonly #context: ServerContext;
+  readonly #admission: AddressLimit;
+  readonly #serving = new Set<ServerConnection>();
+  /** Refused connections whose response has not been sent yet. */
+  readonly #refused = new Set<ServerConnection>();
+  /** Their number in all threads. */
+  readonly #refusedCount: Count;
+  /** During a shutdown: the threads that may have requests, and whether this is one of them. */
+  readonly #busyThreads: Count;
+  #isBusy = false;
+  #isRefusing = false;
+  #whenEmpty: (() => void) | null = null;
+
+  constructor(context: ServerContext, shared: ConnectionSettings["shared"]) {
+    const { connectionsMax: max, connectionsPerAddressMax: perAddressMax } = context.limits;
+    this.#context = context;
+    this.#admission = new AddressLimit({ max, perAddressMax, shared: shared?.connections });
+    this.#refusedCount = new Count(shared?.refused);
+    this.#busyThreads = new Count(shared?.busyThreads);
+  }
+
+  get size(): number {
+    return this.#serving.size + this.#refused.size;
+  }
+
+  accept(connection: Connection): void {
+    const { host } = connection.remote;
+    const { counters, limits } = this.#context;
+    const reason = this.#isRefusing ? "stopping" : this.#admission.enter(host);
+    if (reason === null) {
+      counters.accepted.add(1);
+      const served = new ServerConnection(connection, this.#context);
+      this.#track(this.#serving, served, served.run(), () => this.#admission.leave(host));
+      return;
+    }
+    counters.refused.add(1);
+    if (this.#refusedCount.value >= limits.refusedConnectionsMax) return connection.close();
+    this.#refusedCount.add(1);
+    const refused = new ServerConnection(connection, this.#context);
+    const ended = refused.dismiss(closing(problemResponse(refusalOf(reason, limits))));
+    this.#track(this.#refused, refused, ended, () => this.#refusedCount.add(-1));
+  }
+
+  expire(nowMs: number): void {
+    for (const connection of this.#serving) connection.expire(nowMs);
+    for (const connection of this.#refused) connection.expire(nowMs);
+    this.#context.http2.enforce();
+    if (this.#whenEmpty !== null) this.#closeIdle();
+  }
+
+  /** From now on, new connections get a refusal. */
+  refuse(): void {
+    this.#isRefusing = true;
+    this.#setBusy(true);
+    this.endStreams();
+  }
+
+  /** Ends all watches, so that their clients continue them on another node. */
+  endStreams(): void {
+    for (const connection of this.#serving) connection.endStream();
+  }
+
+  /** Resolves when the last connection is gone. */
+  drained(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#whenEmpty = resolve;
+      this.#closeIdle();
+    });
+  }
+
+  close(): void {
+    this.#isRefusing = this.#context.draining = true;
+    for (const connection of this.#serving) connection.close();
+    for (const connection of this.#refused) connection.close();
+    // Some handlers may still be running, but nobody will read their responses.
+    this.#serving.clear();
+    this.#refused.clear();
+    this.#whenEmpty?.();
+  }
+
+  #track(
+    set: Set<ServerConnection>,
+    connection: ServerConnection,
+    ended: Promise<void>,
+    after: () => void,
+  ): void {
+    const { counters } = this.#context;
+    set.add(connection);
+    counters.open.add(1);
+    // A rejection is a failed assertion. It is not handled, so that it ends the process.
+    void ended.finally(() => {
+      set.delete(connection);
+      counters.open.add(-1);
+      after();
+      if (this.#whenEmpty !== null) this.#closeIdle();
+    });
+  }
+
+  /** Idle connections stay open while others are busy, because they may still send a request. */
+  #closeIdle(): void {
+    const all = [...this.#serving];
+    this.#setBusy(all.some((connection) => !connection.idle));
+    if (this.#busyThreads.value === 0) all.forEach((connection) => connection.close());
+    if (this.size === 0) this.#whenEmpty?.();
+  }
+
+  #setBusy(isBusy: boolean): void {
+    this.#busyThreads.add(Number(isBusy) - Number(this.#isBusy));
+    this.#isBusy = isBusy;
+  }
+}
+
+function refusalOf(reason: "stopping" | "total" | "address", limits: HttpLimits): HttpError {
+  if (reason === "stopping") return refusal("stopping", "The node is shutting down.");
+  const all = reason === "total"
+    ? `${limits.connectionsMax} connections`
+    : `${limits.connectionsPerAddressMax} connections that one address may have`;
+  return refusal("tooManyConnections", `All ${all} are in use.`);
+}

@@ -1,0 +1,188 @@
+/**
+ * `keva backup`: all data of the cluster in one file, and what such a file contains.
+ */
+
+import { Command } from "@commander-js/extra-typings";
+import { backupName, type LoadedBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
+import { OutputError, printableText } from "../../base/mod.ts";
+import type { BackupStream, KevaClient } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { usageError } from "../error.ts";
+import { Interruption } from "../io/interruption.ts";
+import { formatItem } from "../io/item_line.ts";
+import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
+import { backupTitle, loadStored, placeFor, saveStored } from "../setup/stored_backup.ts";
+
+const EPILOGUE = `
+A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
+were acknowledged before. It takes the permission admin. In a directory, the file is named after cluster,
+revision and time. It is there only once it was read back and checked, and replaces no other.
+
+s3://BUCKET/PREFIX is a directory in an S3-compatible store. Endpoint, region and credentials come from
+[backup] in keva.toml, else from AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY, else from the profile AWS_PROFILE in ~/.aws.
+
+Values are in the file as they are, so only its owner may read it. "keva restore" makes a new cluster
+from it.
+
+Examples:
+  keva backup /backup
+  keva backup shop.snap
+  keva backup s3://backups/shop
+  keva backup - | ssh store "cat > shop.snap"
+  keva backup verify shop.snap
+  keva backup print shop.snap app/ | keva import`;
+
+const VERIFY_EPILOGUE = `
+Does what a node does when it starts from the file: runs all checks, loads all data, and compares the
+digest. The exit code is 1 when the file cannot be restored.
+
+Examples:
+  keva backup verify shop.snap
+  ssh store "cat shop.snap.gz" | keva backup verify -`;
+
+const PRINT_EPILOGUE = `
+The lines are those of "keva export", so "keva import" stores them. Nothing is printed before the whole
+file is verified.
+
+Examples:
+  keva backup print shop.snap
+  keva backup print shop.snap app/ | keva import`;
+
+const FILE_ARGUMENT = "the backup, also with gzip; - for standard input";
+const PRINTED_CHARACTERS = 64 * 1024;
+
+export function backupCommand(context: Context) {
+  const backup = clientCommand("backup")
+    .summary("save all data of the cluster in a file")
+    .description("Saves all data of the cluster in a file, or writes it to standard output (-).")
+    .argument(
+      "[target]",
+      `a directory, a new file that ends in ${SUFFIX}, or -; s3://… for a store`,
+    )
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (target, options) => {
+      if (target === undefined) {
+        throw usageError(
+          `say where to: a directory, a file that ends in ${SUFFIX}, or - for standard output`,
+        );
+      }
+      const keva = await connect(context, options);
+      // A node may be on the same machine, and its clients wait for answers.
+      context.lowerPriority();
+      const interruption = new Interruption(context);
+      const { signal } = interruption;
+      if (target === "-") {
+        await interruption.during("the output is incomplete", () => print(context, keva, signal));
+      } else {
+        const saving = { target, signal };
+        await interruption.during("nothing was written", () => save(context, keva, saving));
+      }
+    });
+  backup.addCommand(verifyCommand(context));
+  backup.addCommand(printCommand(context));
+  return backup;
+}
+
+function verifyCommand(context: Context) {
+  return new Command("verify")
+    .summary("check that a backup can be restored")
+    .description("Checks that a backup can be restored, by loading it.")
+    .argument("<file>", FILE_ARGUMENT)
+    .addHelpText("after", VERIFY_EPILOGUE)
+    .action(async (path) => {
+      const loaded = await loadStored(context, { argument: path });
+      context.stdout.write(
+        `${printableText(backupTitle(path))} can be restored: ${contentOf(loaded)}\n`,
+      );
+    });
+}
+
+function printCommand(context: Context) {
+  return new Command("print")
+    .summary("write items of a backup as lines of JSON")
+    .description("Writes the items of a backup whose keys begin with PREFIX as lines of JSON.")
+    .argument("<file>", FILE_ARGUMENT)
+    .argument("[prefix]", "what the keys begin with; all keys without it", "")
+    .addOption(keyBase64Option("PREFIX"))
+    .addOption(keyHexOption("PREFIX"))
+    .addHelpText("after", PRINT_EPILOGUE)
+    .action(async (path, text, options) => {
+      const prefix = parsePrefix(text, options);
+      const { state } = await loadStored(context, { argument: path });
+      let lines = "";
+      let isFirst = true;
+      for (const [key, { expiresMs, ...item }] of state.view().items(prefix)) {
+        lines += formatItem({ key, ...item, ...expiresMs !== undefined && { expiresMs } }, isFirst);
+        isFirst = false;
+        if (lines.length < PRINTED_CHARACTERS) continue;
+        await context.stdout.send(lines);
+        lines = "";
+      }
+      await context.stdout.send(lines);
+    });
+}
+
+function contentOf({ state, sizeBytes }: LoadedBackup): string {
+  return `${countOf(state.size)} as of revision ${state.applied}, ${
+    sizeText(sizeBytes)
+  }, digest ${state.digest()}`;
+}
+
+async function print(context: Context, keva: KevaClient, signal: AbortSignal): Promise<void> {
+  const { stdout, stderr } = context;
+  if (stdout.isTerminal) throw usageError("a backup is no text; send it to a file or a program");
+  const backup = await keva.backup({ signal });
+  for await (const chunk of received(context, backup)) {
+    stdout.write(chunk);
+    if (stdout.closed) throw OutputError.unread();
+  }
+  stderr.write(
+    `wrote a backup as of revision ${backup.revision}; check it where it is stored: ` +
+      "keva backup verify FILE\n",
+  );
+}
+
+type Target = { readonly target: string; readonly signal: AbortSignal };
+
+async function save(context: Context, keva: KevaClient, { target, signal }: Target): Promise<void> {
+  const { store, name: given } = await placeFor(context, target, signal);
+  const atMs = context.ports.clock.wallTime();
+  const backup = await keva.backup({ signal });
+  const { cluster, clusterId: id, revision } = backup;
+  const name = given || backupName({ cluster, id, revision, atMs });
+  const chunks = received(context, backup);
+  const { size, digest, sizeBytes } = await saveStored(context, { store, name, chunks, signal });
+  const time = utcTime(atMs);
+  context.stdout.write(
+    `Wrote ${printableText(pathIn(store, name))} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
+      `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
+      `The file was read back and checked; the digest of its data is ${digest}.\n`,
+  );
+}
+
+async function* received(
+  context: Context,
+  { chunks }: BackupStream,
+): AsyncGenerator<Uint8Array, void, void> {
+  const counter = new Counter(context, { verb: "received" });
+  try {
+    for await (const chunk of chunks) {
+      counter.addBytes(chunk.length);
+      yield chunk;
+    }
+  } finally {
+    counter.clear();
+  }
+}
+
+/** As in `20:17:53`. `Intl` would take 30 ms to load. */
+function utcTime(atMs: number): string {
+  const seconds = Math.floor(atMs / 1000);
+  const parts = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60];
+  return parts.map((part) => String(Math.floor(part)).padStart(2, "0")).join(":");
+}

@@ -1,0 +1,168 @@
+/** `keva check-config`: checks a configuration and shows where each value comes from. */
+
+import { Command } from "@commander-js/extra-typings";
+import { readPolicyFiles, type SourcedRule } from "../../access/mod.ts";
+import { checkStore } from "../../backup/mod.ts";
+import type { Expiry } from "../../base/mod.ts";
+import {
+  clientHosts,
+  type Config,
+  type LoadedConfig,
+  originText,
+  settings,
+  trustWarnings,
+} from "../../config/mod.ts";
+import {
+  chooseNode,
+  type ConfigChoice,
+  configPath,
+  givenIdentity,
+  joinedConfig,
+  type NodeChoice,
+  reachable,
+  readConfig,
+} from "../setup/config_file.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { checkNodeKeys } from "../setup/node_keys.ts";
+import {
+  configFileOption,
+  nodeIdentityOption,
+  setOption,
+  workingDirectoryOption,
+} from "../io/options.ts";
+import { storeAt } from "../setup/stored_backup.ts";
+import { readCredentials } from "../setup/tls_files.ts";
+import { table } from "../io/table.ts";
+
+const EPILOGUE = `
+The exit code is 0 if a node could start with this configuration, and 1 otherwise. Keys,
+certificates and policy files are checked as by "keva serve", and so is write access to the directory
+for backups, but nothing is left there. The node is the one named by --node-identity,
+$KEVA_NODE_IDENTITY or the host name. If there is none, only the settings of the whole cluster are
+checked.
+
+Examples:
+  keva check-config
+  keva check-config --config-file /etc/keva.toml --node-identity host2`;
+
+export function checkConfigCommand(context: Context) {
+  return new Command("check-config")
+    .summary("check a configuration and show where each value comes from")
+    .description("Checks a configuration and prints the value of every setting with its source.")
+    .addOption(configFileOption())
+    .addOption(nodeIdentityOption())
+    .addOption(workingDirectoryOption())
+    .addOption(setOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (given) => {
+      const options = { ...given, ...joinedConfig(context, given) };
+      const loaded = readConfig(context, options);
+      const node = hasNode(context, loaded, options)
+        ? await checkNode(context, chooseNode(context, loaded, options))
+        : { text: "", warnings: [] };
+      const warnings = [...loaded.warnings, ...node.warnings];
+      for (const warning of warnings) context.stderr.write(`keva: warning: ${warning}\n`);
+      const { length } = loaded.config.nodes;
+      context.stdout.write(
+        `${configPath(context, options)} is valid: ${length} ${
+          length === 1 ? "node" : "nodes"
+        }.\n` +
+          `\n${nodeTable(loaded)}\n${settingTable(loaded)}${node.text}`,
+      );
+    });
+}
+
+/** Whether to check a node: always if one was named, even if it does not exist. */
+function hasNode(
+  context: Context,
+  { config }: LoadedConfig,
+  choice: ConfigChoice & NodeChoice,
+): boolean {
+  return givenIdentity(context, choice) !== undefined ||
+    config.nodes.some(({ identity }) => identity === context.hostname());
+}
+
+/** Checks the files and names of one node. Throws {@link CommandError}. */
+async function checkNode(
+  context: Context,
+  chosen: Config,
+): Promise<{ readonly text: string; readonly warnings: readonly string[] }> {
+  const aboutFiles: string[] = [];
+  const warn = (warning: string) => void aboutFiles.push(warning);
+  const tls = chosen.tls && readCredentials(context, chosen.tls, warn);
+  const keys = checkNodeKeys(context, chosen, warn);
+  const rules = policyRules(context, chosen);
+  const backups = await backupText(context, chosen);
+  const { config, warnings } = await reachable(context, chosen);
+  const faults = tls === undefined ? [] : await certificateWarnings(context, config, tls);
+  const facts = [
+    `${config.self.identity} would keep its data in ${config.workingDirectory}`,
+    ...keys,
+    ...tls === undefined ? [] : [expiryText(context, tls.expiry)],
+    ...rules.length === 0 ? [] : [`its policy files have ${rules.length} rules`],
+    ...backups,
+    ...trustWarnings(config),
+  ];
+  return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings, ...faults] };
+}
+
+/** Throws {@link CommandError} if the place for backups cannot be used. */
+async function backupText(context: Context, { backup }: Config): Promise<string[]> {
+  if (backup?.to === undefined) return [];
+  const store = await storeAt(context, backup.to, backup);
+  const checked = await checkStore(store);
+  if (!checked.ok) throw new CommandError(`backup.to: ${checked.error}`);
+  return [`one node at a time would store backups in ${store.location}`];
+}
+
+async function certificateWarnings(
+  { ports: { clock, tlsNetwork } }: Context,
+  config: Config,
+  { credentials, expiry }: ReturnType<typeof readCredentials>,
+): Promise<string[]> {
+  const use = { hosts: clientHosts(config), nowMs: clock.wallTime() };
+  const faults = await tlsNetwork.faults?.(credentials.certificate, use) ?? [];
+  if (expiry.atMs <= use.nowMs) {
+    faults.push(`the certificate expired on ${expiry.text}; replace it`);
+  }
+  return faults.map((fault) => `clients may refuse ${config.tls?.certificate}: ${fault}`);
+}
+
+function expiryText({ ports: { clock } }: Context, { atMs, text }: Expiry): string {
+  return atMs > clock.wallTime()
+    ? `its certificate is valid until ${text}`
+    : `its certificate expired on ${text}, so clients refuse it`;
+}
+
+/** Throws {@link CommandError}. */
+function policyRules({ ports: { disk } }: Context, { access }: Config): readonly SourcedRule[] {
+  const rules = readPolicyFiles(disk, access.policy);
+  if (rules.ok) return rules.value;
+  throw new CommandError(rules.error);
+}
+
+function nodeTable({ config, origin }: LoadedConfig): string {
+  const rows = config.nodes.map((node, position) => [
+    node.identity,
+    node.address,
+    String(node.peerPort),
+    String(node.userPort),
+    String(node.electionTimeoutMs / 1000),
+    originText(origin(["node", position])),
+  ]);
+  return table([["NODE", "ADDRESS", "KEVA_PORT", "USER_PORT", "WAIT_TIME", "FROM"], ...rows]);
+}
+
+function settingTable(loaded: LoadedConfig): string {
+  const rows = settings().map(({ name, path, defaultValue }) => [
+    name,
+    shown(loaded.value(path) ?? defaultValue),
+    originText(loaded.origin(path)),
+  ]);
+  return table([["SETTING", "VALUE", "FROM"], ...rows]);
+}
+
+function shown(value: unknown): string {
+  return Array.isArray(value) ? `[${value.join(", ")}]` : String(value);
+}

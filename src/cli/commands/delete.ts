@@ -1,0 +1,102 @@
+/** `keva delete`: removes one key, or all keys with a prefix. */
+
+import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { countOf } from "../io/counter.ts";
+import { CommandError, explainError, usageError } from "../error.ts";
+import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
+import {
+  clientCommand,
+  idempotencyKeyOption,
+  jsonOption,
+  revisionOption,
+  timeoutOption,
+  writeOptions,
+} from "../io/options.ts";
+
+const EPILOGUE = `
+Deleting a key that does not exist succeeds. With --prefix, up to about 10,000 items are removed
+in one transaction, and more of them in several.
+
+Examples:
+  keva delete greeting
+  keva delete greeting --if-revision 42
+  keva delete --prefix users/
+  keva delete --prefix '' --all`;
+
+/** Fewer than the limit of a transaction, because other clients may add keys to the range. */
+const PART_ITEMS = 4_000;
+
+export function deleteCommand(context: Context) {
+  return clientCommand("delete")
+    .summary("remove a key and its value")
+    .description("Removes a key and waits until a majority of the nodes has stored this on disk.")
+    .argument("<key>", "the key")
+    .addOption(revisionOption().conflicts("prefix"))
+    .addOption(idempotencyKeyOption().conflicts("prefix"))
+    .option("--prefix", "remove all keys that begin with KEY")
+    .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
+    .addOption(jsonOption("print the revision and whether the key existed as JSON"))
+    .addOption(keyBase64Option())
+    .addOption(keyHexOption())
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (text, options) => {
+      if (options.prefix) {
+        const prefix = parsePrefix(text, options);
+        if (prefix.length === 0 && !options.all) {
+          throw usageError("every key begins with an empty prefix; add --all to remove every item");
+        }
+        const client = await connect(context, options);
+        const deleted = await deleteAll(client, prefix);
+        return context.stdout.write(
+          options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${countOf(deleted)}\n`,
+        );
+      }
+      if (options.all) throw usageError("--all needs --prefix and an empty key");
+      const key = parseKey(text, options);
+      const client = await connect(context, options);
+      const answer = await client.delete(key, writeOptions(options));
+      const words = answer.existed ? "deleted" : "there was nothing to delete";
+      context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
+    });
+}
+
+/** In one transaction, or in several if the items exceed its limits. */
+async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> {
+  try {
+    return await deleteRange(keva, { prefix });
+  } catch (error) {
+    if (!(error instanceof KevaError) || error.code !== "stepFailed") throw error;
+  }
+  for (let deleted = 0;;) {
+    try {
+      const end = await endOfPart(keva, prefix);
+      deleted += await deleteRange(keva, { prefix, ...end && { end } });
+      if (end === null) return deleted;
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      const { text } = explainError(error, false);
+      throw new CommandError(`${text}\ndeleted ${countOf(deleted)} before that; run it again`);
+    }
+  }
+}
+
+/** The key after the next part. Null if the rest fits into one part. */
+async function endOfPart(keva: KevaClient, prefix: Uint8Array): Promise<Uint8Array | null> {
+  let count = 0;
+  for await (const { key } of keva.list({ prefix, limit: PART_ITEMS + 1 })) {
+    if (++count > PART_ITEMS) return key;
+  }
+  return null;
+}
+
+async function deleteRange(
+  keva: KevaClient,
+  range: { readonly prefix: Uint8Array; readonly end?: Uint8Array },
+): Promise<number> {
+  const { results } = await keva.txn({ then: [{ op: "delete-range", ...range }] });
+  const [result] = results;
+  return result?.kind === "deleted" ? result.count : 0;
+}

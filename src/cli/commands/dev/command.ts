@@ -1,0 +1,111 @@
+/** `keva dev`: runs a whole cluster on this machine, each node as a child process. */
+
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { NetworkError } from "../../../base/mod.ts";
+import type { NodeConfig } from "../../../config/mod.ts";
+import type { Context } from "../../context.ts";
+import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../setup/dev_config.ts";
+import { CommandError } from "../../error.ts";
+import { wholeNumber } from "../../io/options.ts";
+import { Experiments } from "./experiments.ts";
+import { giveOrder, type Order, takeOrders } from "./orders.ts";
+import { DevRun } from "./run.ts";
+
+const EPILOGUE = `
+The logs of all nodes are printed, each line with the name of its node. Ctrl-C stops all nodes.
+Their data stays, and the next run uses it. The commands act on a cluster that runs in another
+terminal, with the same --data.
+
+Examples:
+  keva dev
+  keva dev --nodes 5 --port 4801 --data /tmp/five
+  keva dev add && keva dev kill host1 && keva status`;
+
+const NODE_ORDERS = [
+  ["remove", "remove a node from the cluster"],
+  ["kill", "end the process of a node, as kill -9 does"],
+  ["start", "start a node that has ended"],
+] as const;
+
+/** The highest first port with which the ports of five nodes are still valid. */
+const PORT_MAX = 65_535 - 20;
+
+export function devCommand(context: Context) {
+  const command = new Command("dev")
+    .summary("run a whole cluster on this machine, to try Keva")
+    .description("Runs a cluster of 1, 3 or 5 nodes that only this machine can reach.")
+    .option("-n, --nodes <number>", "the number of nodes: 1, 3 or 5 (default: 3)", nodeNumber)
+    .option("-d, --data <path>", "the directory for the data of the nodes", DEV_DATA)
+    .option(
+      "-p, --port <port>",
+      "the port of the first node for clients; each further node has the next one. The port for " +
+        "other nodes is ten higher (default: 3801)",
+      firstPort,
+    )
+    .addHelpText("after", EPILOGUE)
+    .action((options) => dev(context, options));
+  const give = async (order: Order) =>
+    context.stdout.write(`${await giveOrder(context, command.opts().data, order)}\n`);
+  const subcommand = (name: string, summary: string, example: string) =>
+    command.command(name).summary(summary).description(`In a running "keva dev": ${summary}.`)
+      .addHelpText("after", `\nExample:\n  keva dev ${name} ${example}`.trimEnd());
+  subcommand("add", "let a new node join", "--spare")
+    .option("--spare", "it does not vote")
+    .action(({ spare = false }) => give({ kind: "add", isSpare: spare }));
+  for (const [kind, summary] of NODE_ORDERS) {
+    subcommand(kind, summary, "host2")
+      .argument("<node>", "its name")
+      .action((node) => give({ kind, node }));
+  }
+  subcommand("cut", "cut the links of a node", "host1 host2")
+    .argument("<node>", "its name")
+    .argument("[others...]", "the other ends of the links (default: all nodes)")
+    .action((node, others) => give({ kind: "cut", node, others }));
+  subcommand("heal", "restore all links", "").action(() => give({ kind: "heal" }));
+  return command;
+}
+
+async function dev(context: Context, options: DevOptions): Promise<void> {
+  // From here on, output does not block, so a paused terminal cannot stop the nodes.
+  context.openLog({ level: "info", format: "text" });
+  const cluster = await prepareDevCluster(context, options);
+  await checkPorts(context, devNodes(context, cluster));
+  const run = new DevRun(context, cluster);
+  const experiments = new Experiments(context, cluster, run);
+  const orders = takeOrders(context, cluster.data, (order) => experiments.carryOut(order));
+  experiments.heal();
+  await run.run().finally(() => orders.cancel());
+}
+
+/** Checks the ports first, because the logs of three nodes would hide the reason. */
+async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promise<void> {
+  for (const { address, userPort, peerPort } of nodes) {
+    for (const port of [userPort, peerPort]) {
+      try {
+        const listener = await context.ports.network.listen(
+          { host: address, port },
+          (connection) => connection.close(),
+        );
+        listener.close();
+      } catch (error) {
+        if (!(error instanceof NetworkError)) throw error;
+        const why = error.code === "inUse" ? "is in use" : `cannot be used: ${error.reason}`;
+        throw new CommandError(
+          `port ${port} ${why}; stop what uses it (another keva dev?) or choose others with --port`,
+        );
+      }
+    }
+  }
+}
+
+function nodeNumber(text: string): number {
+  if (/^[135]$/.test(text)) return Number(text);
+  throw new InvalidArgumentError("It must be 1, 3 or 5.");
+}
+
+function firstPort(text: string): number {
+  const complaint = `It must be a port number from 1 to ${PORT_MAX}.`;
+  const port = wholeNumber(complaint)(text);
+  if (port >= 1 && port <= PORT_MAX) return port;
+  throw new InvalidArgumentError(complaint);
+}

@@ -1,0 +1,141 @@
+/** What the orders for a running `keva dev` do. */
+
+import { hostAndPort, listText, locationText, sleep } from "../../../base/mod.ts";
+import { KevaClient } from "../../../client/mod.ts";
+import { isKeyed } from "../../../config/mod.ts";
+import type { Context } from "../../context.ts";
+import { CommandError } from "../../error.ts";
+import { removalText } from "../member.ts";
+import { readTextFile, writeTextFile } from "../../io/text_file.ts";
+import { toleranceText } from "../../reports/tolerance.ts";
+import {
+  type DevCluster,
+  type DevNode,
+  devNodes,
+  markRemoved,
+  nextDevNode,
+} from "../../setup/dev_config.ts";
+import type { Order } from "./orders.ts";
+import type { DevRun } from "./run.ts";
+
+const TIMEOUT_MS = 30_000;
+const POLL_MS = 100;
+
+export class Experiments {
+  readonly #context: Context;
+  readonly #cluster: DevCluster;
+  readonly #run: DevRun;
+  #isAdding = false;
+
+  constructor(context: Context, cluster: DevCluster, run: DevRun) {
+    this.#context = context;
+    this.#cluster = cluster;
+    this.#run = run;
+  }
+
+  /** Returns what was done. Throws if it cannot be done. */
+  async carryOut(order: Order): Promise<string> {
+    switch (order.kind) {
+      case "add":
+        if (this.#isAdding) throw new CommandError("another node is still being added");
+        this.#isAdding = true;
+        return await this.#add(order.isSpare).finally(() => this.#isAdding = false);
+      case "remove": {
+        const node = this.#node(order.node);
+        const text = removalText(await this.#client(node).removeMember(node.identity));
+        await markRemoved(this.#context, node);
+        return text;
+      }
+      case "kill":
+        await this.#run.kill(this.#node(order.node));
+        return `${order.node} is killed; "keva dev start ${order.node}" starts it again.`;
+      case "start":
+        this.#run.start(this.#node(order.node));
+        return `${order.node} is started.`;
+      case "cut":
+        return await this.#cut(this.#node(order.node), order.others);
+      case "heal":
+        this.heal();
+        return "All links work.";
+    }
+  }
+
+  heal(): void {
+    for (const { cutsFile } of this.#nodes) this.#context.ports.disk.remove(cutsFile);
+  }
+
+  async #add(isSpare: boolean): Promise<string> {
+    const { spawn, ports: { clock } } = this.#context;
+    const { name, directory, location } = nextDevNode(this.#context, this.#cluster);
+    const client = this.#client();
+    const { invitation } = await client.inviteMember(name);
+    const file = `${directory}/invitation`;
+    await writeTextFile(this.#context, file, invitation);
+    const args = ["join", "--no-serve", "-f", file, "-w", directory];
+    args.push("--listen", locationText(location), ...isSpare ? ["--spare"] : []);
+    let lastLine = "";
+    const { code } = await spawn({ args, line: (line) => lastLine = line }).done;
+    this.#context.ports.disk.remove(file);
+    if (code !== 0) throw new CommandError(lastLine.replace(/^keva: /, ""));
+    this.#run.start(this.#node(name));
+    const url = `http://${hostAndPort(location.host, location.userPort)}`;
+    for (const giveUpAt = clock.now() + TIMEOUT_MS; clock.now() < giveUpAt;) {
+      const { members } = await client.status();
+      const { role, status } = members.find(({ id }) => id === name) ?? {};
+      if (role !== "joining" && typeof status?.leader === "string") {
+        const voters = members.filter(({ isVoter }) => isVoter).length;
+        return `${name} is a ${role} and serves ${url}. ${toleranceText(voters)}`;
+      }
+      await sleep(clock, POLL_MS);
+    }
+    return `${name} is still joining, and will serve ${url}.`;
+  }
+
+  async #cut(node: DevNode, names: readonly string[]): Promise<string> {
+    if (isKeyed(this.#cluster.config)) throw new CommandError("links with keys cannot be cut");
+    const named = names.length === 0 ? this.#nodes : names.map((name) => this.#node(name));
+    const others = named.filter(({ identity }) => identity !== node.identity);
+    if (others.length === 0) throw new CommandError("a link needs two different nodes");
+    for (const other of others) {
+      await this.#block(node, other);
+      await this.#block(other, node);
+    }
+    const text = listText(others.map(({ identity }) => identity));
+    return `${node.identity} is cut off from ${text}; "keva dev heal" ends that.`;
+  }
+
+  #block({ cutsFile }: DevNode, { peerPort }: DevNode): Promise<void> {
+    const before = readTextFile(this.#context, cutsFile) ?? "";
+    return writeTextFile(this.#context, cutsFile, `${before} ${peerPort}`);
+  }
+
+  /** For one node that runs, and if possible is not cut off, with its operator token. */
+  #client(avoided?: DevNode): KevaClient {
+    const cuts = ({ identity, cutsFile }: DevNode) =>
+      identity === avoided?.identity
+        ? Infinity
+        : readTextFile(this.#context, cutsFile)?.length ?? 0;
+    const [node] = this.#nodes.filter((one) => this.#run.isRunning(one))
+      .sort((a, b) => cuts(a) - cuts(b));
+    if (node === undefined) throw new CommandError('no node runs; see "keva dev start"');
+    const token = readTextFile(this.#context, `${node.directory}/operator.token`)?.trim();
+    return new KevaClient({
+      endpoints: [hostAndPort(node.address, node.userPort)],
+      timeoutMs: TIMEOUT_MS,
+      discover: false,
+      fetch: this.#context.fetch,
+      ...token !== undefined && { token },
+    });
+  }
+
+  #node(name: string): DevNode {
+    const node = this.#nodes.find(({ identity }) => identity === name);
+    if (node !== undefined) return node;
+    const names = listText(this.#nodes.map(({ identity }) => identity));
+    throw new CommandError(`there is no node ${name}, only ${names}`);
+  }
+
+  get #nodes(): DevNode[] {
+    return devNodes(this.#context, this.#cluster);
+  }
+}

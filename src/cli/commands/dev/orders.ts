@@ -1,0 +1,90 @@
+/**
+ * How commands such as `keva dev kill` reach the running `keva dev`: as files in its data directory.
+ * So only those who may change the data can give orders, and no further port is needed.
+ */
+
+import { hex, sleep, type Timer } from "../../../base/mod.ts";
+import type { Context } from "../../context.ts";
+import { CommandError, explainError } from "../../error.ts";
+import { readTextFile, writeTextFile } from "../../io/text_file.ts";
+
+export type Order =
+  | { readonly kind: "add"; readonly isSpare: boolean }
+  | { readonly kind: "remove" | "kill" | "start"; readonly node: string }
+  | { readonly kind: "cut"; readonly node: string; readonly others: readonly string[] }
+  | { readonly kind: "heal" };
+
+type Answer = { readonly isDone: boolean; readonly text: string };
+
+const POLL_MS = 100;
+const ORDER = ".order";
+
+/** Returns what was done. Throws {@link CommandError}. */
+export async function giveOrder(context: Context, data: string, order: Order): Promise<string> {
+  const { disk, clock, random } = context.ports;
+  const path = `${folderOf(data)}/${hex(random.bytes(8))}`;
+  assertRunning(context, data);
+  await writeTextFile(context, path + ORDER, JSON.stringify(order));
+  while (true) {
+    await sleep(clock, POLL_MS);
+    const written = readTextFile(context, path);
+    if (written === undefined) {
+      assertRunning(context, data);
+      continue;
+    }
+    disk.remove(path);
+    const { isDone, text } = JSON.parse(written) as Answer;
+    if (isDone) return text;
+    throw new CommandError(text);
+  }
+}
+
+/** Carries out orders until the result is cancelled. */
+export function takeOrders(
+  context: Context,
+  data: string,
+  carryOut: (order: Order) => Promise<string>,
+): Timer {
+  const { disk, clock } = context.ports;
+  const folder = folderOf(data);
+  const lock = disk.lock(lockPath(data));
+  if (!lock.ok) throw new CommandError(`another keva dev uses ${data}; choose one with --data`);
+  for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`); // for an earlier run
+  const serve = async (path: string) => {
+    const order = JSON.parse(readTextFile(context, path + ORDER) ?? "");
+    disk.remove(path + ORDER);
+    const answer: Answer = await carryOut(order).then(
+      (text) => ({ isDone: true, text }),
+      (error) => ({ isDone: false, text: explainError(error, false).text }),
+    );
+    await writeTextFile(context, path, JSON.stringify(answer));
+  };
+  const timer = clock.every(POLL_MS, () => {
+    for (const name of disk.list(folder)) {
+      if (name.endsWith(ORDER)) void serve(`${folder}/${name.slice(0, -ORDER.length)}`);
+    }
+  });
+  return {
+    cancel() {
+      timer.cancel();
+      lock.value.release();
+    },
+  };
+}
+
+function assertRunning({ ports: { disk } }: Context, data: string): void {
+  const lock = disk.exists(lockPath(data)) ? disk.lock(lockPath(data)) : undefined;
+  if (lock?.ok === false) return;
+  lock?.value.release();
+  throw new CommandError(
+    `no "keva dev" runs with its data in ${data}; start it in another terminal, or use --data`,
+  );
+}
+
+function folderOf(data: string): string {
+  return `${data}/orders`;
+}
+
+function lockPath(data: string): string {
+  return `${data}/LOCK`;
+}

@@ -1,0 +1,188 @@
+/** The processes of the nodes of `keva dev`. */
+
+import { hostAndPort, printableText, sleep } from "../../../base/mod.ts";
+import { KevaClient, KevaError } from "../../../client/mod.ts";
+import type { Child, Context } from "../../context.ts";
+import { CommandError, EXIT_FAILED } from "../../error.ts";
+import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../setup/dev_config.ts";
+
+const READY_TIMEOUT_MS = 30_000;
+const READY_POLL_MS = 50;
+const STOP_TIMEOUT_MS = 4_800;
+const COLOURS = [36, 35, 33, 32, 34];
+
+export class DevRun {
+  readonly #context: Context;
+  readonly #cluster: DevCluster;
+  /** Nodes that were killed by an order, and may be started by another. */
+  readonly #killed = new Set<string>();
+  readonly #children = new Map<string, Child>();
+  readonly #lastLines = new Map<string, string>();
+  readonly #over = Promise.withResolvers<void>();
+  readonly #giveUp = new AbortController();
+  #stopping = false;
+  #failure: string | null = null;
+
+  constructor(context: Context, cluster: DevCluster) {
+    this.#context = context;
+    this.#cluster = cluster;
+  }
+
+  /** Resolves when all nodes have ended. */
+  async run(): Promise<void> {
+    const signals = (["SIGINT", "SIGTERM"] as const).map((name) =>
+      this.#context.onSignal(name, () => this.#stopping ? this.#killAll() : this.#stop())
+    );
+    const nodes = devNodes(this.#context, this.#cluster);
+    for (const node of nodes) this.start(node);
+    try {
+      await this.#untilReady(nodes);
+      await this.#over.promise;
+    } finally {
+      signals.forEach((remove) => remove());
+    }
+    if (this.#failure !== null) throw new CommandError(this.#failure);
+  }
+
+  isRunning({ identity }: DevNode): boolean {
+    return this.#children.has(identity);
+  }
+
+  start(node: DevNode): void {
+    if (this.#stopping) throw new CommandError("the cluster is stopping");
+    if (this.isRunning(node)) throw new CommandError(`${node.identity} runs already`);
+    const child = this.#context.spawn({
+      args: [...this.#serveArguments(node), "--until-stdin-ends", "--cuts", node.cutsFile],
+      line: (line) => this.#show(node, line),
+    });
+    this.#children.set(node.identity, child);
+    this.#killed.delete(node.identity);
+    void child.done.then((status) => this.#ended(node, status));
+  }
+
+  async kill({ identity }: DevNode): Promise<void> {
+    const child = this.#children.get(identity);
+    if (child === undefined) throw new CommandError(`${identity} does not run`);
+    this.#killed.add(identity);
+    child.kill("SIGKILL");
+    await child.done;
+  }
+
+  #serveArguments({ identity, configFile, directory }: DevNode): string[] {
+    return ["serve", "-c", configFile, "-i", identity, "-w", directory];
+  }
+
+  #show({ identity, position }: DevNode, line: string): void {
+    const { stderr } = this.#context;
+    const colour = COLOURS[position % COLOURS.length];
+    const prefix = stderr.colour ? `\x1b[${colour}m${identity} |\x1b[0m` : `${identity} |`;
+    const text = printableText(line);
+    if (text.trim() !== "") this.#lastLines.set(identity, text);
+    stderr.write(`${prefix} ${text}\n`);
+  }
+
+  #ended(node: DevNode, status: Awaited<Child["done"]>): void {
+    this.#children.delete(node.identity);
+    if (!this.#stopping) this.#report(node, status);
+    this.#endIfIdle();
+  }
+
+  #endIfIdle(): void {
+    if (this.#children.size > 0 || (this.#killed.size > 0 && !this.#stopping)) return;
+    this.#giveUp.abort();
+    this.#over.resolve();
+  }
+
+  /** Reports a node that has failed. The others continue, so that users can try out a failure. */
+  #report(node: DevNode, { code, signal }: Awaited<Child["done"]>): void {
+    const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
+    const lastLine = this.#lastLines.get(node.identity);
+    const why = code === 0 || signal !== null || lastLine === undefined ? "" : `: ${lastLine}`;
+    this.#say(`${node.identity} ${how}${why}`);
+    if (why.includes(`${node.identity} was removed from`)) void markRemoved(this.#context, node);
+    else if (this.#children.size + this.#killed.size === 0) this.#failure = "all nodes have ended";
+    else if (!this.#killed.has(node.identity)) {
+      this.#say(`start it again with: keva ${this.#serveArguments(node).join(" ")}`);
+    }
+  }
+
+  async #untilReady(nodes: readonly DevNode[]): Promise<void> {
+    const { clock } = this.#context.ports;
+    const deadline = clock.now() + READY_TIMEOUT_MS;
+    while (!await this.#isReady(nodes)) {
+      if (this.#giveUp.signal.aborted) return;
+      if (clock.now() > deadline) {
+        this.#failure = `the cluster was not ready within ${READY_TIMEOUT_MS / 1000} seconds; ` +
+          `the lines above say why`;
+        return this.#stop();
+      }
+      await sleep(clock, READY_POLL_MS);
+    }
+    if (!this.#stopping) this.#context.stdout.write(banner(nodes, this.#cluster.data));
+  }
+
+  /** Whether every running node answers and knows a leader. */
+  async #isReady(nodes: readonly DevNode[]): Promise<boolean> {
+    const alive = nodes.filter((node) => this.#children.has(node.identity));
+    const views = await Promise.all(alive.map((node) => this.#seesLeader(node)));
+    return views.length > 0 && views.every((seen) => seen);
+  }
+
+  async #seesLeader(node: DevNode): Promise<boolean> {
+    const endpoints = [hostAndPort(node.address, node.userPort)];
+    const client = new KevaClient({
+      endpoints,
+      timeoutMs: 2_000,
+      fetch: this.#context.fetch,
+      discover: false,
+    });
+    try {
+      const { members } = await client.status({ signal: this.#giveUp.signal });
+      const self = members.find((member) => member.id === node.identity);
+      return typeof self?.status?.leader === "string";
+    } catch (error) {
+      if (error instanceof KevaError) return false;
+      throw error;
+    }
+  }
+
+  #stop(): void {
+    this.#stopping = true;
+    this.#say("stopping");
+    this.#giveUp.abort();
+    for (const child of this.#children.values()) child.kill("SIGTERM");
+    const timer = this.#context.ports.clock.after(STOP_TIMEOUT_MS, () => this.#killAll());
+    void this.#over.promise.then(() => timer.cancel());
+    this.#endIfIdle();
+  }
+
+  #killAll(): void {
+    this.#say(`${[...this.#children.keys()].join(", ")} did not stop in time and were killed`);
+    for (const child of this.#children.values()) child.kill("SIGKILL");
+    this.#context.exit(EXIT_FAILED);
+  }
+
+  #say(text: string): void {
+    this.#context.stderr.write(`keva: ${text}\n`);
+  }
+}
+
+function banner(nodes: readonly DevNode[], data: string): string {
+  const urls = nodes.map((node) => `http://${hostAndPort(node.address, node.userPort)}`);
+  const lines = nodes.map((node, i) => `  ${node.identity}  ${urls[i]}`);
+  const what = nodes.length === 1 ? "One node is" : `A cluster of ${nodes.length} nodes is`;
+  return `
+${what} ready; the data is in ${data}.
+
+${lines.join("\n")}
+
+Store a value at one node and read it at another:
+
+  curl -X PUT -H "Content-Type: text/plain" -d hello ${urls[0]}/v1/storage/key/greeting
+  curl ${urls.at(-1)}/v1/storage/key/greeting
+
+"keva dev --help" shows how to add, kill and cut off nodes from another terminal.
+Ctrl-C stops ${nodes.length === 1 ? "it" : "all of them"}.
+
+`;
+}

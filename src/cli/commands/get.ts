@@ -1,0 +1,66 @@
+/** `keva get`: prints a value. */
+
+import { Option } from "@commander-js/extra-typings";
+import { printedKey, terminalText } from "../../base/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { jsonLine } from "../io/json_line.ts";
+import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
+import { printItems, textLine } from "./list.ts";
+import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+
+const EPILOGUE = `
+The value is written to standard output unchanged, without an added line end. If the key does not
+exist, nothing is printed and the exit code is 1.
+
+Examples:
+  keva get greeting
+  keva get logo.png > logo.png
+  keva get greeting --consistency stale --endpoints host2:3801
+  keva get --json --key-hex 00ff
+  keva get --prefix users/`;
+
+export function getCommand(context: Context) {
+  return clientCommand("get")
+    .summary("print the value of a key")
+    .description("Prints the value of a key, as of the last acknowledged write.")
+    .argument("<key>", "the key")
+    .addOption(
+      new Option(
+        "--consistency <guarantee>",
+        "stale: read from one node only, which may lag behind",
+      )
+        .choices(["linearizable", "stale"] as const).default("linearizable" as const),
+    )
+    .option("--prefix", "print a line for each item whose key begins with KEY")
+    .addOption(jsonOption("print value (in base64), content type and revision as JSON"))
+    .addOption(keyBase64Option())
+    .addOption(keyHexOption())
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (text, options) => {
+      const { consistency } = options;
+      if (options.prefix) {
+        const prefix = parsePrefix(text, options);
+        const client = await connect(context, options);
+        const items = client.list({ prefix, values: true, consistency });
+        return await printItems(context, items, options.json ? jsonLine : textLine);
+      }
+      const key = parseKey(text, options);
+      const client = await connect(context, options);
+      const item = await client.get(key, { consistency });
+      if (item === null) {
+        throw new CommandError(`the key ${printedKey(key)} does not exist`);
+      }
+      const { stdout } = context;
+      if (options.json) stdout.write(jsonLine({ key, ...item }));
+      else if (stdout.isTerminal) stdout.write(wholeLine(terminalText(item.value)));
+      else stdout.write(item.value);
+    });
+}
+
+/** Adds a line end, so that the next prompt begins on a new line. */
+function wholeLine(text: string): string {
+  return text.endsWith("\n") ? text : `${text}\n`;
+}

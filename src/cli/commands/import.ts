@@ -1,0 +1,186 @@
+/** `keva import`: stores items from lines of JSON. */
+
+import { limits } from "../../base/mod.ts";
+import { type KevaClient, KevaError } from "../../client/mod.ts";
+import { Option } from "@commander-js/extra-typings";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { Counter, countOf } from "../io/counter.ts";
+import { CommandError, explainError, usageError } from "../error.ts";
+import { ENCODINGS, ItemReader } from "../io/foreign_items.ts";
+import { openInput } from "../io/input.ts";
+import { type ItemLine, LINE_BYTES_MAX } from "../io/item_line.ts";
+import { type JsonValue, jsonValues } from "../io/json_values.ts";
+import { linesOf } from "../io/lines.ts";
+import { clientCommand, timeoutOption, wholeNumber } from "../io/options.ts";
+
+const EPILOGUE = `
+Each item is an object with key or key64, value or value64 (base64), contentType and expiresMs, as
+"keva export" writes it: one per line, or several in a list. The output of "keva list --values
+--json", "etcdctl get --prefix '' -w json" and "consul kv export" is accepted too.
+
+Existing items are overwritten. Items that have expired since the export are removed at once. If
+an item fails, the import stops, and the message says which item it was and how many were stored.
+It is safe to run the import again.
+
+Examples:
+  keva import all.jsonl
+  keva export --endpoints old:3801 | keva import --endpoints new:3801`;
+
+const PARALLEL = 32;
+/**
+ * Half of the connections that a node accepts from one address, so that other clients have some.
+ */
+const PARALLEL_MAX = limits.connectionsPerAddressMax / 2;
+
+export function importCommand(context: Context) {
+  return clientCommand("import")
+    .summary("store items from lines of JSON")
+    .description("Stores items from JSON, in a file or from standard input.")
+    .argument("[file]", "the file to read (default: standard input)")
+    .option("-f, --file <path>", "the same as FILE")
+    .option(
+      "--parallel <count>",
+      `the number of simultaneous writes, at most ${PARALLEL_MAX}`,
+      parallelFrom,
+      PARALLEL,
+    )
+    .addOption(
+      new Option("--encoding <name>", "the encoding of key and value, if the file does not show it")
+        .choices(ENCODINGS),
+    )
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (argument, options) => {
+      if (argument !== undefined && options.file !== undefined) {
+        throw usageError("give the file as an argument or by --file, not both");
+      }
+      const file = argument ?? options.file;
+      const missing = "there are no items; name a file, or send them through a pipe";
+      const { chunks, sizeBytes } = openInput(context, { file, missing });
+      const counter = new Counter(context, { verb: "stored", bytesTotal: sizeBytes });
+      const lines = linesOf(counter.count(chunks), LINE_BYTES_MAX);
+      const client = await connect(context, options);
+      const reader = new ItemReader(options.encoding, (warning) => {
+        counter.clear();
+        context.stderr.write(`keva: warning: ${warning}\n`);
+      });
+      const importing = new Importing(client, { parallel: options.parallel, counter, reader });
+      await importing.run(jsonValues(lines, LINE_BYTES_MAX));
+      context.stdout.write(`stored ${countOf(counter.items)}\n`);
+    });
+}
+
+function parallelFrom(text: string): number {
+  const count = wholeNumber("It must be a whole number.")(text);
+  return Math.min(Math.max(count, 1), PARALLEL_MAX);
+}
+
+/** An item with its place in the file as text, and its number in the order of the file. */
+type Placed = { readonly item: ItemLine; readonly place: string; readonly number: number };
+
+class Importing {
+  readonly #keva: KevaClient;
+  readonly #counter: Counter;
+  readonly #parallel: number;
+  readonly #reader: ItemReader;
+  readonly #writes = new Set<Promise<void>>();
+  /**
+   * The running write of each key. Items with the same key must be stored in the order of the file.
+   */
+  readonly #keys = new Map<string, Promise<void>>();
+  #started = 0;
+  /** Writes that have failed, but may have happened. */
+  #doubtful = 0;
+  #failure: { readonly number: number; readonly message: string } | null = null;
+
+  constructor(
+    keva: KevaClient,
+    { counter, parallel, reader }: {
+      readonly counter: Counter;
+      readonly parallel: number;
+      readonly reader: ItemReader;
+    },
+  ) {
+    this.#keva = keva;
+    this.#counter = counter;
+    this.#parallel = parallel;
+    this.#reader = reader;
+  }
+
+  async run(values: AsyncIterable<JsonValue>): Promise<void> {
+    try {
+      for await (const { line, value } of values) {
+        const items = this.#reader.read(value);
+        if (!items.ok) this.#failed(this.#started, `line ${line}: ${items.error}`);
+        else await this.#startAll(line, items.value);
+        if (this.#failure !== null) break;
+      }
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      this.#failed(this.#started, error.message);
+    } finally {
+      await Promise.all(this.#writes);
+      this.#counter.clear();
+    }
+    if (this.#failure !== null) throw this.#explained(this.#failure.message);
+  }
+
+  async #startAll(line: number, items: readonly ItemLine[]): Promise<void> {
+    for (const [at, item] of items.entries()) {
+      const place = items.length === 1 ? `line ${line}` : `line ${line}, item ${at + 1}`;
+      await this.#start({ item, place, number: this.#started++ });
+      if (this.#failure !== null) return;
+    }
+  }
+
+  /** Starts to store an item. Resolves when another write may start. */
+  async #start(placed: Placed): Promise<void> {
+    const key = placed.item.key.toBase64();
+    await this.#keys.get(key);
+    const writing: Promise<void> = this.#store(placed).finally(() => {
+      this.#writes.delete(writing);
+      if (this.#keys.get(key) === writing) this.#keys.delete(key);
+    });
+    this.#writes.add(writing);
+    this.#keys.set(key, writing);
+    if (this.#writes.size < this.#parallel) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    for (const write of this.#writes) void write.then(resolve);
+    await promise;
+  }
+
+  async #store({ item, place, number }: Placed): Promise<void> {
+    const { key, value, ...about } = item;
+    try {
+      await this.#keva.put(key, value, about);
+      this.#counter.add();
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      if (error.effect === "unknown") this.#doubtful++;
+      this.#failed(number, `${place}: ${explainError(error, false).text}`);
+    }
+  }
+
+  /** Keeps the failure that comes first in the file. */
+  #failed(number: number, message: string): void {
+    if (this.#failure === null || number < this.#failure.number) {
+      this.#failure = { number, message };
+    }
+  }
+
+  #explained(message: string): CommandError {
+    const { items } = this.#counter;
+    if (this.#doubtful > 0) {
+      return new CommandError(
+        `${message}\nstored ${countOf(items)}, and maybe ${this.#doubtful} more; run it again, ` +
+          "which stores these items again",
+      );
+    }
+    if (items === 0) return new CommandError(`${message}\nnothing was stored`);
+    return new CommandError(
+      `${message}\nstored ${countOf(items)} before that; correct the error and run it again, ` +
+        "which stores these items again",
+    );
+  }
+}

@@ -1,0 +1,84 @@
+/** `keva list`: prints keys in order. */
+
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { printedKey, printedValue } from "../../base/mod.ts";
+import type { Listed } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { jsonLine } from "../io/json_line.ts";
+import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
+import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
+
+const EPILOGUE = `
+Each line is a key, and with --values the beginning of its value. The list is read page by page,
+so later pages may contain writes that happened after the command was started. "keva export"
+writes all items of one moment.
+
+Examples:
+  keva list
+  keva list users/ --values
+  keva list logs/ --reverse --limit 10
+  keva list --start a --end n --json | jq .bytes`;
+
+export function listCommand(context: Context) {
+  return clientCommand("list")
+    .summary("print keys in order")
+    .description("Prints the keys that begin with PREFIX, in the order of their bytes.")
+    .addArgument(prefixArgument())
+    .option("--start <key>", "begin with this key")
+    .option("--end <key>", "end before this key")
+    .option("--reverse", "print the last key first")
+    .addOption(new Option("--limit <count>", "the maximum number of keys").argParser(countFrom))
+    .option("--values", "print the values too")
+    .addOption(
+      new Option(
+        "--consistency <guarantee>",
+        "stale: read from one node only, which may lag behind",
+      )
+        .choices(["linearizable", "stale"] as const).default("linearizable" as const),
+    )
+    .addOption(
+      jsonOption("print a line of JSON for each item, keys and values in base64"),
+    )
+    .addOption(keyBase64Option("PREFIX"))
+    .addOption(keyHexOption("PREFIX"))
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (text, options) => {
+      const { start, end, limit, reverse = false, values = false, consistency } = options;
+      const client = await connect(context, options);
+      const items = client.list({
+        prefix: parsePrefix(text, options),
+        ...start !== undefined && { start: parsePrefix(start, {}) },
+        ...end !== undefined && { end: parsePrefix(end, {}) },
+        ...limit !== undefined && { limit },
+        reverse,
+        values,
+        consistency,
+      });
+      await printItems(context, items, options.json ? jsonLine : textLine);
+    });
+}
+
+export async function printItems(
+  { stdout }: Context,
+  items: AsyncIterable<Listed>,
+  write: (item: Listed) => string,
+): Promise<void> {
+  for await (const item of items) {
+    stdout.write(write(item));
+    if (stdout.closed) return;
+  }
+}
+
+export function textLine({ key, value }: Listed): string {
+  const name = printedKey(key);
+  return value === undefined ? `${name}\n` : `${name} ${printedValue(value)}\n`;
+}
+
+function countFrom(text: string): number {
+  const complaint = "It must be a whole number above 0.";
+  const count = wholeNumber(complaint)(text);
+  if (count > 0) return count;
+  throw new InvalidArgumentError(complaint);
+}

@@ -1,0 +1,214 @@
+/** `keva member`: lists and changes the members of a running cluster. */
+
+import { Command } from "@commander-js/extra-typings";
+import { limits, listText, locationText, printableText } from "../../base/mod.ts";
+import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { Interruption } from "../io/interruption.ts";
+import { clientCommand, jsonOption, locationOption, timeoutOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+import { toleranceText } from "../reports/tolerance.ts";
+
+const EPILOGUE = `
+A new node counts for a majority only when it has all data. A change that would stop writes is
+refused. Changes take the permission admin, and are safe to repeat.
+
+Examples:
+  keva member list
+  keva member invite host4        then "keva join" on host4
+  keva member replace host3       after host3 has lost its disk
+  keva member remove host4 host5`;
+
+const LIST_EPILOGUE = `
+Voters elect the leader, and a majority of them stores each write. A node that is joining becomes a
+voter when it has all data. Spares serve clients, but do not vote.
+
+Examples:
+  keva member list
+  keva member list --watch`;
+
+const INVITE_EPILOGUE = `
+Whoever has the invitation can join and read all data, so treat it like a password. It replaces
+earlier ones for the name, and "keva member remove" withdraws it.
+
+Examples:
+  keva member invite host4
+  keva member invite host4 > invitation      for "keva join --file invitation"`;
+
+const REMOVE_EPILOGUE = `
+A leader hands over first. The removed node sends its clients to the others and exits. It cannot
+return with its data directory, and its key is revoked.
+
+Example:
+  keva member remove host4 host5`;
+
+const REPLACE_EPILOGUE = `
+For a node that is lost, or whose disk is. Its old data directory is refused from then on. To
+replace a node that is up, invite the new one first and then remove the old one.
+
+Example:
+  keva member replace host3`;
+
+const MOVE_EPILOGUE = `
+Start the node with its new address first. Nodes with keys, and nodes that the others find at a seed,
+need no command.
+
+Example:
+  keva member move host3 --to 10.0.0.7:379,10.0.0.7:380`;
+
+const TIMEOUT_SECONDS = 30;
+
+export function memberCommand(context: Context) {
+  const member = new Command("member")
+    .summary("list, invite, remove, replace or move the nodes of the cluster")
+    .description("Lists and changes the members of a running cluster.")
+    .addHelpText("after", EPILOGUE);
+  member.addCommand(listCommand(context));
+  member.addCommand(inviteCommand(context));
+  member.addCommand(removeCommand(context));
+  member.addCommand(replaceCommand(context));
+  member.addCommand(moveCommand(context));
+  return member;
+}
+
+function listCommand(context: Context) {
+  return clientCommand("list")
+    .summary("show the members and their roles")
+    .description("Shows the members and open invitations, as known to the node that answers.")
+    .option("--watch", "print the list again after each change, until Ctrl-C")
+    .addOption(jsonOption("print each list as a line of JSON"))
+    .addOption(timeoutOption())
+    .addHelpText("after", LIST_EPILOGUE)
+    .action(async (options) => {
+      const client = await connect(context, options);
+      const text = options.json ? jsonLine : listTable;
+      if (!options.watch) return context.stdout.write(text(await client.members()));
+      const interruption = new Interruption(context);
+      await interruption.during("the watch has ended", async () => {
+        for await (const update of client.watchMembers({ signal: interruption.signal })) {
+          const events = update.events.map(({ id, kind }) => `${printableText(`${id} ${kind}`)}\n`);
+          context.stdout.write(options.json ? text(update) : `${events.join("")}${text(update)}\n`);
+          if (context.stdout.closed) return;
+        }
+      });
+    });
+}
+
+function inviteCommand(context: Context) {
+  return changeCommand("invite")
+    .alias("add")
+    .summary("let a new node join")
+    .description("Prints the command with which a new node joins the cluster.")
+    .argument("<name>", "the name of the new node")
+    .addHelpText("after", INVITE_EPILOGUE)
+    .action(async (name, options) => {
+      const client = await connect(context, options);
+      printInvitation(context, await client.inviteMember(name), name);
+    });
+}
+
+function removeCommand(context: Context) {
+  return changeCommand("remove")
+    .summary("remove nodes for good")
+    .description("Removes members, one after the other.")
+    .argument("<names...>", "the members, or names that were invited")
+    .addHelpText("after", REMOVE_EPILOGUE)
+    .action(async (names, options) => {
+      const client = await connect(context, options);
+      for (const name of names.length === 1 ? names : await removalOrder(client, names)) {
+        context.stdout.write(`${removalText(await client.removeMember(name))}\n`);
+      }
+    });
+}
+
+/** Checks all names before the first is removed. The node that answers goes last. */
+async function removalOrder(client: KevaClient, names: readonly string[]): Promise<string[]> {
+  const { answeredBy, members } = await client.status();
+  const { invitations } = await client.members();
+  const known = [...members.map(({ id }) => id), ...invitations.map(({ name }) => name)];
+  // For these the cluster knows whether they were removed already, or are mistyped.
+  for (const name of names) if (!known.includes(name)) await client.removeMember(name);
+  const left = members.filter(({ id, isVoter }) => isVoter !== false && !names.includes(id));
+  const down = left.filter(({ reachable }) => !reachable).map(({ id }) => id);
+  if (left.length === 0) throw new CommandError("no voter would be left; nothing was changed");
+  if (2 * down.length >= left.length) {
+    throw new CommandError(
+      `${listText(down)} cannot be reached, so only ${left.length - down.length} of the ` +
+        `${left.length} remaining voters would be up, which is no majority; nothing was changed`,
+    );
+  }
+  const isUp = (name: string) => members.some(({ id, reachable }) => id === name && reachable);
+  const rank = (name: string) => name === answeredBy ? 2 : Number(isUp(name));
+  return [...new Set(names)].sort((a, b) => rank(a) - rank(b));
+}
+
+function replaceCommand(context: Context) {
+  return changeCommand("replace")
+    .summary("replace a failed node by a new one with its name")
+    .description("Removes a member that is down, and invites a new node with the same name.")
+    .argument("<name>", "the member")
+    .addHelpText("after", REPLACE_EPILOGUE)
+    .action(async (name, options) => {
+      const client = await connect(context, options);
+      const replaced = await client.replaceMember(name);
+      context.stderr.write(`The old ${removalText(replaced)}\n`);
+      printInvitation(context, replaced, `the new ${name}`);
+    });
+}
+
+function moveCommand(context: Context) {
+  return changeCommand("move")
+    .summary("record the new address of a node")
+    .description("Tells the cluster the address at which a member runs now.")
+    .argument("<name>", "the member")
+    .addOption(locationOption("--to", "its new addresses").makeOptionMandatory())
+    .addHelpText("after", MOVE_EPILOGUE)
+    .action(async (name, options) => {
+      const client = await connect(context, options);
+      context.stdout.write(listTable(await client.moveMember(name, locationText(options.to))));
+    });
+}
+
+function changeCommand(name: string) {
+  return clientCommand(name).addOption(timeoutOption().default(TIMEOUT_SECONDS));
+}
+
+/** Only the command goes to standard output, so that it can be saved in a file. */
+function printInvitation(context: Context, { invitation }: Invitation, where: string): void {
+  const minutes = limits.invitationMs / 60_000;
+  context.stderr.write(
+    `Run this once on ${printableText(where)}, within ${minutes} minutes ("keva join --help" ` +
+      "explains address and data directory):\n",
+  );
+  context.stdout.write(`keva join ${printableText(invitation)}\n`);
+}
+
+/** Throws {@link CommandError} if the removal is not complete. */
+export function removalText({ name, isComplete, voters }: Removal): string {
+  if (isComplete) return `${printableText(name)} is removed. ${toleranceText(voters.length)}`;
+  throw new CommandError(
+    `${name} is still leaving, and the leader continues with that; "keva status" shows which ` +
+      "node it waits for, and this command can be repeated",
+  );
+}
+
+function listTable({ leader, members, invitations }: MemberList): string {
+  const rows = [
+    ["NODE", "ROLE", "VERSION", "NODES", "CLIENTS"],
+    ...members.map(({ id, role, version, peerAddress, clientAddress }) => [
+      id,
+      id === leader ? `${role}, leader` : role,
+      version || "-",
+      peerAddress,
+      clientAddress,
+    ]),
+    ...invitations.map(({ name }) => [name, "invited", "-", "-", "-"]),
+  ];
+  return table(rows.map((row) => row.map(printableText)));
+}
+
+function jsonLine(list: MemberList): string {
+  return `${JSON.stringify(list)}\n`;
+}

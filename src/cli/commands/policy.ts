@@ -1,0 +1,171 @@
+/** `keva policy`: shows, changes and tests the rules of access control. */
+
+import { Argument, Command } from "@commander-js/extra-typings";
+import { printableText } from "../../base/mod.ts";
+import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+
+const EPILOGUE = `
+A rule is one line in the format of Casbin:
+
+  p, SUBJECT, PREFIX, ACTION          allows ACTION on keys that begin with PREFIX
+  p, SUBJECT, PREFIX, ACTION, deny    denies it, even if other rules allow it
+  g, NAME, role:ROLE                  gives NAME a role
+
+SUBJECT is the name of a token or client certificate, or a role as role:ROLE. A token gets roles
+by "keva token create --role" or by a rule. ACTION is read, write, watch, inspect (see the state
+of the cluster) or admin (change tokens, keys and the policy); consume means read and watch,
+produce means write. PREFIX is written as in a URL (%2C is a comma). * means every key; use it for
+inspect and admin too.
+
+As soon as there is one rule, everything that no rule allows is refused. The operator token of a
+node is always allowed to do everything: see "keva token create --help".`;
+
+const ADD_EPILOGUE = `
+When the command has ended, all reachable nodes apply the rule. It lists the nodes that have not
+confirmed it.
+
+Examples:
+  keva policy add "p, ci, app/, write"
+  keva policy add "p, role:readers, *, consume"
+  keva policy add "g, ann, role:readers"`;
+
+const LIST_EPILOGUE = `
+Rules of the cluster are the same on all nodes. Rules from files are those of the node that
+answers. The exit code is 1 if that node cannot read its current files.
+
+Examples:
+  keva policy list
+  keva policy list --endpoints host2:3801`;
+
+const TEST_EPILOGUE = `
+The exit code is 1 if the action is refused. The roles of a token are added automatically.
+
+Examples:
+  keva policy test ci write app/config
+  keva policy test ann admin --role operations`;
+
+const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
+
+export function policyCommand(context: Context) {
+  const policy = new Command("policy")
+    .summary("show, change or test who may do what")
+    .description("Shows, changes and tests the rules that decide who may do what.")
+    .addHelpText("after", EPILOGUE);
+  policy.addCommand(listCommand(context));
+  policy.addCommand(addCommand(context));
+  policy.addCommand(removeCommand(context));
+  policy.addCommand(testCommand(context));
+  return policy;
+}
+
+function listCommand(context: Context) {
+  return clientCommand("list")
+    .summary("show all rules")
+    .description("Shows all rules, and the source of each.")
+    .addOption(jsonOption("print them as JSON"))
+    .addOption(timeoutOption())
+    .addHelpText("after", LIST_EPILOGUE)
+    .action(async (options) => {
+      const client = await connect(context, options);
+      const view = await client.policy();
+      context.stdout.write(options.json ? JSON.stringify(view) + "\n" : describe(view));
+      if (view.trouble === null) return;
+      throw new CommandError(
+        `${printableText(view.node)} still uses the earlier content of its policy files: ${
+          view.trouble.split("\n").map(printableText).join("\n")
+        }`,
+      );
+    });
+}
+
+function addCommand(context: Context) {
+  return clientCommand("add")
+    .summary("add a rule to the cluster")
+    .description("Adds a rule that the cluster stores.")
+    .argument("<rule>", 'for example "p, ci, app/, write"; see "keva policy --help"')
+    .option("--force", "add the first rule even if you lose the permission admin by it")
+    .addOption(timeoutOption())
+    .addHelpText("after", ADD_EPILOGUE)
+    .action(async (rule, options) => {
+      const keepAdmin = options.force !== true;
+      const client = await connect(context, options);
+      printChange(context, "added", await client.addPolicy(rule, { keepAdmin }));
+    });
+}
+
+function removeCommand(context: Context) {
+  return clientCommand("remove")
+    .summary("remove a rule from the cluster")
+    .description("Removes a rule that the cluster stores. Rules in files do not change.")
+    .argument("<rule>", 'the rule as "keva policy list" shows it')
+    .addOption(timeoutOption())
+    .action(async (rule, options) => {
+      const client = await connect(context, options);
+      printChange(context, "removed", await client.removePolicy(rule));
+    });
+}
+
+function testCommand(context: Context) {
+  return clientCommand("test")
+    .summary("check whether an action is allowed, and why")
+    .description("Shows whether the policy allows an action, and which rule decides.")
+    .argument("<name>", "the name of a token or client certificate")
+    .addArgument(new Argument("<action>", "the action").choices(ACTIONS))
+    .argument("[key]", "the key; not for inspect and admin")
+    .option(
+      "--role <role>",
+      "a role in addition to those of the token; may be repeated",
+      (role: string, all: string[]) => [...all, role],
+      [] as string[],
+    )
+    .addOption(keyBase64Option())
+    .addOption(keyHexOption())
+    .addOption(jsonOption("print the answer as JSON"))
+    .addOption(timeoutOption())
+    .addHelpText("after", TEST_EPILOGUE)
+    .action(async (name, action, keyText, options) => {
+      const isAboutKey = action !== "inspect" && action !== "admin";
+      if (isAboutKey !== (keyText !== undefined)) {
+        throw usageError(isAboutKey ? `${action} needs a key` : `${action} does not take a key`);
+      }
+      const key = keyText === undefined ? {} : { key: parseKey(keyText, options) };
+      const question = { name, action, roles: options.role, ...key };
+      const client = await connect(context, options);
+      const verdict = await client.testPolicy(question);
+      if (options.json) context.stdout.write(JSON.stringify(verdict) + "\n");
+      else if (verdict.allowed) context.stdout.write(`allowed: ${reason(verdict)}\n`);
+      if (!verdict.allowed) throw new CommandError(`refused: ${reason(verdict)}`);
+    });
+}
+
+function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {
+  context.stdout.write(`${what} ${printableText(rule)}\n`);
+  for (const node of pending) {
+    context.stderr.write(
+      `keva: ${printableText(node)} has not confirmed the change, ` +
+        "and may still use the old rules\n",
+    );
+  }
+}
+
+function describe({ inForce, rules }: PolicyView): string {
+  if (!inForce) return "There is no policy: every client with access may do everything.\n";
+  if (rules.length === 0) return "The policy has no rules: no client may do anything.\n";
+  const rows = rules.map(({ rule, source }) => [rule, source].map(printableText));
+  return table([["RULE", "FROM"], ...rows]);
+}
+
+function reason({ by, inForce }: PolicyVerdict): string {
+  if (!inForce) return "there is no policy";
+  return by === null ? "no rule allows it" : named(by);
+}
+
+function named({ rule, source }: PolicyRule): string {
+  return `${printableText(rule)} (${printableText(source)})`;
+}

@@ -1,0 +1,77 @@
+/** `keva put`: stores a value. */
+
+import { utf8 } from "../../base/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
+import { readWhole } from "../io/input.ts";
+import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import {
+  clientCommand,
+  idempotencyKeyOption,
+  jsonOption,
+  revisionOption,
+  timeoutOption,
+  ttlOption,
+  writeOptions,
+} from "../io/options.ts";
+
+const EPILOGUE = `
+Without VALUE and --file, the value is read from standard input.
+
+Examples:
+  keva put greeting hello
+  keva put logo.png --file logo.png --content-type image/png
+  date | keva put now
+  keva put lock mine --if-revision 0 --ttl 30`;
+
+type Source = { readonly value: Uint8Array; readonly contentType: string };
+
+export function putCommand(context: Context) {
+  return clientCommand("put")
+    .summary("store a value under a key")
+    .description("Stores a value and waits until a majority of the nodes has stored it on disk.")
+    .argument("<key>", "the key")
+    .argument("[value]", "the value, as text")
+    .option("-f, --file <path>", "read the value from this file")
+    .option("--content-type <type>", "the type that is stored and returned with the value")
+    .addOption(ttlOption())
+    .addOption(revisionOption())
+    .addOption(idempotencyKeyOption())
+    .addOption(jsonOption("print the revision as JSON"))
+    .addOption(keyBase64Option())
+    .addOption(keyHexOption())
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (text, argument, options) => {
+      const key = parseKey(text, options);
+      const source = await readValue(context, argument, options.file);
+      const client = await connect(context, options);
+      const { revision } = await client.put(key, source.value, {
+        contentType: options.contentType ?? source.contentType,
+        ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
+        ...writeOptions(options),
+      });
+      const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
+      context.stdout.write(`${line}\n`);
+    });
+}
+
+async function readValue(
+  context: Context,
+  argument: string | undefined,
+  file: string | undefined,
+): Promise<Source> {
+  if (argument !== undefined && file !== undefined) {
+    throw usageError("give the value as an argument or by --file, not both");
+  }
+  if (argument !== undefined) {
+    if (!argument.isWellFormed()) throw usageError("the value is not valid text; use --file");
+    return { value: utf8(argument), contentType: "text/plain; charset=utf-8" };
+  }
+  const missing =
+    "there is no value; give it as an argument (after -- if it begins with a hyphen), " +
+    "by --file, or through a pipe";
+  const value = await readWhole(context, { file, missing });
+  return { value, contentType: "application/octet-stream" };
+}

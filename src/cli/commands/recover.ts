@@ -1,0 +1,170 @@
+/**
+ * `keva recover`: a new cluster from the data directories that are left of one that has lost its
+ * majority.
+ */
+
+import { Command } from "@commander-js/extra-typings";
+import { pathIn, SUFFIX } from "../../backup/mod.ts";
+import { printableText } from "../../base/mod.ts";
+import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
+import type { Context } from "../context.ts";
+import { countOf, sizeText } from "../io/counter.ts";
+import { CommandError, usageError } from "../error.ts";
+import { givenFile } from "../io/given_path.ts";
+import { Interruption } from "../io/interruption.ts";
+import {
+  backupOf,
+  type NewBackup,
+  placeFor,
+  restoring,
+  saveStored,
+} from "../setup/stored_backup.ts";
+
+const EPILOGUE = `
+For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
+remaining nodes first. Their data directories, or copies that were made after the stop, are only read. The
+most advanced one is used, and the output says whether others may have had later writes.
+
+With a file, the result is a backup: restore it for all nodes of the new cluster, see "keva restore". With
+a directory, it is the data directory of a new cluster with a single node, which needs a configuration
+without the other nodes.
+
+Keep the old nodes off: a majority of them would be a second cluster. They stop by themselves only if
+they reach a new node at its old address, with its old key.
+
+Examples:
+  keva recover /var/lib/keva /mnt/host2/keva --to recovered.snap
+  keva recover /var/lib/keva --to /var/lib/keva.new --cluster-name shop`;
+
+export function recoverCommand(context: Context) {
+  return new Command("recover")
+    .summary("make a new cluster from the data that is left of an old one")
+    .description("Makes a new cluster from data directories that are left of an old one.")
+    .argument("<dirs...>", "the data directories of the old nodes that are left")
+    .requiredOption("--to <target>", `a new file that ends in ${SUFFIX}, or a new data directory`)
+    .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
+    .addHelpText("after", EPILOGUE)
+    .action(async (directories, { clusterName, to }) => {
+      const target = givenFile(context, { flag: "--to", given: to }) as string;
+      const file = target.endsWith(SUFFIX) ? await placeFor(context, target) : undefined;
+      const opened = openRecovery({ ports: context.ports, paths: directories });
+      if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
+      const recovery = opened.value;
+      try {
+        const loading = new Interruption(context);
+        const loaded = await loading.during(
+          "nothing was recovered",
+          () => load(context, recovery, loading.signal),
+        );
+        report(context, recovery, loaded);
+        const name = clusterName ?? await askName(context);
+        if (!recovery.isNamed(name)) {
+          throw new CommandError(`the cluster is not called "${printableText(name)}"`);
+        }
+        const interruption = new Interruption(context);
+        await interruption.during("nothing was recovered", async () => {
+          const { signal } = interruption;
+          if (file !== undefined) return await toFile(context, loaded, { ...file, signal });
+          const node = recovery.found[0].id;
+          await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
+        });
+        context.stdout.write(
+          "Keep all nodes off that still have the old data, until it is moved aside. If they " +
+            "cannot reach and verify the new cluster, they form a second cluster.\n",
+        );
+      } finally {
+        recovery.close();
+      }
+    });
+}
+
+function report(
+  { stdout }: Context,
+  { found, voters, missing, isComplete }: Recovery,
+  { state }: RecoveredState,
+): void {
+  for (const { path, id, last, isHalted } of found) {
+    const doubt = isHalted ? "; it has stopped for good, and may lack writes" : "";
+    stdout.write(
+      `${printableText(path)}: ${id}, up to revision ${last.index} of term ${last.term}${doubt}\n`,
+    );
+  }
+  const names = missing.join(" and ");
+  stdout.write(
+    `This is the data of ${voters - missing.length} of ${voters} nodes. ` +
+      (isComplete(state)
+        ? "It contains all acknowledged writes.\n"
+        : `Acknowledged writes that only ${names} had are lost.\n`),
+  );
+}
+
+/** So that nobody does this for another cluster, or without having read the report. */
+async function askName({ stdin, stdout, readLine }: Context): Promise<string> {
+  if (!stdin.isTerminal || !stdout.isTerminal) {
+    throw usageError("name the cluster with --cluster-name, because no terminal can be asked");
+  }
+  const prompt = "Type the name of the cluster to continue: ";
+  const name = await readLine({ prompt, history: [], complete: () => [] });
+  if (name === null || name === "") throw new CommandError("nothing was recovered");
+  return name.trim();
+}
+
+async function load(
+  { ports: { clock } }: Context,
+  recovery: Recovery,
+  signal: AbortSignal,
+): Promise<RecoveredState> {
+  const loaded = await recovery.load(async () => {
+    await clock.yield();
+    signal.throwIfAborted();
+  });
+  if (!loaded.ok) throw new CommandError(printableText(loaded.error.reason));
+  return loaded.value;
+}
+
+async function toFile(
+  context: Context,
+  recovered: RecoveredState,
+  place: Omit<NewBackup, "chunks">,
+): Promise<void> {
+  const { chunks } = backupOf(context, recovered);
+  const { size, sizeBytes } = await saveStored(context, { ...place, chunks });
+  const path = printableText(pathIn(place.store, place.name));
+  context.stdout.write(
+    `Wrote ${path} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
+      `Restore it for all nodes of the new cluster: keva restore ${path}\n`,
+  );
+}
+
+type SingleNode = {
+  readonly directory: string;
+  readonly cluster: string;
+  readonly node: string;
+  readonly signal: AbortSignal;
+};
+
+async function toDirectory(
+  context: Context,
+  recovered: RecoveredState,
+  { directory, cluster, node, signal }: SingleNode,
+): Promise<void> {
+  const { ports, stdout } = context;
+  const restored = await restoring(context, signal, (hooks) =>
+    restoreNode({
+      ports,
+      self: node,
+      clusterName: cluster,
+      members: [{ id: node }],
+      asConfigured: true,
+      directory,
+      ...hooks,
+    }, backupOf(context, recovered)));
+  const path = printableText(directory);
+  stdout.write(
+    `Recovered ${
+      countOf(restored.size)
+    } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +
+      `Its revisions continue after ${restored.revision}.\n` +
+      `Remove the other nodes from keva.toml, then start ${node} with --working-directory ${path}\n`,
+  );
+}

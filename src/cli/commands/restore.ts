@@ -1,0 +1,118 @@
+/**
+ * `keva restore`: the data directory of a node of a new cluster, from a backup.
+ */
+
+import { Command } from "@commander-js/extra-typings";
+import { listText, printableText } from "../../base/mod.ts";
+import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
+import { type RestoredNode, restoreNode } from "../../node/mod.ts";
+import { chooseNode, joinedConfig, readConfig } from "../setup/config_file.ts";
+import type { Context } from "../context.ts";
+import { countOf } from "../io/counter.ts";
+import { Interruption } from "../io/interruption.ts";
+import { hasKey } from "../setup/key_file.ts";
+import { keyPath } from "../setup/node_keys.ts";
+import {
+  configFileOption,
+  nodeIdentityOption,
+  setOption,
+  workingDirectoryOption,
+} from "../io/options.ts";
+import { restorable, restoring } from "../setup/stored_backup.ts";
+
+const EPILOGUE = `
+Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
+start all nodes. Nodes of the old cluster cannot join them, even if both clusters have the same name.
+
+The nodes in keva.toml found the new cluster. A node that had joined the old one is restored with its own
+keva.toml and key, and the founders admit it again when it starts. The output names all members.
+
+Nothing is restored over existing data. Items, tokens, policy and remembered requests are kept. Revisions
+continue 1,000,000,000,000 higher, and watches from before get a reset.
+
+Examples:
+  keva restore shop.snap --node-identity host1
+  zstd -dc shop.snap.zst | keva restore - --node-identity host1
+  keva restore s3://backups/shop/FILE.snap --node-identity host1
+  keva restore shop.snap --config-file /etc/keva.toml --working-directory /var/lib/keva`;
+
+export function restoreCommand(context: Context) {
+  return new Command("restore")
+    .summary("make the data directory of a new cluster's node from a backup")
+    .description("Makes the data directory of a node of a new cluster from a backup.")
+    .argument("<file>", 'what "keva backup" has written, also with gzip; - for standard input')
+    .addOption(configFileOption())
+    .addOption(nodeIdentityOption())
+    .addOption(workingDirectoryOption())
+    .option(
+      "--as-configured",
+      "let the nodes in keva.toml found the cluster, also one that had joined",
+    )
+    .addOption(setOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (path, given) => {
+      const options = { ...given, ...joinedConfig(context, given) };
+      const config = chooseNode(context, readConfig(context, options), options);
+      const interruption = new Interruption(context);
+      await interruption.during("nothing was restored", async () => {
+        const { signal } = interruption;
+        const stored = {
+          argument: path,
+          config: config.backup,
+          signal,
+          directory: config.workingDirectory,
+        };
+        const backup = await restorable(context, stored);
+        const restored = await restoring(context, signal, (hooks) =>
+          restoreNode({
+            ports: context.ports,
+            self: config.self.identity,
+            clusterName: config.cluster.name,
+            members: config.nodes.map((node) => ({
+              id: node.identity,
+              location: { ...node, host: node.address },
+            })),
+            isOfJoinedNode: isOfJoinedNode(config),
+            asConfigured: options.asConfigured === true,
+            directory: config.workingDirectory,
+            ...hooks,
+          }, backup));
+        context.stdout.write(resultText(context, config, restored));
+      });
+    });
+}
+
+function resultText(context: Context, config: Config, restored: RestoredNode): string {
+  const { self: { identity: self }, cluster: { name }, workingDirectory } = config;
+  const { size, revision, founders, returning, leftOut } = restored;
+  const path = printableText(workingDirectory);
+  const members = [...founders, ...returning];
+  const others = members.filter((id) => id !== self);
+  const lacksKey = isKeyed(config) && !hasKey(context, keyPath(config));
+  const lines = [
+    founders.includes(self)
+      ? `Restored ${countOf(size)} to ${path}, for ${self} of the new cluster ${name}.`
+      : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
+        countOf(size)
+      } from the leader.`,
+    `Its revisions continue after ${revision}.`,
+    `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${
+      members.join(", ")
+    }.`,
+    returning.length > 0 &&
+    `It is founded by ${listText(founders)}, and adds ${
+      listText(returning)
+    } within a day, at the first start.`,
+    leftOut.length > 0 &&
+    `It does not have ${
+      listText(leftOut)
+    } of the old cluster; another keva.toml would make a second cluster there.`,
+    lacksKey &&
+    `Put the key of ${self} into ${
+      printableText(keyPath(config))
+    }, or the others will not know it.`,
+    others.length > 0 &&
+    `Restore the same file for ${others.join(", ")} too, then start all nodes.`,
+  ];
+  return lines.flatMap((line) => line === false ? [] : [`${line}\n`]).join("");
+}

@@ -1,0 +1,208 @@
+/** `keva serve`: runs one node of a cluster in the foreground. */
+
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
+import { type Config, trustWarnings } from "../../config/mod.ts";
+import {
+  chooseNode,
+  type ConfigChoice,
+  configPath,
+  joinedConfig,
+  type NodeChoice,
+  openFirstLog,
+  reachable,
+  readConfig,
+} from "../setup/config_file.ts";
+import type { Context, RunningNode, StartOptions } from "../context.ts";
+import { cuttableNetwork } from "./dev/cuts.ts";
+import { CommandError, EXIT_FAILED } from "../error.ts";
+import { keyFiles, nodeKeys } from "../setup/node_keys.ts";
+import { Reloader } from "../setup/reloader.ts";
+import { nodeTls, tlsFiles } from "../setup/tls_files.ts";
+import {
+  configFileOption,
+  nodeIdentityOption,
+  seedOption,
+  setOption,
+  withSeeds,
+  workingDirectoryOption,
+} from "../io/options.ts";
+
+const EPILOGUE = `
+The node reloads its authorised keys (see "keva keygen --help"), certificate and policy files when
+one of the files changes, and on SIGHUP.
+
+A node that has joined uses the keva.toml in its data directory, if the configuration file is
+missing or does not list the node.
+
+On SIGTERM or Ctrl-C, the node transfers leadership, completes the running requests and exits with
+0 within five seconds. A second signal ends it at once. Options without a command, as in "keva
+--config-file …", mean "keva serve".
+
+Examples:
+  keva serve --node-identity host1
+  keva serve --config-file /etc/keva.toml --working-directory /var/lib/keva`;
+
+/** Less than the five seconds that the help promises. */
+const STOP_TIMEOUT_MS = 4_500;
+
+export function serveCommand(context: Context) {
+  return new Command("serve")
+    .summary("run one node of a cluster")
+    .description("Runs one node of the cluster in a configuration file.")
+    .addOption(configFileOption())
+    .addOption(nodeIdentityOption())
+    .addOption(workingDirectoryOption())
+    .addOption(seedOption())
+    .addOption(setOption())
+    .option(
+      "--permanent-exit-code <code>",
+      "exit with this instead of 1 if starting again cannot help, as after a removal",
+      exitCode,
+    )
+    .addOption(new Option("--cuts <path>", "the file with the cut links of keva dev").hideHelp())
+    .addOption(
+      new Option("--until-stdin-ends", "also stop when the parent process ends").hideHelp(),
+    )
+    .addHelpText("after", EPILOGUE)
+    .action(async (options) => {
+      const network = options.cuts === undefined
+        ? undefined
+        : cuttableNetwork(context, options.cuts);
+      const ports = { ...context.ports, ...network && { network } };
+      await runNode({ ...context, ports }, withSeeds(options)).finally(() => network?.cancel());
+    });
+}
+
+/** Something that observes the running node, until it is cancelled. */
+type Observe = (node: RunningNode) => Timer;
+
+type NodeFlags = ConfigChoice & NodeChoice & {
+  readonly untilStdinEnds?: true | undefined;
+  readonly permanentExitCode?: number | undefined;
+};
+
+/** Resolves when the node was stopped. Throws {@link CommandError} if it fails. */
+export async function runNode(
+  context: Context,
+  given: NodeFlags,
+  observe?: Observe,
+): Promise<void> {
+  openFirstLog(context, given);
+  const joined = joinedConfig(context, given);
+  const flags = { ...given, ...joined };
+  const loaded = readConfig(context, flags);
+  const { config, warnings } = await reachable(context, chooseNode(context, loaded, flags));
+  const log = context.openLog(config.log).with({ node: config.self.identity });
+  if (joined !== undefined) {
+    const files = { path: joined.configFile, unused: configPath(context, given) };
+    log.info("this node has joined, and uses the configuration in its data directory", files);
+  }
+  for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
+    log.warn(warning);
+  }
+  const reloader = new Reloader(context, log, [
+    keyFiles(context, config, flags),
+    config.tls === undefined ? [] : tlsFiles(config.tls),
+    config.access.policy,
+  ]);
+  try {
+    // Until `serve` listens for signals, they end the process, even if a file hangs.
+    await reloader.prepare();
+    const tls = config.tls && await nodeTls(context, config.tls, log);
+    const keys = await nodeKeys(context, config, { choice: flags, log });
+    await serve(context, { flags, config, log, keys, tls, reloader, observe });
+  } finally {
+    reloader.stop();
+  }
+}
+
+type Serving = Pick<StartOptions, "config" | "log" | "keys" | "tls"> & {
+  readonly flags: NodeFlags;
+  readonly reloader: Reloader;
+  readonly observe: Observe | undefined;
+};
+
+async function serve(context: Context, serving: Serving): Promise<void> {
+  const { flags, config, log, keys, tls, reloader, observe } = serving;
+  const { ports, outside } = context;
+  const failure = (reason: string, isPermanent = false) =>
+    new CommandError(reason, isPermanent ? flags.permanentExitCode : undefined);
+  const stop = stopRequest(context, log, flags.untilStdinEnds === true);
+  try {
+    const started = await context.startNode({ config, ports, log, keys, tls, outside });
+    if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
+    const node = started.value;
+    reloader.start(() => node.reload());
+    context.stdout.write(readyLine(config, node));
+    const observer = observe?.(node);
+    const reason = await ended(node, stop);
+    observer?.cancel();
+    if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
+    log.info("stopping", { reason: reason.text });
+    await node.stop();
+  } finally {
+    stop.dispose();
+  }
+}
+
+function readyLine(config: Config, node: RunningNode): string {
+  const { host, port } = node.userAddress;
+  const peers = node.peerAddress;
+  const scheme = config.tls === undefined ? "http" : "https";
+  const details = [
+    `other nodes: ${hostAndPort(peers.host, peers.port)}`,
+    ...config.listen === undefined ? [] : [`listening on: ${config.listen}`],
+    `data: ${config.workingDirectory}`,
+  ];
+  return `${config.self.identity} of cluster ${config.cluster.name} serves ` +
+    `${scheme}://${hostAndPort(host, port)} (${details.join(", ")})\n`;
+}
+
+type Ending = { readonly kind: "failed" | "requested"; readonly text: string };
+
+function ended(node: RunningNode, stop: StopRequest): Promise<Ending> {
+  return new Promise((resolve) => {
+    void stop.requested.then((text) => resolve({ kind: "requested", text }));
+    void node.done.then((text) => resolve({ kind: "failed", text }));
+  });
+}
+
+type StopRequest = {
+  /** Resolves with the reason when a stop is requested. */
+  readonly requested: Promise<string>;
+  dispose(): void;
+};
+
+/** The process ends soon after the request, also during the start, and at once on a second signal. */
+function stopRequest(context: Context, log: Log, untilStdinEnds: boolean): StopRequest {
+  const { promise, resolve } = Promise.withResolvers<string>();
+  let timer: Timer | undefined;
+  const request = (reason: string): void => {
+    timer ??= context.ports.clock.after(STOP_TIMEOUT_MS, () => {
+      log.error("the node did not stop in time and is ended; acknowledged writes are on disk");
+      context.exit(EXIT_FAILED);
+    });
+    resolve(reason);
+  };
+  let signals = 0;
+  const listeners = (["SIGINT", "SIGTERM"] as const).map((name) =>
+    context.onSignal(name, () => {
+      if (++signals > 1) context.exit(EXIT_FAILED);
+      request(name);
+    })
+  );
+  if (untilStdinEnds) void context.stdin.ended().then(() => request("standard input ended"));
+  return {
+    requested: promise,
+    dispose: () => {
+      timer?.cancel();
+      for (const remove of listeners) remove();
+    },
+  };
+}
+
+function exitCode(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= 255) return Number(text);
+  throw new InvalidArgumentError("An exit code is a number from 0 to 255.");
+}

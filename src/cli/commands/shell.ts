@@ -1,0 +1,145 @@
+/** `keva shell`: reads and runs commands one after another. */
+
+import type { Command } from "@commander-js/extra-typings";
+import { ok, type Result } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, EXIT_USAGE } from "../error.ts";
+import { linesOf } from "../io/lines.ts";
+import { clientCommand } from "../io/options.ts";
+import { ShellHistory } from "../io/shell_history.ts";
+import { wordsOf } from "../io/words.ts";
+
+const EPILOGUE = `
+Each line is a command without "keva", with quotes and backslashes as in other shells. The options
+of the shell for endpoints, token and TLS apply to all commands. Tab completes commands and
+options, and the arrow keys recall earlier lines. Ctrl-C discards a line or ends a watch; during
+other commands it ends the shell, as Ctrl-D and "exit" do. If the lines come through a pipe, the
+shell ends at the first failure.
+
+The history is stored in $XDG_STATE_HOME/keva/history, without lines that may contain a value or a
+token.
+
+Examples:
+  keva shell --endpoints host1:3801,host2:3801
+  echo "put greeting hello" | keva shell`;
+
+const PROMPT = "keva> ";
+const LINE_BYTES_MAX = 16 * 1024 * 1024;
+const ENDING = ["exit", "quit"];
+/** Commands that do not end by themselves. */
+const EXCLUDED = ["serve", "dev", "shell"];
+
+type Run = (context: Context) => Promise<number>;
+
+/** `runCommand` runs a command with the arguments in its context. */
+export function shellCommand(context: Context, runCommand: Run) {
+  return clientCommand("shell")
+    .summary("run several commands interactively")
+    .description("Reads commands from a terminal or a pipe, and runs one after another.")
+    .addHelpText("after", EPILOGUE)
+    .action(async (_, command) => {
+      const env = environment(context, command as unknown as Command);
+      // As a terminal, so that `put` and `import` do not read the following commands as their
+      // input.
+      const stdin = { ...context.stdin, isTerminal: true };
+      const runLine = (words: readonly string[]) =>
+        runCommand({ ...context, env, stdin, args: words });
+      if (!context.stdin.isTerminal) return await piped(context, runLine);
+      const shell = new Shell(context, {
+        runLine,
+        program: command.parent as unknown as Command,
+      });
+      await shell.run();
+    });
+}
+
+type RunLine = (words: readonly string[]) => Promise<number>;
+
+/** Passes the shell's options to all commands, by the variable that each option has. */
+function environment(context: Context, command: Command): Readonly<Record<string, string>> {
+  const env = { ...context.env };
+  for (const option of command.options) {
+    const name = option.attributeName();
+    const value: unknown = command.getOptionValue(name as never);
+    if (typeof value !== "string") continue;
+    // KEVA_TOKEN would override the file.
+    if (name === "tokenFile") delete env["KEVA_TOKEN"];
+    env[`KEVA_${option.name().replaceAll("-", "_").toUpperCase()}`] = value;
+  }
+  return env;
+}
+
+async function piped(context: Context, runLine: RunLine): Promise<void> {
+  for await (const { number, text } of linesOf(context.stdin.chunks(), LINE_BYTES_MAX)) {
+    const words = commandOf(text);
+    if (!words.ok) throw new CommandError(`line ${number}: ${words.error}`, EXIT_USAGE);
+    if (words.value.length === 0) continue;
+    if (ENDING.includes(words.value[0] ?? "")) return;
+    const complaint = refusal(words.value);
+    if (complaint !== null) throw new CommandError(`line ${number}: ${complaint}`, EXIT_USAGE);
+    const exitCode = await runLine(words.value);
+    if (exitCode !== 0) throw new CommandError(`line ${number} failed`, exitCode);
+  }
+}
+
+/**
+ * The words of a line. As in scripts for other shells, it may be a comment or begin with `keva`.
+ */
+function commandOf(line: string): Result<string[], string> {
+  if (line.trimStart().startsWith("#")) return ok([]);
+  const words = wordsOf(line);
+  return words.ok && words.value[0] === "keva" ? ok(words.value.slice(1)) : words;
+}
+
+/** Why the shell cannot run this command, or null. */
+function refusal([command = ""]: readonly string[]): string | null {
+  if (command.startsWith("-") && command !== "--help") return "a line must begin with a command";
+  return EXCLUDED.includes(command) ? `the shell cannot run "keva ${command}"` : null;
+}
+
+class Shell {
+  readonly #context: Context;
+  readonly #runLine: RunLine;
+  readonly #program: Command;
+  readonly #history: ShellHistory;
+
+  constructor(context: Context, parts: { readonly runLine: RunLine; readonly program: Command }) {
+    this.#context = context;
+    this.#runLine = parts.runLine;
+    this.#program = parts.program;
+    this.#history = new ShellHistory(context);
+  }
+
+  async run(): Promise<void> {
+    const { stdout, stderr, readLine } = this.#context;
+    while (true) {
+      const line = await readLine({
+        prompt: PROMPT,
+        history: this.#history.lines,
+        complete: (word, before) => this.#complete(word, before),
+      });
+      if (line === null) return stdout.write("\n");
+      this.#history.add(line);
+      const words = commandOf(line);
+      if (words.ok && ENDING.includes(words.value[0] ?? "")) return;
+      const complaint = words.ok ? refusal(words.value) : words.error;
+      if (complaint !== null) stderr.write(`keva: ${complaint}\n`);
+      else if (words.ok && words.value.length > 0) await this.#runLine(words.value);
+    }
+  }
+
+  /** Completes names of commands, and the options of the command on the line. */
+  #complete(word: string, before: readonly string[]): string[] {
+    let command = this.#program;
+    for (const name of before) {
+      command = command.commands.find((each) => each.name() === name) as Command ?? command;
+    }
+    const names = command.commands.map((each) => each.name());
+    const usable = command === this.#program
+      ? [...names, ...ENDING].filter((name) => !EXCLUDED.includes(name))
+      : names;
+    const options = command.options.filter(({ hidden }) => !hidden).map(({ long }) => long ?? "");
+    const all = word.startsWith("-") && command !== this.#program ? options : usable;
+    return all.filter((each) => each.startsWith(word)).sort();
+  }
+}

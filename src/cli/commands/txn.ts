@@ -1,0 +1,95 @@
+/** `keva txn`: checks, reads and changes several keys in one transaction. */
+
+import { fromUtf8, limits } from "../../base/mod.ts";
+import type { Transaction, TransactionResult } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
+import { openInput } from "../io/input.ts";
+import { harmlessJson } from "../io/json_line.ts";
+import { jsonValues } from "../io/json_values.ts";
+import { linesOf } from "../io/lines.ts";
+import { clientCommand, idempotencyKeyOption, timeoutOption, writeOptions } from "../io/options.ts";
+
+const EPILOGUE = `
+Input and output are JSON in the format of POST /v1/storage/txn. If all "checks" hold, the steps
+in "then" are executed, otherwise those in "else". Either all steps take effect or none. Checks:
+revision, exists, absent, value. Steps: get, put, delete, delete-range, sum, min, max, append. The
+exit code is 0 for both branches.
+
+Example, which changes a counter and a log together:
+  echo '{"then": [{"op": "sum", "key": "visits", "value": 1},
+                  {"op": "append", "key": "log", "value": "one more"}]}' | keva txn`;
+
+const EXAMPLE = '{"checks": [], "then": [{"op": "put", "key": "a", "value": "b"}], "else": []}';
+
+export function txnCommand(context: Context) {
+  return clientCommand("txn")
+    .summary("check, read and change several keys in one transaction")
+    .description("Executes a transaction from a file or from standard input.")
+    .argument("[file]", "the file with the transaction (default: standard input)")
+    .addOption(idempotencyKeyOption())
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (file, options) => {
+      const transaction = await read(context, file);
+      const client = await connect(context, options);
+      const answer = await client.txn(transaction, writeOptions(options));
+      const { revision, branch, failedCheck } = answer;
+      const results = answer.results.map(shown);
+      const line = failedCheck === null
+        ? { revision, branch, results }
+        : { revision, branch, failedCheck, results };
+      context.stdout.write(harmlessJson(line));
+    });
+}
+
+/** Checks only the structure. The node checks the rest, so that the rules are in one place. */
+async function read(context: Context, file: string | undefined): Promise<Transaction> {
+  const missing = "there is no transaction; name a file, or send it through a pipe";
+  const sizeMax = limits.valueBytesCeiling;
+  const lines = linesOf(openInput(context, { file, missing }).chunks, sizeMax);
+  let transaction: unknown;
+  for await (const { line, value } of jsonValues(lines, sizeMax)) {
+    if (transaction !== undefined) {
+      throw usageError(`line ${line}: a second transaction begins here; only one is allowed`);
+    }
+    transaction = value;
+  }
+  const fault = faultIn(transaction);
+  if (fault === null) return transaction as Transaction;
+  throw usageError(`${fault}; a transaction has the form ${EXAMPLE}`);
+}
+
+function faultIn(json: unknown): string | null {
+  if (json === undefined) return "the input is empty";
+  if (Array.isArray(json)) return 'a list of steps must be in "then"';
+  if (typeof json !== "object" || json === null) return "the input is not a JSON object";
+  for (const name of ["checks", "then", "else"]) {
+    const list = (json as Record<string, unknown>)[name] ?? [];
+    if (!Array.isArray(list)) return `"${name}" must be a list`;
+    const at = list.findIndex((one) => typeof one !== "object" || one === null);
+    if (at >= 0) return `number ${at + 1} in "${name}" is not an object`;
+  }
+  return null;
+}
+
+function shown(result: TransactionResult): Record<string, unknown> {
+  switch (result.kind) {
+    case "got": {
+      if (result.item === null) return { found: false };
+      const { value, ...about } = result.item;
+      const text = fromUtf8(value);
+      const encoded = text.ok ? { value: text.value } : { valueBase64: value.toBase64() };
+      return { found: true, ...about, ...encoded };
+    }
+    case "changed":
+      return { existed: result.existed };
+    case "deleted":
+      return { deleted: result.count };
+    case "number":
+      return { value: String(result.value) };
+    case "appended":
+      return { bytes: result.bytes };
+  }
+}

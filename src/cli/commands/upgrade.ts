@@ -1,0 +1,55 @@
+/** `keva upgrade`: shows the versions of all nodes and the next step, and finishes an upgrade. */
+
+import { Argument } from "@commander-js/extra-typings";
+import { printableText } from "../../base/mod.ts";
+import type { ClusterStatus } from "../../client/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+import { upgradeState, versionOf } from "../reports/upgrade_state.ts";
+
+const EPILOGUE = `
+To upgrade a cluster, start its nodes with the new version, one after the other. Each of them can
+return to the old version until "keva upgrade finish" has let the cluster use what the new version
+adds. That command needs all nodes, and the permission admin.
+
+The level is the version of the data formats: the one that the cluster uses, and in the table the
+highest that each node supports.
+
+Examples:
+  keva upgrade
+  keva upgrade finish`;
+
+export function upgradeCommand(context: Context) {
+  return clientCommand("upgrade")
+    .summary("show how far an upgrade is, or finish it")
+    .description("Shows the version of each node and the next step of an upgrade, or finishes it.")
+    .addArgument(new Argument("[step]", "let the cluster use the new version").choices(["finish"]))
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (step, options) => {
+      const client = await connect(context, options);
+      if (step === undefined) {
+        context.stdout.write(describe(await client.status()));
+        return;
+      }
+      const { level, pending } = await client.finishUpgrade();
+      context.stdout.write(`The upgrade is finished: the cluster has level ${level}.\n`);
+      for (const node of pending) {
+        context.stderr.write(`keva: ${printableText(node)} has not confirmed this yet\n`);
+      }
+    });
+}
+
+function describe({ cluster, members }: ClusterStatus): string {
+  const rows = members.map((member) => [
+    member.id,
+    versionOf(member) ?? "-",
+    member.status === undefined ? "-" : String(member.status.levelMax ?? 1),
+  ]);
+  const { level, nextStep } = upgradeState(members);
+  const safe = [["NODE", "VERSION", "LEVEL"], ...rows].map((row) => row.map(printableText));
+  return `Cluster ${printableText(cluster)} has level ${level}.\n\n${table(safe)}\n` +
+    `${nextStep ?? "There is no upgrade to finish."}\n`;
+}

@@ -1,0 +1,77 @@
+/** Shows the progress of a long command in one line on standard error, if that is a terminal. */
+
+import type { Context } from "../context.ts";
+
+const INTERVAL_MS = 100;
+const CLEAR_LINE = "\r\x1b[K";
+
+export class Counter {
+  items = 0;
+  bytes = 0;
+  readonly #context: Context;
+  readonly #verb: string;
+  /** The total number of bytes, if it is known. */
+  readonly #bytesTotal: number | undefined;
+  #shownAtMs = -Infinity;
+  #shown = false;
+
+  constructor(
+    context: Context,
+    { verb, bytesTotal }: { readonly verb: string; readonly bytesTotal?: number | undefined },
+  ) {
+    this.#context = context;
+    this.#verb = verb;
+    this.#bytesTotal = bytesTotal;
+  }
+
+  /** Counts an item. `bytes` is for callers that do not use {@link count}. */
+  add(bytes = 0): void {
+    this.items++;
+    this.addBytes(bytes);
+  }
+
+  /** Of something whose items are not counted. */
+  addBytes(bytes: number): void {
+    this.bytes += bytes;
+    const { stderr, ports: { clock } } = this.#context;
+    if (!stderr.isTerminal || clock.now() < this.#shownAtMs + INTERVAL_MS) return;
+    this.#shownAtMs = clock.now();
+    this.#shown = true;
+    stderr.write(`${CLEAR_LINE}${this.#text()}`);
+  }
+
+  /** Passes the chunks on and counts their bytes. */
+  async *count(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+    for await (const chunk of chunks) {
+      this.bytes += chunk.length;
+      yield chunk;
+    }
+  }
+
+  /** Removes the line, so that other output can follow. */
+  clear(): void {
+    if (this.#shown) this.#context.stderr.write(CLEAR_LINE);
+    this.#shown = false;
+  }
+
+  #text(): string {
+    const { items, bytes } = this;
+    const itemCount = items === 0 ? "" : `${countOf(items)}, `;
+    const count = `${this.#verb} ${itemCount}${megabytes(bytes)}`;
+    if (this.#bytesTotal === undefined) return count;
+    const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));
+    return `${count} of ${megabytes(this.#bytesTotal)} (${percent} %)`;
+  }
+}
+
+export function countOf(items: number): string {
+  return items === 1 ? "1 item" : `${items} items`;
+}
+
+export function sizeText(bytes: number): string {
+  return bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} kB` : megabytes(bytes);
+}
+
+function megabytes(bytes: number): string {
+  return `${(bytes / 1e6).toFixed(1)} MB`;
+}

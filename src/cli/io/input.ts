@@ -1,0 +1,78 @@
+/** Input of commands, from a file or from standard input. */
+
+import { concat, DiskError, type DiskFile, limits, printableText } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+
+const CHUNK_BYTES = 256 * 1024;
+
+export type Source = {
+  /** Undefined or "-": standard input. */
+  readonly file: string | undefined;
+  /** The error if standard input is a terminal, because the command would seem to hang. */
+  readonly missing: string;
+};
+
+export type Input = {
+  /** Absent for pipes and devices, whose size is unknown. */
+  readonly sizeBytes?: number;
+  readonly chunks: AsyncIterable<Uint8Array>;
+};
+
+export function openInput(context: Context, { file, missing }: Source): Input {
+  if (file !== undefined && file !== "-") return openFile(context, file);
+  if (context.stdin.isTerminal) throw usageError(missing);
+  return { chunks: context.stdin.chunks() };
+}
+
+/**
+ * Reads the whole input, up to the maximum size of a value. The limit applies while reading,
+ * because devices such as /dev/zero have no size.
+ */
+export async function readWhole(context: Context, source: Source): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of openInput(context, source).chunks) {
+    chunks.push(chunk);
+    length += chunk.length;
+    if (length <= limits.valueBytesCeiling) continue;
+    const name = source.file === undefined ? "standard input" : printableText(source.file);
+    const most = limits.valueBytesCeiling;
+    throw new CommandError(`${name} is longer than ${most} bytes, more than any node accepts`);
+  }
+  return concat(chunks);
+}
+
+/** Opens the file only once, because a pipe cannot be read again. */
+function openFile(context: Context, path: string): Input {
+  const file = explained(path, () => context.ports.disk.open(path, "read"));
+  const sizeBytes = explained(path, () => file.size());
+  return { chunks: chunksOf(context, file), ...sizeBytes > 0 && { sizeBytes } };
+}
+
+async function* chunksOf(
+  { ports: { clock } }: Context,
+  file: DiskFile,
+): AsyncGenerator<Uint8Array, void, void> {
+  try {
+    const buffer = new Uint8Array(CHUNK_BYTES);
+    for (let offset = 0;;) {
+      const count = explained(file.path, () => file.readAt(offset, buffer));
+      if (count === 0) return;
+      offset += count;
+      yield buffer.slice(0, count);
+      await clock.yield();
+    }
+  } finally {
+    file.close();
+  }
+}
+
+function explained<T>(path: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot read ${printableText(path)}: ${error.reason}`);
+  }
+}

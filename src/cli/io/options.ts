@@ -1,0 +1,169 @@
+/** Options that several commands share. */
+
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { limits, parseLocation } from "../../base/mod.ts";
+
+export function configFileOption() {
+  return new Option(
+    "-c, --config-file <path>",
+    "the configuration file (default: $KEVA_CONFIG_FILE, else ./keva.toml)",
+  );
+}
+
+export function nodeIdentityOption() {
+  return new Option(
+    "-i, --node-identity <name>",
+    "the [[node]] of the file to run (default: $KEVA_NODE_IDENTITY, else the host name)",
+  );
+}
+
+export function workingDirectoryOption() {
+  return new Option(
+    "-w, --working-directory <path>",
+    "the directory for the node's data; created if it is missing (default: " +
+      "$KEVA_WORKING_DIRECTORY, else ./keva-data/IDENTITY)",
+  );
+}
+
+export function setOption() {
+  return new Option(
+    "--set <name=value>",
+    "override a setting, as in log.level=debug; may be repeated",
+  ).argParser<string[]>((value, all) => [...all ?? [], value]).default([] as string[], "none");
+}
+
+export function seedOption() {
+  return new Option(
+    "--seed <name>",
+    "where else to look for members: HOST, HOST:PORT, or SRV records as in " +
+      "_keva._tcp.example.com; may be repeated (default: cluster.seeds)",
+  ).argParser<string[]>((value, all) => [...all ?? [], value]);
+}
+
+/** Converts the values of `seedOption` to the setting that they stand for. */
+export function withSeeds<T extends { set: string[]; seed?: string[] | undefined }>(options: T): T {
+  const { set, seed } = options;
+  return seed === undefined ? options : { ...options, set: [...set, `cluster.seeds=${seed}`] };
+}
+
+export function locationOption<const Flag extends string>(flag: Flag, what: string) {
+  return new Option(
+    `${flag} <addresses>` as const,
+    `${what}: HOST:PORT for other nodes, a comma, HOST:PORT for clients`,
+  ).argParser((text) => {
+    const location = parseLocation(text);
+    if (location.ok) return location.value;
+    throw new InvalidArgumentError(`It ${location.error}.`);
+  });
+}
+
+/** A command that connects to nodes, with the options for endpoints and authentication. */
+export function clientCommand(name: string) {
+  return new Command(name)
+    .addOption(endpointsOption())
+    .addOption(tokenOption())
+    .addOption(tokenFileOption())
+    .addOption(cacertOption())
+    .addOption(certOption())
+    .addOption(privateKeyOption());
+}
+
+function endpointsOption() {
+  return new Option(
+    "-e, --endpoints <host:port>",
+    "the nodes to use, in this order, separated by commas; https://host:port for TLS (default: " +
+      "$KEVA_ENDPOINTS, else the nodes in ./keva.toml, else those of `keva dev` in this directory, " +
+      "else localhost:380)",
+  );
+}
+
+function tokenOption() {
+  return new Option(
+    "--token <token>",
+    "your token; other users of this machine can see it while the command runs, so prefer " +
+      "$KEVA_TOKEN or a file",
+  );
+}
+
+function tokenFileOption() {
+  return new Option(
+    "--token-file <path>",
+    "the file with your token (default: $KEVA_TOKEN, else $KEVA_TOKEN_FILE)",
+  );
+}
+
+function cacertOption() {
+  return new Option(
+    "--cacert <path>",
+    "use TLS, and trust the certificate authorities in this file (default: $KEVA_CACERT)",
+  );
+}
+
+function certOption() {
+  return new Option(
+    "--cert <path>",
+    "your client certificate for TLS (default: $KEVA_CERT)",
+  );
+}
+
+function privateKeyOption() {
+  return new Option("--key <path>", "the private key of the certificate (default: $KEVA_KEY)");
+}
+
+export function timeoutOption() {
+  return new Option("--timeout <seconds>", "how long to wait for an answer")
+    .argParser((text) => {
+      const seconds = Number(text);
+      if (/^[\d.]+$/.test(text) && seconds > 0 && seconds <= 3600) return seconds;
+      throw new InvalidArgumentError("It must be a number of seconds above 0, at most 3600.");
+    })
+    .default(5);
+}
+
+export function ttlOption() {
+  const most = limits.ttlMsMax / 1000;
+  return new Option("--ttl <seconds>", "the item expires after this time")
+    .argParser((text) => {
+      const seconds = Number(text);
+      if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
+      throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
+    });
+}
+
+export function revisionOption() {
+  return new Option(
+    "--if-revision <revision>",
+    "only if the key has this revision; 0: only if the key does not exist",
+  ).argParser(wholeNumber("It must be a whole number."));
+}
+
+export function idempotencyKeyOption() {
+  return new Option(
+    "--idempotency-key <key>",
+    "if a write is sent again with the same key, it happens only once (default: a random key)",
+  );
+}
+
+/** Converts the values of `revisionOption` and `idempotencyKeyOption` to options of the client. */
+export function writeOptions(
+  { ifRevision, idempotencyKey }: {
+    readonly ifRevision?: number | undefined;
+    readonly idempotencyKey?: string | undefined;
+  },
+): { readonly ifRevision?: number; readonly idempotencyKey?: string } {
+  return {
+    ...ifRevision !== undefined && { ifRevision },
+    ...idempotencyKey !== undefined && { idempotencyKey },
+  };
+}
+
+export function jsonOption(what: string) {
+  return new Option("--json", what);
+}
+
+export function wholeNumber(complaint: string): (text: string) => number {
+  return (text) => {
+    if (/^\d{1,15}$/.test(text)) return Number(text);
+    throw new InvalidArgumentError(complaint);
+  };
+}

@@ -1,0 +1,40 @@
+/** Small text files that commands write. */
+
+import { DiskError, utf8 } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+
+/** Replaces the file as a whole, and creates its directory. Throws {@link CommandError}. */
+export async function writeTextFile(context: Context, path: string, text: string): Promise<void> {
+  const { disk } = context.ports;
+  const directory = path.slice(0, path.lastIndexOf("/"));
+  const unfinished = `${path}.new`;
+  try {
+    disk.makeDirectory(directory);
+    disk.remove(unfinished);
+    const file = disk.open(unfinished, "create");
+    try {
+      file.writeAt(0, utf8(text));
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(unfinished, path);
+    await disk.syncDirectory(directory);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot write ${path}: ${error.reason}; choose another directory`);
+  }
+}
+
+const BYTES_MAX = 1024 * 1024;
+
+/** Undefined if the file cannot be read. */
+export function readTextFile({ ports: { disk } }: Context, path: string): string | undefined {
+  try {
+    return new TextDecoder().decode(disk.read(path, BYTES_MAX));
+  } catch (error) {
+    if (error instanceof DiskError) return undefined;
+    throw error;
+  }
+}

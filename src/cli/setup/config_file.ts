@@ -1,0 +1,208 @@
+/** Reads the configuration for a command. */
+
+import { DiskError, pathDoubt, readableText } from "../../base/mod.ts";
+import {
+  type Config,
+  type DkvStart,
+  dkvStart,
+  loadConfig,
+  type LoadedConfig,
+  nodeConfig,
+  problemText,
+  reachOf,
+  type Sources,
+  usualDirectory,
+  wishedLogFormat,
+} from "../../config/mod.ts";
+import type { Context, Reading } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { givenPath } from "../io/given_path.ts";
+
+export const CONFIG_FILE = "keva.toml";
+const CONFIG_BYTES_MAX = 1024 * 1024;
+/** After this time, a node starts without an answer from the name server. */
+const RESOLVE_TIMEOUT_MS = 2_000;
+
+export type ConfigChoice = {
+  readonly configFile?: string | undefined;
+  readonly set?: readonly string[];
+};
+
+/** Throws {@link CommandError} with a line for each problem. */
+export function readConfig(context: Reading, choice: ConfigChoice): LoadedConfig {
+  const path = configPath(context, choice);
+  const file = dkv(context, choice)?.file ?? { path, text: readText(context, path) };
+  return parseConfig(context, file, choice.set ?? []);
+}
+
+/** The same for a text. */
+export function parseConfig(
+  context: Reading,
+  file: Sources["file"],
+  set: readonly string[],
+): LoadedConfig {
+  const loaded = loadConfig({ file, env: context.env, set });
+  if (!loaded.ok) throw new CommandError(loaded.error.map(problemText).join("\n"));
+  return loaded.value;
+}
+
+/** Opens the log for errors in the configuration, in the format that the configuration sets. */
+export function openFirstLog(context: Context, choice: ConfigChoice): void {
+  const path = choice.configFile ?? context.env["KEVA_CONFIG_FILE"] ?? CONFIG_FILE;
+  let text = "";
+  try {
+    text = readText(context, path);
+  } catch {
+    // `readConfig` reads the file again and reports the error.
+  }
+  const sources = { file: { path, text }, env: context.env, set: choice.set ?? [] };
+  context.openLog({ level: "info", format: wishedLogFormat(sources) });
+}
+
+export function configPath(context: Reading, choice: ConfigChoice): string {
+  return namedFile(context, choice) ?? CONFIG_FILE;
+}
+
+export function namedFile(context: Reading, { configFile }: ConfigChoice): string | undefined {
+  return givenPath(context, {
+    flag: "--config-file",
+    given: configFile,
+    variable: "KEVA_CONFIG_FILE",
+  });
+}
+
+export type NodeChoice = {
+  readonly nodeIdentity?: string | undefined;
+  readonly workingDirectory?: string | undefined;
+};
+
+/**
+ * The `keva.toml` that `keva join` has written into the data directory, if the chosen file is missing
+ * or does not list this node. So one command starts founders and nodes that have joined.
+ */
+export function joinedConfig(
+  context: Context,
+  choice: ConfigChoice & NodeChoice,
+): { readonly configFile: string; readonly nodeIdentity: string } | undefined {
+  const { disk } = context.ports;
+  const given = givenIdentity(context, choice);
+  const identity = given ?? context.hostname();
+  try {
+    const directory = workingDirectory(context, choice) ?? usualDirectory(identity);
+    const configFile = `${directory}/${CONFIG_FILE}`;
+    if (!disk.exists(configFile) || dkv(context, choice) !== null) return undefined;
+    const listed = disk.exists(configPath(context, choice))
+      ? readConfig(context, choice).config.nodes
+      : [];
+    if (listed.some((node) => node.identity === identity)) return undefined;
+    const { cluster, nodes: [own] } = readConfig(context, { ...choice, configFile }).config;
+    if (cluster.mayFound !== false || own === undefined) return undefined;
+    return { configFile, nodeIdentity: given ?? own.identity };
+  } catch (error) {
+    if (error instanceof DiskError) return undefined; // reported when the node needs the file
+    throw error;
+  }
+}
+
+/** The configuration of the node that this process runs. */
+export function chooseNode(
+  context: Context,
+  loaded: LoadedConfig,
+  choice: ConfigChoice & NodeChoice,
+): Config {
+  const config = nodeConfig(loaded, {
+    identity: givenIdentity(context, choice) ?? context.hostname(),
+    workingDirectory: workingDirectory(context, choice),
+  });
+  if (!config.ok) throw new CommandError(problemText(config.error));
+  return config.value;
+}
+
+/**
+ * Changes `listen` if the node's name resolves to a loopback address: see `config/reach.ts`. The
+ * warnings are about the node's address and its directory.
+ */
+export async function reachable(
+  context: Context,
+  config: Config,
+): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
+  const { listen, warning } = await reachOf(config, (host) => resolve(context, host));
+  const doubt = pathDoubt(config.workingDirectory);
+  return {
+    config: listen === undefined ? config : { ...config, listen },
+    warnings: [warning ?? [], doubt === null ? [] : `the working directory ${doubt}`].flat(),
+  };
+}
+
+/** Rejects if the name has no address, or if there is no answer in time. */
+function resolve({ ports: { network, clock } }: Context, host: string): Promise<string[]> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(RESOLVE_TIMEOUT_MS, () => reject(new Error(`no answer on ${host}`)));
+    const found = network.resolve?.(host) ?? Promise.resolve([]);
+    found.then(resolve, reject).finally(() => timer.cancel());
+  });
+}
+
+/** The identity from a flag or variable. Undefined if only the host name is left. */
+export function givenIdentity(
+  context: Context,
+  choice: ConfigChoice & NodeChoice,
+): string | undefined {
+  return choice.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, choice)?.identity;
+}
+
+export function workingDirectory(
+  context: Context,
+  choice: ConfigChoice & NodeChoice,
+): string | undefined {
+  const isOld = context.env["KEVA_WORKING_DIRECTORY"] === undefined &&
+    dkv(context, choice) !== null;
+  const variable = isOld ? "DKV_DB_PATH" : "KEVA_WORKING_DIRECTORY";
+  const { workingDirectory: given } = choice;
+  const path = givenPath(context, { flag: "--working-directory", given, variable });
+  if (path !== undefined && given === undefined) refuseQuotedData(context, path, variable);
+  return path;
+}
+
+/**
+ * The first release did not remove quotes around a variable, so its data may be in a directory with
+ * quotes in its name. Without this check, the node would start without its data.
+ */
+function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: string): void {
+  const quoted = [`"${path}"`, `'${path}'`].find((name) => disk.exists(name));
+  if (quoted === undefined) return;
+  throw new CommandError(
+    `${variable}: there is a directory ${quoted} with quotes in its name; move its content to ` +
+      `${path}, or remove it`,
+  );
+}
+
+/** The configuration from the variables of dkv. They are used only if no file is named. */
+function dkv(context: Reading, choice: ConfigChoice): DkvStart | null {
+  if (namedFile(context, choice) !== undefined) return null;
+  const start = dkvStart(context.env);
+  if (!start.ok) throw new CommandError(problemText(start.error));
+  return start.value;
+}
+
+function readText(context: Reading, path: string): string {
+  const text = readableText(readFile(context, path));
+  if (!text.ok) throw new CommandError(`${path}: ${text.error}`);
+  return text.value;
+}
+
+function readFile(context: Reading, path: string): Uint8Array {
+  try {
+    return context.ports.disk.read(path, CONFIG_BYTES_MAX);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    const doubt = error.code === "missing" ? pathDoubt(path) : null;
+    if (doubt !== null) {
+      throw new CommandError(`the configuration file is missing; its name ${doubt}`);
+    }
+    const cure = error.code === "missing"
+      ? "there is no such file; name one with --config-file, or copy keva.toml.example and adapt it"
+      : `it cannot be read: ${error.reason}`;
+    throw new CommandError(`${path}: ${cure}`);
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * What a configuration says to client commands. Loaded only when something is not given as an option,
+ * since what reads a configuration would be a third of the modules of `keva get`.
+ */
+
+import { hostAndPort } from "../../base/mod.ts";
+import type { BackupConfig, ClusterConfig } from "../../config/mod.ts";
+import { CONFIG_FILE, configPath, joinedConfig, readConfig } from "./config_file.ts";
+import type { Context } from "../context.ts";
+import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "./dev_config.ts";
+
+/** As URLs, beginning with the node `first`. Null without a configuration. */
+export function configuredNodes(context: Context, first?: string): string[] | null {
+  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
+  const config = joined === undefined ? configHere(context) : readConfig(context, joined).config;
+  if (config === null) return null;
+  const scheme = config.tls === undefined ? "http" : "https";
+  return config.nodes
+    .toSorted((a, b) => Number(b.identity === first) - Number(a.identity === first))
+    .map(({ address, userPort }) => `${scheme}://${hostAndPort(address, userPort)}`);
+}
+
+/** What is configured about the store for backups. */
+export function configuredStore(context: Context): BackupConfig["store"] {
+  return configHere(context)?.backup?.store ?? {};
+}
+
+/** In order: the configuration here, that of a `keva dev` here; null without either. */
+function configHere(context: Context): ClusterConfig | null {
+  const isNamed = configPath(context, {}) !== CONFIG_FILE;
+  for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
+    if (!isNamed && !context.ports.disk.exists(configFile)) continue;
+    const { config } = readConfig(context, { configFile });
+    if (configFile !== DEV_CONFIG_FILE) return config;
+    return { ...config, nodes: devNodes(context, { data: DEV_DATA, configFile, config }) };
+  }
+  return null;
+}

@@ -1,0 +1,136 @@
+/** The configuration of `keva dev`. The first run writes it into the data directory. */
+
+import type { Location } from "../../base/mod.ts";
+import { type ClusterConfig, type NodeConfig, originText } from "../../config/mod.ts";
+import { CONFIG_FILE, readConfig } from "./config_file.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { writeTextFile } from "../io/text_file.ts";
+
+export const DEV_DATA = "./keva-data";
+export const DEV_CONFIG_FILE = `${DEV_DATA}/${CONFIG_FILE}`;
+
+const NODES_DEFAULT = 3;
+const PORT_STANDARD = 3801;
+/** The difference between the port for clients and the port for other nodes. */
+const PEER_PORT_OFFSET = 10;
+
+export type DevOptions = {
+  readonly nodes?: number | undefined;
+  readonly port?: number | undefined;
+  readonly data: string;
+};
+
+export type DevCluster = {
+  readonly data: string;
+  readonly configFile: string;
+  readonly config: ClusterConfig;
+};
+
+export type DevNode = NodeConfig & {
+  /** Counts the nodes in the order in which they came. */
+  readonly position: number;
+  readonly configFile: string;
+  readonly directory: string;
+  /** See `cuts.ts`. */
+  readonly cutsFile: string;
+};
+
+/** Reads the configuration in the data directory, or writes a new one. */
+export async function prepareDevCluster(
+  context: Context,
+  options: DevOptions,
+): Promise<DevCluster> {
+  const configFile = `${options.data}/${CONFIG_FILE}`;
+  const isNew = !context.ports.disk.exists(configFile);
+  const founders = isNew ? undefined : readConfig(context, { configFile }).config.nodes;
+  const nodes = founders?.length ?? options.nodes ?? NODES_DEFAULT;
+  if (options.nodes !== undefined && options.nodes !== nodes) {
+    throw new CommandError(
+      `${options.data} has the data of ${nodes} nodes, not of ${options.nodes}; leave out --nodes, ` +
+        `remove that directory, or choose another one with --data`,
+    );
+  }
+  const isMoved = options.port !== undefined && options.port !== founders?.[0]?.userPort;
+  if (isMoved && context.ports.disk.exists(addedConfig(options.data, nodes))) {
+    throw new CommandError("the added nodes of this cluster keep their ports; leave out --port");
+  }
+  if (isNew || options.port !== undefined) {
+    await writeTextFile(context, configFile, devConfig(nodes, options.port ?? PORT_STANDARD));
+  }
+  const loaded = readConfig(context, { configFile });
+  if (loaded.config.tls !== undefined) {
+    throw new CommandError(
+      `"keva dev" does not support TLS, because only this machine can reach its nodes: remove ` +
+        `tls.certificate and tls.private_key (${
+          originText(loaded.origin(["tls", "certificate"]))
+        })`,
+    );
+  }
+  return { data: options.data, configFile, config: loaded.config };
+}
+
+function devConfig(nodes: number, port: number): string {
+  let text =
+    "# Written by keva dev. Settings may be added here; keva.toml.example explains them.\n";
+  for (let i = 0; i < nodes; i++) {
+    text += `
+[[node]]
+identity = "host${i + 1}"
+address = "127.0.0.1"
+keva_port = "${port + PEER_PORT_OFFSET + i}"
+user_port = "${port + i}"
+wait_time = "1"
+`;
+  }
+  return text;
+}
+
+/** The founders and the added nodes, without those that were removed. */
+export function devNodes(context: Context, cluster: DevCluster): DevNode[] {
+  const { disk } = context.ports;
+  return everyNode(context, cluster).filter((node) => !disk.exists(removalMark(node)));
+}
+
+/** Names and ports of removed nodes are not used again, because their data is still there. */
+export function nextDevNode(
+  context: Context,
+  cluster: DevCluster,
+): { readonly name: string; readonly directory: string; readonly location: Location } {
+  const nodes = everyNode(context, cluster);
+  const taken = nodes.flatMap(({ userPort, peerPort }) => [userPort, peerPort]);
+  let userPort = Math.min(...nodes.map((node) => node.userPort));
+  while (taken.includes(userPort) || taken.includes(userPort + PEER_PORT_OFFSET)) userPort++;
+  const name = `host${nodes.length + 1}`;
+  const location = { host: "127.0.0.1", userPort, peerPort: userPort + PEER_PORT_OFFSET };
+  return { name, directory: `${cluster.data}/${name}`, location };
+}
+
+export async function markRemoved(context: Context, node: DevNode): Promise<void> {
+  const mark = removalMark(node);
+  if (context.ports.disk.exists(mark)) return;
+  await writeTextFile(context, mark, "keva dev does not start this node, which was removed.\n");
+}
+
+function removalMark({ directory }: DevNode): string {
+  return `${directory}/removed`;
+}
+
+/** An added node has a configuration of its own in its data directory. */
+function everyNode(context: Context, { data, configFile, config }: DevCluster): DevNode[] {
+  const nodes = config.nodes.map((node) => ({ ...node, configFile }));
+  while (true) {
+    const configFile = addedConfig(data, nodes.length);
+    if (!context.ports.disk.exists(configFile)) break;
+    const [node] = readConfig(context, { configFile }).config.nodes as [NodeConfig];
+    nodes.push({ ...node, configFile });
+  }
+  return nodes.map((node, position) => {
+    const directory = `${data}/${node.identity}`;
+    return { ...node, position, directory, cutsFile: `${directory}.cuts` };
+  });
+}
+
+function addedConfig(data: string, position: number): string {
+  return `${data}/host${position + 1}/${CONFIG_FILE}`;
+}

@@ -1,0 +1,124 @@
+/** The file with a node's private key. Files that are open to other users are refused. */
+
+import { DiskError, type Log, printableText, readableText, utf8 } from "../../base/mod.ts";
+import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
+import type { Context, Reading } from "../context.ts";
+import { CommandError } from "../error.ts";
+
+export const KEY_FILE = "node.key";
+
+const SEED_BYTES = 32;
+const WARNINGS_MAX = 100;
+const GROUP_ACCESS = 0o070;
+const OTHERS_ACCESS = 0o007;
+const OTHERS_WRITE = 0o002;
+
+export type Warn = (warning: string) => void;
+
+export type KeyPair = {
+  readonly pem: string;
+  /** The 32 bytes of the public key. */
+  readonly key: Uint8Array;
+};
+
+/** Creates a key in `directory`. Resolves when it is synced to disk. */
+export async function createKey(
+  context: Context,
+  directory: string,
+  path: string,
+): Promise<KeyPair> {
+  const { disk, random, ed25519 } = context.ports;
+  const pem = privateKeyPem(random.bytes(SEED_BYTES));
+  try {
+    disk.makeDirectory(directory);
+    const file = disk.open(path, "create");
+    try {
+      file.writeAt(0, utf8(pem));
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    await disk.syncDirectory(directory);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    if (error.code !== "exists") throw new CommandError(`cannot write ${path}: ${error.reason}`);
+    throw new CommandError(
+      `${path} exists already and is not overwritten; ` +
+        `"keva keygen --check --out ${printableText(directory)}" shows its public key`,
+    );
+  }
+  return { pem, key: ed25519.publicKey(pem) };
+}
+
+/** Whether the file exists. Throws {@link CommandError} without access to the directory. */
+export function hasKey({ ports: { disk } }: Context, path: string): boolean {
+  try {
+    return disk.exists(path);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(
+      `cannot check whether ${path} exists: ${error.reason}; its directory must belong to the ` +
+        "node's user",
+    );
+  }
+}
+
+/** Throws {@link CommandError} with the reason if a node cannot use the key. */
+export function readKey(context: Reading, path: string, warn?: Warn): KeyPair {
+  const { disk, ed25519 } = context.ports;
+  try {
+    assertPrivate(context, path, warn);
+    const text = readableText(disk.read(path, PRIVATE_KEY_BYTES_MAX));
+    const seed = text.ok ? parsePrivateKey(text.value) : text;
+    if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
+    const pem = privateKeyPem(seed.value);
+    return { pem, key: ed25519.publicKey(pem) };
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    if (error.code === "missing") {
+      throw new CommandError(`there is no ${path}; "keva keygen" creates one`);
+    }
+    throw new CommandError(`cannot read ${path}: ${error.reason}`);
+  }
+}
+
+/**
+ * Throws {@link CommandError} if the secret is open to other users, and DiskError if it fails. A group
+ * may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`. If everybody
+ * can read a file whose mode this user cannot change, there is only a warning.
+ */
+export function assertPrivate({ ports: { disk } }: Reading, path: string, warn?: Warn): void {
+  const { mode, isOwn, isProvided = false, hasVolumeGroup = false } = disk.permissions(path);
+  const isForGroup = isProvided || hasVolumeGroup;
+  if (!isOwn && !isForGroup) {
+    throw new CommandError(
+      `${path} belongs to another user; run this command as that user, or give the file to the ` +
+        `node's user: "chown USER ${printableText(path)}"`,
+    );
+  }
+  if ((mode & OTHERS_ACCESS) === 0 && (isForGroup || (mode & GROUP_ACCESS) === 0)) return;
+  if (isProvided && (mode & OTHERS_WRITE) === 0) {
+    return warn?.(
+      `${path} has mode ${octal(mode)}, so all users can read it; give it mode 0440 and the ` +
+        "node's group (in Kubernetes: defaultMode and fsGroup)",
+    );
+  }
+  throw new CommandError(
+    `${path} has mode ${octal(mode)}, so other users can access it, and nodes refuse it; ` +
+      `if nobody has copied it, run "chmod ${isOwn ? 600 : 640} ${printableText(path)}"`,
+  );
+}
+
+/** Logs each warning once, although the files are checked at every reload. */
+export function warningOnce(log: Log): Warn {
+  const logged = new Set<string>();
+  return (warning) => {
+    if (logged.size >= WARNINGS_MAX) logged.clear();
+    if (!logged.has(warning)) log.warn(warning);
+    logged.add(warning);
+  };
+}
+
+function octal(mode: number): string {
+  return mode.toString(8).padStart(4, "0");
+}

@@ -1,0 +1,191 @@
+/** The keys of a node in files: its own private key, and the authorised keys of all nodes. */
+
+import {
+  bytesEqual,
+  DiskError,
+  err,
+  fewLines,
+  FileCopies,
+  type Log,
+  ok,
+  printableText,
+  readableText,
+  type Result,
+} from "../../base/mod.ts";
+import { type ClusterConfig, type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
+import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
+import type { NodeKey, NodeKeys } from "../../service/mod.ts";
+import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
+import type { Context, Reading } from "../context.ts";
+import { CommandError } from "../error.ts";
+import {
+  createKey,
+  hasKey,
+  KEY_FILE,
+  type KeyPair,
+  readKey,
+  type Warn,
+  warningOnce,
+} from "./key_file.ts";
+
+/**
+ * Reads the keys, and creates the node's own key if it is missing. Undefined if the cluster does
+ * not use keys. Throws {@link CommandError}.
+ */
+export async function nodeKeys(
+  context: Context,
+  config: Config,
+  { choice, log }: { readonly choice: ConfigChoice; readonly log: Log },
+): Promise<NodeKeys | undefined> {
+  if (!isKeyed(config)) return undefined;
+  const warn = warningOnce(log);
+  const authorised = authorisedKeys(context, config, warn);
+  if (!authorised.ok) throw new CommandError(authorised.error); // before a key is created
+  const { identity } = config.self;
+  const path = keyPath(config);
+  const isNew = !hasKey(context, path);
+  const { pem, key } = await ownKey(context, config, warn);
+  const own = (bytes: Uint8Array) => ({ bytes, comment: identity });
+  if (isNew) {
+    context.stderr.write(
+      `keva: created the key of ${identity} in ${path}; add this line on the other nodes:\n` +
+        `keva: ${publicKeyLine(own(key))}\n`,
+    );
+  }
+  const { ports } = context;
+  const from = (disk: FileCopies): Reading => ({ ...context, ports: { ...ports, disk } });
+  const configCopy = new FileCopies(ports, () => [{ path: configPath(context, choice) }]);
+  const current = () => attempt(() => ok(readConfig(from(configCopy), choice).config));
+  const keyCopies = new FileCopies(ports, () => {
+    const read = current();
+    // The own key is last, so that keys can be revoked while its file hangs.
+    const lists = read.ok ? authorisedFiles(read.value) : [];
+    return [...lists.map((path) => ({ path })), { path, isSecret: true }];
+  });
+  for (const copies of [configCopy, keyCopies]) await copies.refreshPatiently(log);
+  return {
+    privateKeyPem: pem,
+    own: own(key),
+    refresh: async (again) => {
+      await configCopy.refresh(again);
+      if (configCopy.hang === undefined) await keyCopies.refresh(again);
+    },
+    ownSource: () =>
+      attempt(() => {
+        const { pem, key } = readKey(from(keyCopies), path, warn);
+        return ok({ privateKeyPem: pem, own: own(key) });
+      }),
+    source: () => {
+      const read = current();
+      return read.ok ? authorisedKeys(from(keyCopies), read.value, warn) : read;
+    },
+  };
+}
+
+/** When one of these files changes, the node reloads the keys. */
+export function keyFiles(context: Context, config: Config, choice: ConfigChoice): string[] {
+  if (!isKeyed(config)) return [];
+  return [configPath(context, choice), ...authorisedFiles(config), keyPath(config)];
+}
+
+/**
+ * Checks the same files as {@link nodeKeys}, without creating a key. Throws {@link CommandError}.
+ */
+export function checkNodeKeys(context: Context, config: Config, warn: Warn): string[] {
+  if (!isKeyed(config)) return [];
+  const authorised = authorisedKeys(context, config, warn);
+  if (!authorised.ok) throw new CommandError(authorised.error);
+  const path = keyPath(config);
+  if (!hasKey(context, path)) return [`it would create its key in ${path}`];
+  const { key } = readKey(context, path, warn);
+  const { identity } = config.self;
+  const isKnown = authorised.value.some((one) =>
+    one.node === identity && bytesEqual(one.key.bytes, key)
+  );
+  return isKnown || isOfJoinedNode(config) // then the others take its key from the address book
+    ? []
+    : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
+}
+
+type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
+
+/** Reads the node's key, or creates it. Throws {@link CommandError}. */
+export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Promise<KeyPair> {
+  const path = keyPath(place);
+  if (hasKey(context, path)) return readKey(context, path, warn);
+  return await createKey(context, directoryOf(path), path);
+}
+
+export function keyPath({ keys, workingDirectory }: KeyPlace): string {
+  return keys.privateKey ?? `${workingDirectory}/${KEY_FILE}`;
+}
+
+function directoryOf(path: string): string {
+  return path.includes("/") ? path.slice(0, path.lastIndexOf("/")) || "/" : ".";
+}
+
+function attempt<T>(read: () => Result<T, string>): Result<T, string> {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof CommandError) return err(error.message);
+    throw error;
+  }
+}
+
+function authorisedFiles({ keys }: ClusterConfig): string[] {
+  return keys.authorizedKeys === undefined ? [] : [keys.authorizedKeys];
+}
+
+/** The keys in the configuration and in the file that `keys.authorized_keys` names. */
+function authorisedKeys(
+  context: Reading,
+  config: ClusterConfig,
+  warn: Warn,
+): Result<NodeKey[], string> {
+  const identities = config.nodes.map(({ identity }) => identity);
+  const keys = new Map<string, NodeKey>();
+  for (const { identity, publicKeys } of config.nodes) {
+    for (const key of publicKeys) keys.set(key.bytes.toHex(), { node: identity, key });
+  }
+  const faults: string[] = [];
+  const unknown: string[] = [];
+  for (const path of authorisedFiles(config)) {
+    const text = readText(context, path);
+    if (!text.ok) return text;
+    const parsed = parseAuthorisedKeys(text.value);
+    if (!parsed.ok) {
+      faults.push(...parsed.error.map(({ line, reason }) => `${path}:${line}: ${reason}`));
+      continue;
+    }
+    for (const { node, key, line } of parsed.value) {
+      const known = keys.get(key.bytes.toHex());
+      if (!identities.includes(node)) {
+        const name = printableText(node);
+        unknown.push(
+          `${path}:${line}: no [[node]] has the identity "${name}", so this line authorises ` +
+            `nobody; remove it, or write one of these after the key: ${identities.join(", ")}`,
+        );
+      } else if (known === undefined) keys.set(key.bytes.toHex(), { node, key });
+      else if (known.node !== node) {
+        faults.push(`${path}:${line}: ${printableText(known.node)} already has this key`);
+      }
+    }
+  }
+  if (unknown.length > 0) fewLines(unknown).split("\n").forEach((warning) => warn(warning));
+  return faults.length === 0 ? ok([...keys.values()]) : err(fewLines(faults));
+}
+
+function readText({ ports: { disk } }: Reading, path: string): Result<string, string> {
+  try {
+    const text = readableText(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
+    return text.ok ? text : err(`${path}: ${text.error}`);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return err(
+      error.code === "missing"
+        ? `${path}: this file of keys.authorized_keys does not exist; it may be empty`
+        : `${path}: cannot read this file: ${error.reason}`,
+    );
+  }
+}

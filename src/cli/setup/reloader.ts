@@ -1,0 +1,82 @@
+/** Makes a running node reload its files on SIGHUP, and when the content of one of them changes. */
+
+import { bytesEqual, DiskError, FileCopies, limits, type Log, type Timer } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+
+const WATCH_INTERVAL_MS = 500;
+
+export class Reloader {
+  readonly #context: Context;
+  readonly #groups: readonly WatchedFiles[];
+  readonly #stopSignal: () => void;
+  #timer: Timer | undefined;
+  #reload: (() => void) | undefined;
+
+  /** Each group of paths is watched by itself, so that one which hangs does not hide other changes. */
+  constructor(context: Context, log: Log, groups: readonly (readonly string[])[]) {
+    this.#context = context;
+    this.#groups = groups.filter((paths) => paths.length > 0)
+      .map((paths) => new WatchedFiles(context, log, paths));
+    this.#stopSignal = context.onSignal("SIGHUP", () => this.#reload?.());
+  }
+
+  /** Notes the content before the node reads it, so that no change is missed. Waits if a file hangs. */
+  async prepare(): Promise<void> {
+    for (const group of this.#groups) await group.haveChanged();
+  }
+
+  start(reload: () => void): void {
+    this.#reload = reload;
+    if (this.#groups.length === 0) return;
+    this.#timer = this.#context.ports.clock.every(WATCH_INTERVAL_MS, () => {
+      for (const group of this.#groups) {
+        void group.haveChanged().then((haveChanged) => haveChanged && this.#reload?.());
+      }
+    });
+  }
+
+  stop(): void {
+    this.#reload = undefined;
+    this.#timer?.cancel();
+    this.#stopSignal();
+  }
+}
+
+/** Compares the content, because the files are small and some changes keep the modification time. */
+class WatchedFiles {
+  readonly #log: Log;
+  readonly #paths: readonly string[];
+  readonly #copies: FileCopies;
+  /** Null for a file that cannot be read. */
+  #seen: readonly (Uint8Array | null)[] = [];
+  #isLooking = false;
+
+  constructor({ ports }: Context, log: Log, paths: readonly string[]) {
+    this.#log = log;
+    this.#paths = paths;
+    this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
+  }
+
+  /** Since the last call. False while that call has not ended. */
+  async haveChanged(): Promise<boolean> {
+    if (this.#isLooking) return false;
+    this.#isLooking = true;
+    await this.#copies.refreshPatiently(this.#log);
+    this.#isLooking = false;
+    const before = this.#seen;
+    this.#seen = this.#paths.map((path) => this.#content(path));
+    return this.#seen.some((now, at) => {
+      const then = before[at];
+      return now && then ? !bytesEqual(now, then) : now !== then;
+    });
+  }
+
+  #content(path: string): Uint8Array | null {
+    try {
+      return this.#copies.read(path, limits.copiedFileBytesMax);
+    } catch (error) {
+      if (error instanceof DiskError) return null;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,85 @@
+/** Reads certificates and private keys from files. */
+
+import {
+  DiskError,
+  err,
+  type Expiry,
+  FileCopies,
+  type Log,
+  ok,
+  readableText,
+  type TlsCredentials,
+} from "../../base/mod.ts";
+import type { TlsConfig } from "../../config/mod.ts";
+import type { Context, Reading, TlsInFiles } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { assertPrivate, type Warn, warningOnce } from "./key_file.ts";
+
+/** Enough for all certificate authorities of an operating system. */
+const PEM_BYTES_MAX = 1024 * 1024;
+
+/** The first byte of certificates, keys and bundles in binary formats. */
+const DER_SEQUENCE = 0x30;
+
+/** Throws {@link CommandError} with the reason if a node cannot use the files. */
+export async function nodeTls(context: Context, config: TlsConfig, log: Log): Promise<TlsInFiles> {
+  const files = tlsFiles(config).map((path) => ({ path, isSecret: path === config.privateKey }));
+  const copies = new FileCopies(context.ports, () => files);
+  await copies.refreshPatiently(log);
+  const copied = { ...context, ports: { ...context.ports, disk: copies } };
+  const warn = warningOnce(log);
+  return {
+    credentials: readCredentials(copied, config, warn).credentials,
+    refresh: (again) => copies.refresh(again),
+    source: () => {
+      try {
+        return ok(readCredentials(copied, config, warn).credentials);
+      } catch (error) {
+        if (error instanceof CommandError) return err(error.message);
+        throw error;
+      }
+    },
+  };
+}
+
+export function tlsFiles({ certificate, privateKey, clientCa }: TlsConfig): string[] {
+  return [certificate, privateKey, ...clientCa === undefined ? [] : [clientCa]];
+}
+
+/** Throws {@link CommandError}. */
+export function readCredentials(
+  context: Reading,
+  config: TlsConfig,
+  warn?: Warn,
+): { readonly credentials: TlsCredentials; readonly expiry: Expiry } {
+  const { certificate, privateKey, clientCa } = config;
+  const credentials: TlsCredentials = {
+    certificate: readPem(context, certificate),
+    privateKey: readPem(context, privateKey, { isPrivate: true, warn }),
+    ...clientCa !== undefined && { clientAuthorities: readPem(context, clientCa) },
+  };
+  const checked = context.ports.tlsNetwork.check(credentials);
+  if (checked.ok) return { credentials, expiry: checked.value };
+  throw new CommandError(`cannot use ${tlsFiles(config).join(", ")} for TLS: ${checked.error}`);
+}
+
+/** Throws {@link CommandError}. */
+export function readPem(
+  context: Reading,
+  path: string,
+  { isPrivate, warn }: { readonly isPrivate?: boolean; readonly warn?: Warn | undefined } = {},
+): string {
+  try {
+    if (isPrivate) assertPrivate(context, path, warn);
+    const bytes = context.ports.disk.read(path, PEM_BYTES_MAX);
+    const text = readableText(bytes);
+    if (text.ok) return text.value;
+    if (bytes[0] === DER_SEQUENCE) {
+      throw new CommandError(`${path} is binary (DER or PKCS#12), not PEM; openssl converts it`);
+    }
+    throw new CommandError(`${path}: ${text.error}`);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot read ${path}: ${error.reason}`);
+  }
+}

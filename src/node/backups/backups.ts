@@ -1,0 +1,297 @@
+/**
+ * The schedule of backups. When one is due, the leader chooses a node, a follower if possible, and
+ * names it in its own status. That node sees this, makes the backup, and shows the result in its own
+ * status. Older versions ignore these fields, and are not chosen.
+ *
+ * If a leader is replaced meanwhile, the next one finds the running backup in the same way. In rare
+ * cases two nodes make one, which does no harm.
+ */
+
+import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../../backup/mod.ts";
+import { type Clock, hex, limits, type Log, type Result } from "../../base/mod.ts";
+import type { Command, Outcome } from "../../kv/mod.ts";
+import { storedBook } from "../../members/mod.ts";
+import { memberIds, type NodeId, type Raft } from "../../raft/mod.ts";
+import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
+import type { Applier } from "../applier.ts";
+import { BackupMaker } from "./maker.ts";
+import type { ClusterTime } from "../cluster_time.ts";
+import { lackOf } from "../cluster_view.ts";
+import {
+  isNewer,
+  readLastBackup,
+  recordBackupCommand,
+  recordedBackup,
+  SETTINGS_LEVEL,
+} from "./last_backup.ts";
+import type { NodeOptions } from "../options.ts";
+import { Pace } from "../snapshots/pace.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { Failure } from "../types.ts";
+
+export type BackupsOptions = {
+  readonly node: NodeOptions;
+  readonly plan: BackupPlan;
+  /** The id that follows from the name of the cluster. */
+  readonly cluster: Uint8Array;
+  /** Null while the cluster is being founded. Until then, nothing is done. */
+  readonly origin: () => string | null;
+  readonly raft: Raft;
+  readonly applier: Applier;
+  readonly time: ClusterTime;
+  readonly snapshots: Snapshots;
+  /** The status of this node. */
+  readonly status: () => NodeStatus;
+  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
+  readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
+};
+
+/** How often a node looks at the status of others. */
+const LOOK_INTERVAL_MS = 5_000;
+/** A chosen node that has not begun by then is not chosen again at first. */
+const BEGIN_MS_MAX = 30_000;
+/** After a failure. It doubles up to the interval of the schedule. */
+const RETRY_MS_MIN = 30_000;
+/** A follower that lacks more entries than this is still catching up. */
+const LAG_MAX = 1_000;
+/** A little more than the store gets, so that the log can say what is left there. */
+const CLOSE_TIMEOUT_MS = CLEANUP_MS + 250;
+
+type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
+type Job = NonNullable<BackupStatus["job"]>;
+
+export class Backups {
+  readonly #options: BackupsOptions;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #clusterId: string;
+  readonly #keeper: Keeper;
+  readonly #maker: BackupMaker;
+  readonly #pace: Pace;
+  #closed = false;
+  #closing: Promise<void> | undefined;
+  #making: Promise<void> | undefined;
+  #isLooking = false;
+  #lookAt = 0;
+  #isSearched = false;
+  /** Known from other nodes or from the place of the backups. The record may be newer. */
+  #learned: LastBackup | undefined;
+  /** As the chosen node: the present or last backup. */
+  #job: Job | undefined;
+  /** As leader: who was chosen for the backup that is due. */
+  #task: Task | undefined;
+  #taskCount = 0;
+  /** As leader: nodes that failed since the last backup, and why the last one did. */
+  readonly #failed = new Set<NodeId>();
+  #failures = 0;
+  #problem: string | undefined;
+  #retryAt = 0;
+
+  constructor(options: BackupsOptions) {
+    const { node: { ports, clusterName: cluster }, plan, snapshots, linearize } = options;
+    const { clock, hash, log } = ports;
+    this.#options = options;
+    this.#clock = clock;
+    this.#log = log;
+    this.#clusterId = hex(options.cluster);
+    this.#pace = new Pace(clock);
+    const pause = () => this.#pause();
+    this.#keeper = new Keeper({
+      plan,
+      hash,
+      log,
+      cluster,
+      origin: () => options.origin() as string,
+      sharedId: this.#clusterId,
+      originIn: ({ head, records }) => storedBook(records, hex(head.cluster))?.origin,
+      pause,
+    });
+    const nowMs = () => this.#nowMs();
+    const parts = { clock, log, keeper: this.#keeper, snapshots, linearize };
+    this.#maker = new BackupMaker({ ...parts, nowMs, pause });
+  }
+
+  get status(): BackupStatus {
+    const last = this.#last;
+    const isLeader = this.#options.raft.role === "leader";
+    return {
+      everyMs: this.#options.plan.everyMs,
+      ...last !== undefined && { last },
+      ...this.#job !== undefined && { job: this.#job },
+      ...isLeader && this.#task !== undefined && { task: { id: this.#task.id, by: this.#task.by } },
+      ...isLeader && this.#problem !== undefined && { problem: this.#problem },
+    };
+  }
+
+  tick(): void {
+    const now = this.#clock.now();
+    if (this.#closed || this.#isLooking || now < this.#lookAt) return;
+    this.#lookAt = now + LOOK_INTERVAL_MS;
+    this.#isLooking = true;
+    void this.#look().finally(() => this.#isLooking = false);
+  }
+
+  /** Ends a backup that is being made, and waits briefly until its parts are removed. */
+  close(): Promise<void> {
+    this.#closed = true;
+    this.#options.plan.store.interrupt?.();
+    return this.#closing ??= new Promise((resolve) => {
+      if (!this.#job?.isRunning) return resolve();
+      const timer = this.#clock.after(CLOSE_TIMEOUT_MS, resolve);
+      void this.#making?.finally(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
+  async #look(): Promise<void> {
+    const { raft, node: { self } } = this.#options;
+    if (raft.leader === null || this.#options.origin() === null) return;
+    if (raft.role === "leader") return await this.#lead();
+    this.#task = undefined;
+    this.#problem = undefined;
+    const leader = await this.#ask(raft.leader);
+    const task = leader?.backup?.task;
+    if (task?.by === self) this.#begin(task.id);
+  }
+
+  async #ask(member: NodeId): Promise<NodeStatus | undefined> {
+    const { ask, node: { self }, status } = this.#options;
+    const answer = member === self ? status() : await ask(member);
+    this.#learn(readLastBackup(answer?.backup?.last));
+    return answer;
+  }
+
+  #learn(last: LastBackup | undefined): void {
+    if (last !== undefined && this.#isOwn(last) && isNewer(last, this.#learned)) {
+      this.#learned = last;
+    }
+  }
+
+  /** Version 0.1.0 takes the backups that it finds for its own if the cluster has the same name. */
+  #isOwn({ by, path }: LastBackup): boolean {
+    return by !== "" || (this.#options.origin() !== null && this.#keeper.hasOwnName(path));
+  }
+
+  get #recorded(): LastBackup | undefined {
+    const recorded = recordedBackup(this.#options.applier.kv, this.#clusterId);
+    return recorded && this.#isOwn(recorded) ? recorded : undefined;
+  }
+
+  get #last(): LastBackup | undefined {
+    const recorded = this.#recorded;
+    const learned = this.#learned;
+    return learned !== undefined && isNewer(learned, recorded) ? learned : recorded;
+  }
+
+  #nowMs(): number {
+    const { clusterTimeMs, wallTimeMs = 0 } = this.#options.time.status;
+    return clusterTimeMs ?? wallTimeMs;
+  }
+
+  async #pause(): Promise<void> {
+    await this.#pace.pause();
+    if (this.#closed) throw new StoreError("the node has stopped");
+  }
+
+  // --- As leader --------------------------------------------------------------------------------
+
+  async #lead(): Promise<void> {
+    if (!this.#isSearched && this.#last === undefined) await this.#search();
+    await this.#record();
+    if (this.#task !== undefined) return await this.#supervise(this.#task);
+    if (!this.#isDue) return;
+    const { raft } = this.#options;
+    const all = await Promise.all(memberIds(raft.membership).map((id) => this.#ask(id)));
+    if (raft.role !== "leader" || !this.#isDue) return;
+    const nodes = all.filter((status) => status !== undefined);
+    const running = nodes.find(({ backup }) => backup?.job?.isRunning);
+    const by = running?.id ?? this.#choose(nodes);
+    const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
+    this.#task = { id, by, since: this.#clock.now() };
+    if (by === this.#options.node.self) this.#begin(id);
+  }
+
+  get #isDue(): boolean {
+    const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
+    // The clocks of a cluster that was down may be set back.
+    const isDue = ageMs >= this.#options.plan.everyMs || ageMs < 0;
+    return isDue && this.#clock.now() >= this.#retryAt;
+  }
+
+  /** Looks for backups from before the last start of all nodes. */
+  async #search(): Promise<void> {
+    const newest = await this.#keeper.newest();
+    this.#isSearched = true;
+    if (newest.ok) this.#learn(newest.value && { ...newest.value, by: "" });
+    else this.#log.warn("backups not found", { reason: newest.error });
+  }
+
+  /** Prefers followers, then the node that made the last one, so that its directory has them all. */
+  #choose(nodes: readonly NodeStatus[]): NodeId {
+    const { node: { self }, raft } = this.#options;
+    const able = nodes.filter((status) =>
+      status.id === self ||
+      (status.backup !== undefined && lackOf(status, raft.commit - LAG_MAX) === null)
+    );
+    if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
+    const last = this.#last?.by;
+    const rank = ({ id }: NodeStatus) =>
+      (this.#failed.has(id) ? 4 : 0) + (id === self ? 2 : 0) + (id === last ? 0 : 1);
+    return able.toSorted((a, b) => rank(a) - rank(b))[0]?.id ?? self;
+  }
+
+  async #supervise(task: Task): Promise<void> {
+    const { job } = (await this.#ask(task.by))?.backup ?? {};
+    if (job?.id === task.id) {
+      if (job.isRunning) this.#task = { ...task, since: this.#clock.now() };
+      else this.#ended(task, job.problem);
+    } else if (this.#clock.now() > task.since + BEGIN_MS_MAX) {
+      this.#ended(task, "it does not answer");
+    }
+  }
+
+  #ended({ by }: Task, problem: string | undefined): void {
+    this.#task = undefined;
+    if (problem === undefined) {
+      this.#failed.clear();
+      this.#failures = 0;
+      this.#problem = undefined;
+      // Whatever happens to clocks meanwhile, the next one is not due at once.
+      this.#retryAt = this.#clock.now() + this.#options.plan.everyMs / 2;
+      return void this.#record();
+    }
+    this.#failed.add(by);
+    this.#problem = `${by}: ${problem}`;
+    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** this.#failures++, this.#options.plan.everyMs);
+    this.#retryAt = this.#clock.now() + pauseMs;
+  }
+
+  /** Stores what this leader has learned, if the cluster can. */
+  async #record(): Promise<void> {
+    const { applier: { kv }, execute } = this.#options;
+    const last = this.#learned;
+    if (last === undefined || kv.level < SETTINGS_LEVEL) return;
+    if (!isNewer(last, this.#recorded)) return;
+    // After a failure, the next look tries again.
+    const command = recordBackupCommand(last, this.#clusterId);
+    await execute(command, this.#clock.now() + limits.requestTimeoutMs);
+  }
+
+  // --- As the chosen node -----------------------------------------------------------------------
+
+  #begin(id: string): void {
+    if (this.#closed || this.#job?.id === id || this.#job?.isRunning) return;
+    this.#job = { id, isRunning: true };
+    this.#making = this.#make(id);
+  }
+
+  async #make(id: string): Promise<void> {
+    const made = await this.#maker.make();
+    if (made.ok) this.#learn({ ...made.value, by: this.#options.node.self });
+    if (!this.#closed) await this.#maker.prune();
+    this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
+  }
+}

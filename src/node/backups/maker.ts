@@ -1,0 +1,75 @@
+/**
+ * Makes a scheduled backup on this node: a copy of a new snapshot file. So a slow store costs no memory,
+ * and old versions of items are not kept for it.
+ */
+
+import { type Keeper, type StoredBackup, StoreError } from "../../backup/mod.ts";
+import { type Clock, err, limits, type Log, type Result } from "../../base/mod.ts";
+import { describeStorageError, type SnapshotReader } from "../../storage/mod.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { Failure } from "../types.ts";
+
+export type BackupMakerOptions = {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly keeper: Keeper;
+  readonly snapshots: Pick<Snapshots, "upToDate">;
+  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
+  /** In cluster time. */
+  readonly nowMs: () => number;
+  readonly pause: () => Promise<void>;
+};
+
+export class BackupMaker {
+  readonly #options: BackupMakerOptions;
+
+  constructor(options: BackupMakerOptions) {
+    this.#options = options;
+  }
+
+  /** The backup has all writes that were acknowledged before the call. */
+  async make(): Promise<Result<StoredBackup, string>> {
+    const { clock, log } = this.#options;
+    const startedAt = clock.now();
+    const saved = await this.#save();
+    if (saved.ok) {
+      const ms = Math.round(clock.now() - startedAt);
+      log.info("backup made", { path: saved.value.path, revision: saved.value.revision, ms });
+    } else log.error("backup failed", { reason: saved.error });
+    return saved;
+  }
+
+  /** Also after a failure, because a full disk may be the reason. */
+  async prune(): Promise<void> {
+    const { keeper, log, nowMs } = this.#options;
+    const pruned = await keeper.prune(nowMs());
+    if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
+    else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
+  }
+
+  async #save(): Promise<Result<StoredBackup, string>> {
+    const { clock, keeper, linearize, nowMs, snapshots } = this.#options;
+    const atMs = nowMs();
+    const current = await linearize(clock.now() + limits.requestTimeoutMs);
+    if (!current.ok) return err(current.error.reason);
+    const snapshot = await snapshots.upToDate();
+    if (!snapshot.ok) return snapshot;
+    const reader = snapshot.value;
+    try {
+      const revision = reader.ref.position.index;
+      return await keeper.save({ revision, atMs, chunks: this.#bytesOf(reader) });
+    } finally {
+      reader.close();
+    }
+  }
+
+  async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
+    for (let offset = 0; offset < reader.sizeBytes;) {
+      const part = reader.readRaw(offset, limits.snapshotChunkBytes);
+      if (!part.ok) throw new StoreError(describeStorageError(part.error));
+      yield part.value;
+      offset += part.value.length;
+      await this.#options.pause();
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/** Passes the events of the links and of storage to the parts that they concern. */
+
+import type { Called, PeerMessage } from "../peers/mod.ts";
+import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
+import { describeStorageError, type StorageError } from "../storage/mod.ts";
+import { encodeStatus } from "./cluster_view.ts";
+import { UNREQUESTED } from "./full_disk.ts";
+import type { Loop } from "./loop.ts";
+import { KEY_REPORT } from "./members/founder_keys.ts";
+
+export class Inbox {
+  readonly #self: NodeId;
+  readonly #loop: Loop;
+
+  constructor(self: NodeId, loop: Loop) {
+    this.#self = self;
+    this.#loop = loop;
+  }
+
+  onMessage(from: NodeId, message: PeerMessage): void {
+    const { writes, snapshots, links, collector, members, fullDisk, cluster, digests } =
+      this.#loop.parts;
+    if (this.#loop.isStopped) return;
+    switch (message.kind) {
+      case "raft":
+        return this.#loop.input(() => this.#onRaft(message.message));
+      case "forward":
+        return this.#loop.input(() => writes.onForward(from, message));
+      case "forwardReply":
+        return writes.onForwardReply(from, message);
+      case "snapshotChunk":
+        return snapshots.onChunk(from, message);
+      case "snapshotAck":
+        return snapshots.onAck(from, message);
+      case "statusRequest":
+        links.send(from, {
+          kind: "statusReply",
+          id: message.id,
+          status: encodeStatus(collector.probedStatus()),
+        });
+        return;
+      case "statusReply":
+        if (message.id === KEY_REPORT) {
+          return members.founderKeys.received(from, message.status);
+        }
+        if (message.id === UNREQUESTED) {
+          return this.#loop.input(() => fullDisk.onStatus(from, message.status));
+        }
+        return cluster.answered(from, message.id, message.status);
+      case "digest":
+        return this.#loop.input(() => digests.received(from, message));
+      case "stateRequest":
+        return snapshots.provide(from, message.index);
+    }
+  }
+
+  /** On a full disk, the log takes only entries that follow its end, up to the next new command. */
+  #onRaft(message: Message): void {
+    const { members, fullDisk, raft, applier } = this.#loop.parts;
+    if (members.confusesMembers(message)) return;
+    if (message.kind !== "append" || !fullDisk.isFull) return raft.step(message);
+    applier.takeUnstored(message);
+    const { previous, entries } = message;
+    if (previous.index > raft.status.last.index) return;
+    const end = entries.findIndex(({ kind, index, term }) =>
+      kind === "command" && raft.termAt(index) !== term
+    );
+    raft.step(end === -1 ? message : { ...message, entries: entries.slice(0, end) });
+  }
+
+  onCall(request: Called): Promise<Uint8Array> {
+    return this.#loop.parts.members.answerCall(request);
+  }
+
+  async answers(peer: NodeId): Promise<boolean> {
+    return await this.#loop.parts.cluster.ask(peer) !== undefined;
+  }
+
+  onPeerUp(peer: NodeId): void {
+    const { time, digests, raft } = this.#loop.parts;
+    time.connected(peer);
+    digests.connected(peer);
+    this.#loop.input(() => raft.connected(peer));
+  }
+
+  onPeerDown(peer: NodeId): void {
+    const { snapshots, writes, members, raft } = this.#loop.parts;
+    snapshots.disconnected(peer);
+    writes.disconnected(peer);
+    members.disconnected();
+    this.#loop.input(() => raft.disconnected(peer));
+  }
+
+  onStored(stored: readonly LogWrite[]): void {
+    const { raft, snapshots, digests, writes } = this.#loop.parts;
+    if (this.#loop.isStopped) return;
+    const last = stored.at(-1);
+    if (last === undefined) return;
+    this.#loop.input(() => raft.stored(last.id));
+    for (const write of stored) {
+      for (const message of write.thenSend) this.#loop.send(message);
+      if (!write.snapshot) continue;
+      void snapshots.marked(write.snapshot.position.index);
+      digests.snapshotStored();
+    }
+    writes.dispatch(this.#self);
+  }
+
+  onStorageFailure(error: StorageError): void {
+    this.#loop.halt(describeStorageError(error));
+  }
+
+  onDiskFull(error: StorageError): void {
+    const { fullDisk, raft } = this.#loop.parts;
+    if (this.#loop.isStopped) return;
+    fullDisk.becameFull(error);
+    this.#loop.input(() => raft.refused());
+  }
+
+  onDiskSpace(): void {
+    const { fullDisk, raft } = this.#loop.parts;
+    fullDisk.gotSpace();
+    this.#loop.input(() => raft.resumed());
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * The loop that connects Raft, storage, the other nodes and the state machine.
+ *
+ * All inputs of one turn of the event loop (messages, proposals, reads, stored writes, ticks) go
+ * into Raft first. At the end of the turn, `take()` returns the results of all of them: one log
+ * write, one message per follower, one read round. So batches grow with the load, and nothing waits
+ * for a timer.
+ */
+
+import { ChangeNotifier, err, limits, type Result, type Timer } from "../base/mod.ts";
+import {
+  type Command,
+  commandBytes,
+  encodeCommand,
+  encodeLongCommand,
+  type Outcome,
+  outcomeBytesMax,
+} from "../kv/mod.ts";
+import type { Message } from "../raft/mod.ts";
+import { writeNote } from "../storage/mod.ts";
+import type { NodeOptions, Permanence } from "./options.ts";
+import { type LoopControl, Parts, type Started } from "./parts.ts";
+import { finishRequests } from "./shutdown.ts";
+import type { Failure } from "./types.ts";
+import { failures } from "./writes/submission.ts";
+
+export class Loop implements LoopControl {
+  readonly parts: Parts;
+  /** Notifies its listeners once per turn in which entries were applied. */
+  readonly advances = new ChangeNotifier();
+  readonly #options: NodeOptions;
+  readonly #ticker: Timer;
+
+  #turnScheduled = false;
+  #stopping = false;
+  #stopped = false;
+  #noted: Promise<void> | undefined;
+
+  constructor(options: NodeOptions, started: Started) {
+    this.#options = options;
+    this.parts = new Parts(options, started, this);
+    started.directory.forgetRecovered();
+    this.#ticker = options.ports.clock.every(this.parts.tickMs, () => this.#tick());
+    this.schedule();
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
+  // --- Requests ---------------------------------------------------------------------------------
+
+  execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
+    const { raft, outage, writes } = this.parts;
+    const submit = (encoded: Uint8Array): Promise<Result<Outcome, Failure>> => {
+      if (this.#stopping) return Promise.resolve(err(failures.stopping(raft.leader)));
+      if (outage.failure !== null) return Promise.resolve(err(outage.failure));
+      this.schedule();
+      const bytesMax = outcomeBytesMax(command);
+      return writes.submit({ command: encoded, outcomeBytesMax: bytesMax, deadlineAt });
+    };
+    if (commandBytes(command) <= limits.turnBytesMax) return submit(encodeCommand(command));
+    return encodeLongCommand(command, this.#options.ports.clock).then(submit);
+  }
+
+  linearize(deadlineAt: number): Promise<Result<void, Failure>> {
+    const { raft, outage } = this.parts;
+    if (this.#stopped) return Promise.resolve(err(failures.stopping(raft.leader)));
+    const { failure } = outage;
+    return failure === null ? this.catchUp(deadlineAt) : Promise.resolve(err(failure));
+  }
+
+  /** Like `linearize`, also during an outage. */
+  catchUp(deadlineAt: number): Promise<Result<void, Failure>> {
+    const { reads, raft } = this.parts;
+    this.schedule();
+    return reads.wait(raft.read(), deadlineAt);
+  }
+
+  // --- Turns -------------------------------------------------------------------------------------
+
+  /** Runs `act`, which gives Raft something new, and makes sure that a turn follows. */
+  input(act: () => void): void {
+    if (this.#stopped) return;
+    act();
+    this.schedule();
+  }
+
+  schedule(): void {
+    if (this.#turnScheduled || this.#stopped) return;
+    this.#turnScheduled = true;
+    this.#options.ports.clock.soon(() => this.#turn());
+  }
+
+  #turn(): void {
+    const { parts } = this;
+    const { raft, applier, reads } = parts;
+    this.#turnScheduled = false;
+    if (this.#stopped) return;
+    parts.writes.dispatch(this.#options.self);
+    const ready = raft.take();
+    if (ready.halt !== null) {
+      return raft.isDamaged ? this.#haltDamaged(ready.halt) : this.halt(ready.halt);
+    }
+    if (parts.level.appended(ready.write?.entries ?? [])) this.levelRaised();
+    for (const message of ready.send) this.send(message);
+    if (ready.write) parts.directory.wal.append(ready.write);
+    if (ready.restore) applier.restore(ready.restore);
+    for (const batch of ready.confirmedReads) reads.confirmed(batch);
+    if (applier.advance(raft)) this.#applyMoreSoon();
+    else parts.fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
+    parts.members.review();
+    reads.applied(applier.applied);
+    this.advances.notify(applier.applied);
+    parts.snapshots.takeWhenDue();
+    parts.collector.reviewRole();
+  }
+
+  /** Turns that follow each other directly would delay the messages of an election. */
+  #applyMoreSoon(): void {
+    if (this.parts.raft.leader !== null) return this.schedule();
+    void this.#options.ports.clock.yield().then(() => this.schedule());
+  }
+
+  #tick(): void {
+    const { parts } = this;
+    const { raft, members } = parts;
+    const now = this.#options.ports.clock.now();
+    parts.collector.ticked(now);
+    parts.hangs.tick();
+    const { copyRefusal } = parts.links;
+    if (copyRefusal !== null) return this.#haltDamaged(copyRefusal);
+    this.input(() => raft.tick());
+    parts.writes.tick();
+    this.input(() => members.tick());
+    if (this.#stopped) return; // it was removed
+    parts.digests.tick();
+    // If no other node could lead before, one may be able to now.
+    const isUnfit = parts.outage.failure !== null && !members.isJoining &&
+      raft.role === "leader";
+    if (isUnfit) this.input(() => parts.drain.handOver());
+    parts.reads.expire(now, raft.leader, members.trouble);
+    parts.snapshots.tick();
+    parts.time.tick();
+    this.input(() => parts.fullDisk.tick());
+    parts.expirer.tick();
+    parts.backups?.tick();
+    parts.memory.tick(parts.applier.kv, raft.status.snapshot.index);
+    // With a stalled disk, the copies of this leader do not count, so writes wait for more
+    // followers.
+    const stalled = parts.directory.wal.status().pendingSyncMs;
+    if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());
+  }
+
+  /** Excludes older versions, from the links and from the data directory (N9). */
+  levelRaised(): void {
+    const { level, directory, links } = this.parts;
+    this.#options.ports.log.info("level raised", { level: level.min });
+    directory.raiseLevel(level.min);
+    links.review();
+  }
+
+  send(message: Message): void {
+    const { members, digests, raft, fullDisk, snapshots, collector, links } = this.parts;
+    if (members.confusesMembers(message)) return;
+    if (message.kind === "install") {
+      // The snapshots of a node with wrong data may be wrong too.
+      if (digests.divergedAt !== null) return raft.lost(message.to);
+      if (fullDisk.needsSnapshot(message.to)) return snapshots.send(message);
+      return raft.lost(message.to);
+    }
+    if (message.kind === "append") collector.appended(message.entries.length);
+    const sent = links.send(message.to, { kind: "raft", message });
+    if (!sent && message.kind === "append") raft.lost(message.to);
+  }
+
+  // --- Shutdown ----------------------------------------------------------------------------------
+
+  /**
+   * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node.
+   */
+  async stop(timeoutMs: number): Promise<void> {
+    const { backups, raft } = this.parts;
+    if (this.#stopping) return;
+    this.#stopping = true;
+    void backups?.close(); // early, because aborting an upload takes time
+    await this.finishRequests(() => void raft.transfer(), timeoutMs);
+    await this.#close();
+  }
+
+  finishRequests(handOver: () => void, timeoutMs: number): Promise<void> {
+    const { raft, links, writes, reads } = this.parts;
+    return finishRequests({
+      clock: this.#options.ports.clock,
+      raft,
+      links,
+      heartbeatIntervalMs: this.#options.timing.heartbeatIntervalMs,
+      handOver: () => this.input(handOver),
+      hasRequests: () => writes.count + reads.count > 0,
+      isStopped: () => this.#stopped,
+    }, timeoutMs);
+  }
+
+  async #close(): Promise<void> {
+    const { writes, reads, raft, cluster, snapshots, backups, links, book, starts, directory } =
+      this.parts;
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#ticker.cancel();
+    writes.close();
+    reads.failAll(failures.stopping(raft.leader));
+    cluster.close();
+    snapshots.close();
+    const backupsClosed = backups?.close();
+    links.close();
+    await Promise.all([this.#noted, book.close(), starts.close()]);
+    await backupsClosed;
+    await directory.release();
+  }
+
+  /** Stops immediately, because this node was removed or its state cannot be trusted any more. */
+  halt(reason: string, permanence?: Permanence): void {
+    if (this.#stopped) return;
+    this.#options.ports.log.error("node halted", { reason });
+    void this.#close().then(() => this.#options.onHalt(reason, permanence));
+  }
+
+  #haltDamaged(finding: string): void {
+    const { self } = this.#options;
+    this.#haltForGood(
+      `${finding}; with this data directory ${self} could make the cluster lose writes, so run ` +
+        `"keva member replace ${self}"`,
+    );
+  }
+
+  /** A service manager would start the node again, and it would have forgotten the reason. */
+  #haltForGood(reason: string): void {
+    if (this.#stopped) return;
+    const { ports: { disk, log }, directory: path } = this.#options;
+    this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
+      if (written.ok) return;
+      const fields = { reason: written.error.reason };
+      log.error(
+        "the data directory was not marked as halted; do not start this node again",
+        fields,
+      );
+    });
+    this.halt(reason, { isPermanent: true });
+  }
+}

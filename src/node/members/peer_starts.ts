@@ -1,0 +1,73 @@
+/**
+ * The last start of each peer, in the file `peers`. With it, this node recognises an older copy of a
+ * peer's data directory also after its own restart, and also if it is the only node that could.
+ */
+
+import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
+import { readFew } from "../../members/mod.ts";
+import type { Start, Starts } from "../../peers/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import { readSideFile, writeSideFile } from "../../storage/mod.ts";
+import type { NodeOptions } from "../options.ts";
+
+const ID_BYTES = 16;
+
+export class PeerStarts implements Starts {
+  readonly #place: Parameters<typeof readSideFile>[0];
+  /** The one that was set last comes last. */
+  readonly #starts: Map<NodeId, Start>;
+  #storing: Promise<unknown> = Promise.resolve();
+  #isQueued = false;
+  #isClosed = false;
+
+  constructor({ ports, directory }: NodeOptions) {
+    this.#place = { ...ports, path: directory };
+    const file = readSideFile(this.#place, "peers");
+    this.#starts = new Map(file.ok && file.value !== undefined ? decodeStarts(file.value) : []);
+  }
+
+  get(peer: NodeId): Start | undefined {
+    return this.#starts.get(peer);
+  }
+
+  /** A failure to store it is ignored: the node then only knows less after its next start. */
+  set(peer: NodeId, start: Start): void {
+    const last = this.#starts.get(peer);
+    const isKnown = last?.boot === start.boot && last.process === start.process &&
+      bytesEqual(last.directory, start.directory);
+    if (isKnown) return;
+    this.#starts.delete(peer);
+    this.#starts.set(peer, { ...start, directory: start.directory.slice() });
+    if (this.#starts.size > limits.nodesMax) this.#starts.delete(this.#starts.keys().next().value!);
+    if (this.#isQueued || this.#isClosed) return;
+    this.#isQueued = true;
+    this.#storing = this.#storing.then(() => {
+      this.#isQueued = false;
+      return writeSideFile(this.#place, "peers", encodeStarts(this.#starts));
+    });
+  }
+
+  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#storing;
+  }
+}
+
+function encodeStarts(starts: ReadonlyMap<NodeId, Start>): Uint8Array {
+  const writer = new ByteWriter().u8(starts.size);
+  for (const [peer, { directory, boot, process = 0 }] of starts) {
+    writer.text(peer).raw(directory).u64(boot).u32(process);
+  }
+  return writer.finish();
+}
+
+function decodeStarts(bytes: Uint8Array): [NodeId, Start][] {
+  const read = decode(bytes, (reader) =>
+    readFew(reader, (): [NodeId, Start] => {
+      const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
+      const process = reader.u32();
+      return [peer, { directory, boot, ...process !== 0 && { process } }];
+    }));
+  return read.ok ? read.value : [];
+}

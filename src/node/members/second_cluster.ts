@@ -1,0 +1,90 @@
+/** The checks with which a node that starts makes sure that it founds no second cluster. */
+
+import {
+  bytesEqual,
+  isSameLocation,
+  LEVELS,
+  limits,
+  listText,
+  NetworkError,
+  peerAddressOf,
+} from "../../base/mod.ts";
+import {
+  BOOK_LEVEL,
+  type BookEntry,
+  encodeCall,
+  entryOf,
+  type StoredBook,
+} from "../../members/mod.ts";
+import { call, KeyedTransport, PlainTransport } from "../../peers/mod.ts";
+import { isVoter, majority, type Membership, type NodeId } from "../../raft/mod.ts";
+import type { Identity } from "../../storage/mod.ts";
+import { type NodeOptions, ownLocation } from "../options.ts";
+
+/**
+ * Why a node without data must not found a cluster; null if it may. A node with others in its
+ * configuration needs them for that, but nobody stops one that is alone.
+ */
+export function refuseBootstrap({ self, members, keys, mayFound }: NodeOptions): string | null {
+  if (mayFound === false) return "there is no data, and cluster.may_found is false";
+  if (keys === undefined || members.length > 1) return null;
+  const listed = keys.authorised.get(self) ?? [];
+  if (listed.length === 0 || listed.some((key) => bytesEqual(key, keys.own))) return null;
+  return `there is no data, and ${self} has another key than its configuration says, as after the ` +
+    "loss of its disk; only for a new, empty cluster, put its present key into the configuration";
+}
+
+/**
+ * Why a restored node must not found its cluster; null if it may. It has taken the place of a member,
+ * and the rest of the old cluster may be working with newer data.
+ */
+export async function refuseSuccession(
+  node: NodeOptions,
+  { old, identity, founders }: {
+    readonly old: StoredBook;
+    readonly identity: Identity;
+    readonly founders: Membership;
+  },
+): Promise<string | null> {
+  const before = entryOf(old, node.self);
+  if (before === undefined || !isSameLocation(before.location, ownLocation(node))) return null;
+  const voters = old.entries.filter(({ goal }) => goal !== "spare");
+  const others = voters.filter(({ id }) => !isVoter(founders, id));
+  if (others.length < majority(voters.length)) return null;
+  const found = await Promise.all(others.map((entry) => lookAt(entry, { node, old, identity })));
+  const running = others.filter((_, at) => found[at] !== "gone").map(({ id }) => id);
+  if (running.length < majority(voters.length)) return null;
+  const doubt = found.includes("silent") ? `, or these do not know the key of ${node.self}` : "";
+  return `the cluster from which ${node.self} was restored still runs on ${listText(running)}` +
+    `${doubt}; ${twoClustersRemedy(node.self)}`;
+}
+
+/** For a node that has made, or would make, a cluster beside the one that it was a member of. */
+export function twoClustersRemedy(self: NodeId): string {
+  return `to repair ${self}, run "keva member replace ${self}" there, and join with an empty data ` +
+    'directory; to give that cluster up, stop its nodes and delete the file "halted" in this one';
+}
+
+/** Calls a member as a node of the old cluster. */
+async function lookAt(
+  { id, location, keys: theirKeys }: BookEntry,
+  { node, old, identity }: { node: NodeOptions; old: StoredBook; identity: Identity },
+): Promise<"running" | "silent" | "gone"> {
+  const { ports, self, keys } = node;
+  const transport = keys === undefined || theirKeys.length === 0
+    ? new PlainTransport(ports.network)
+    : new KeyedTransport({ ...keys, self, authorised: new Map([[id, theirKeys]]) });
+  try {
+    const dialed = await transport.dial([id], peerAddressOf(location), limits.dialTimeoutMs);
+    const levels = { min: BOOK_LEVEL, max: LEVELS.max };
+    const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
+    const request = encodeCall({ kind: "introduction", location: ownLocation(node), book: null });
+    const answer = await call({ ports, self: asOld }, dialed, request);
+    if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
+    // If this node has lost its key, the member proves its own and then hangs up.
+    return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
+  } catch (error) {
+    if (error instanceof NetworkError) return "gone";
+    throw error;
+  }
+}

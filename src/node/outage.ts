@@ -1,0 +1,50 @@
+/** Whether this node serves clients, and if not, why. */
+
+import { ChangeNotifier } from "../base/mod.ts";
+import type { Raft } from "../raft/mod.ts";
+import type { Digests } from "./digests.ts";
+import type { Drain } from "./drain.ts";
+import type { Members } from "./members/members.ts";
+import type { Reads } from "./reads.ts";
+import type { Failure } from "./types.ts";
+import { failures } from "./writes/submission.ts";
+import type { Writes } from "./writes/writes.ts";
+
+export type OutageParts = {
+  readonly raft: Raft;
+  readonly digests: Digests;
+  readonly members: Members;
+  readonly drain: Drain;
+  readonly reads: Reads;
+  readonly writes: Writes;
+};
+
+export class Outage {
+  /** Notifies its listeners when an outage begins or ends. */
+  readonly changes = new ChangeNotifier();
+  readonly #parts: OutageParts;
+
+  constructor(parts: OutageParts) {
+    this.#parts = parts;
+    parts.members.changes.listen(() => this.review());
+  }
+
+  /** The answer to every request, or null while the node serves clients. */
+  get failure(): Failure | null {
+    const { raft: { leader }, digests: { divergedAt }, members, drain } = this.#parts;
+    if (divergedAt !== null) return failures.dataWrong(divergedAt, leader);
+    if (members.isLeaving) return failures.leaving(leader);
+    if (members.isJoining) return failures.joining(leader, members.trouble);
+    return drain.isDrained ? failures.drained(leader) : null;
+  }
+
+  /** Called when one of the reasons may have changed. */
+  review(): void {
+    const { failure } = this;
+    if (failure?.code === "dataWrong") {
+      this.#parts.reads.failAll(failure);
+      this.#parts.writes.disown();
+    }
+    this.changes.notify(failure === null ? 0 : 1);
+  }
+}

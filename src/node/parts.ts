@@ -1,0 +1,257 @@
+/** Creates the parts of a node and connects them with each other. The loop runs them. */
+
+import { hex, ok, type Result } from "../base/mod.ts";
+import type { Command, KvState, Outcome } from "../kv/mod.ts";
+import type { Links } from "../peers/mod.ts";
+import { Raft } from "../raft/mod.ts";
+import { type DataDirectory, describeStorageError } from "../storage/mod.ts";
+import { Applier } from "./applier.ts";
+import { Backups } from "./backups/backups.ts";
+import type { ClusterLevel } from "./cluster_level.ts";
+import { ClusterTime } from "./cluster_time.ts";
+import { ClusterView } from "./cluster_view.ts";
+import { Digests } from "./digests.ts";
+import { Drain } from "./drain.ts";
+import { Expirer } from "./expirer.ts";
+import { FullDisk } from "./full_disk.ts";
+import { Hangs } from "./hangs.ts";
+import type { AddressBook } from "./members/address_book.ts";
+import { Members } from "./members/members.ts";
+import type { PeerStarts } from "./members/peer_starts.ts";
+import { MemoryReturn } from "./memory_return.ts";
+import { NodeMetricsCollector } from "./metrics_collector.ts";
+import type { NodeOptions, Permanence } from "./options.ts";
+import { Outage } from "./outage.ts";
+import { Reads } from "./reads.ts";
+import { Snapshots } from "./snapshots/snapshots.ts";
+import type { Failure } from "./types.ts";
+import { Writes } from "./writes/writes.ts";
+
+/** The parts that are open before the node is created. */
+export type Started = {
+  readonly directory: DataDirectory;
+  readonly links: Links;
+  readonly starts: PeerStarts;
+  readonly book: AddressBook;
+  readonly kv: KvState;
+  readonly level: ClusterLevel;
+};
+
+/** What the parts ask of the loop; see loop.ts. None of it may be called while they are created. */
+export interface LoopControl {
+  readonly isStopped: boolean;
+  input(act: () => void): void;
+  schedule(): void;
+  execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>>;
+  linearize(deadlineAt: number): Promise<Result<void, Failure>>;
+  catchUp(deadlineAt: number): Promise<Result<void, Failure>>;
+  finishRequests(handOver: () => void, timeoutMs: number): Promise<void>;
+  levelRaised(): void;
+  halt(reason: string, permanence?: Permanence): void;
+}
+
+/** Ticks per election timeout. */
+const ELECTION_TICKS = 20;
+
+export class Parts {
+  readonly tickMs: number;
+  readonly book: AddressBook;
+  readonly raft: Raft;
+  readonly directory: DataDirectory;
+  readonly links: Links;
+  readonly starts: PeerStarts;
+  readonly level: ClusterLevel;
+  readonly applier: Applier;
+  readonly writes: Writes;
+  readonly reads = new Reads();
+  readonly snapshots: Snapshots;
+  readonly fullDisk: FullDisk;
+  readonly cluster: ClusterView;
+  readonly time: ClusterTime;
+  readonly members: Members;
+  readonly collector: NodeMetricsCollector;
+  readonly expirer: Expirer;
+  readonly drain: Drain;
+  readonly backups: Backups | undefined;
+  readonly digests: Digests;
+  readonly memory: MemoryReturn;
+  readonly hangs: Hangs;
+  readonly outage: Outage;
+
+  constructor(options: NodeOptions, started: Started, loop: LoopControl) {
+    const { clock } = options.ports;
+    const { directory, links, book, kv, level } = started;
+    this.directory = directory;
+    this.links = links;
+    this.starts = started.starts;
+    this.book = book;
+    this.level = level;
+    const tickMs = this.tickMs = options.timing.electionTimeoutMs / ELECTION_TICKS;
+    const heartbeatTicks = Math.round(options.timing.heartbeatIntervalMs / tickMs);
+    this.raft = new Raft({
+      id: options.self,
+      directory: hex(directory.identity.directory),
+      hasJoined: book.hasJoined,
+      random: options.ports.random,
+      electionTicks: ELECTION_TICKS,
+      heartbeatTicks: Math.min(Math.max(1, heartbeatTicks), Math.floor(ELECTION_TICKS / 3)),
+    }, directory.recovered);
+    this.applier = new Applier({
+      clock,
+      hash: options.ports.hash,
+      snapshots: directory.snapshots,
+      hooks: {
+        onApplied: (entry, outcome) => {
+          this.writes.applied(entry, outcome);
+          this.digests.applied(this.applier.kv);
+        },
+        onRestored: (index) => {
+          this.writes.skippedTo(index);
+          this.digests.restored(index);
+          loop.schedule();
+        },
+        onFailure: (reason) => loop.halt(reason),
+      },
+      levelMax: level.max,
+      isDiverged: () => this.digests.divergedAt !== null,
+    }, kv);
+    this.digests = new Digests({
+      clock,
+      log: options.ports.log,
+      self: options.self,
+      raft: this.raft,
+      links,
+      place: { disk: options.ports.disk, path: options.directory },
+      applied: () => this.applier.applied,
+      storedSnapshot: () => directory.wal.status().mark.index,
+      onChange: () => this.outage.review(),
+    });
+    this.fullDisk = new FullDisk({
+      clock,
+      log: options.ports.log,
+      self: options.self,
+      directory,
+      raft: this.raft,
+      links,
+      applier: this.applier,
+      timeoutMs: options.timing.electionTimeoutMs,
+    });
+    this.cluster = new ClusterView({
+      clock,
+      self: options.self,
+      status: () => this.collector.probedStatus(),
+      ask: (to, id) => links.send(to, { kind: "statusRequest", id }),
+      timeoutMs: Math.min(500, options.timing.electionTimeoutMs),
+    });
+    this.time = new ClusterTime({
+      clock,
+      log: options.ports.log,
+      state: () => this.applier.kv,
+      leader: () => this.raft.leader,
+      self: options.self,
+      ask: (member) => this.cluster.ask(member),
+    });
+    this.writes = new Writes({
+      clock,
+      time: this.time,
+      raft: this.raft,
+      links,
+      boot: directory.identity.boot,
+      levelMax: level.max,
+      diskFull: () => this.fullDisk.refusal,
+      isDiverged: () => this.digests.divergedAt !== null,
+    });
+    this.snapshots = new Snapshots({
+      node: options,
+      directory,
+      links,
+      raft: this.raft,
+      applier: this.applier,
+      isDiskFull: () => this.fullDisk.isFull,
+      onFull: (error, bytes) => this.fullDisk.becameFull(error, bytes),
+      onLevel: (found) => {
+        if (level.raise(found)) loop.levelRaised();
+      },
+      input: (act) => loop.input(act),
+      onFailure: (error) => loop.halt(describeStorageError(error)),
+    });
+    this.members = new Members({
+      node: options,
+      era: directory.identity.era,
+      book,
+      raft: this.raft,
+      links,
+      level,
+      state: () => this.applier.kv,
+      clusterTimeMs: () => this.time.status.clusterTimeMs ?? this.applier.kv.timeMs,
+      ask: (member) => this.cluster.check(member),
+      linearize: (deadlineAt) => loop.linearize(deadlineAt),
+      execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
+      input: (act) => loop.input(act),
+      halt: (reason, permanence) => loop.halt(reason, permanence),
+      isStopped: () => loop.isStopped,
+    });
+    this.drain = new Drain({
+      ...options.ports,
+      self: options.self,
+      raft: this.raft,
+      catchUp: (deadlineAt) => {
+        const isDiverged = this.digests.divergedAt !== null; // then this node applies nothing
+        return isDiverged ? Promise.resolve(ok()) : loop.catchUp(deadlineAt);
+      },
+      committed: () => Math.max(this.raft.commit, this.applier.applied),
+      check: (member, deadlineAt) => this.cluster.check(member, deadlineAt),
+      finish: (timeoutMs) => loop.finishRequests(() => this.drain.handOver(), timeoutMs),
+      onChange: () => {
+        options.ports.log.info(this.drain.isDrained ? "drained" : "in service again");
+        this.outage.review();
+      },
+      isStopped: () => loop.isStopped,
+    });
+    this.outage = new Outage(this);
+    this.collector = new NodeMetricsCollector({
+      node: options,
+      tickMs,
+      directory,
+      links,
+      raft: this.raft,
+      applier: this.applier,
+      writes: this.writes,
+      reads: this.reads,
+      snapshots: this.snapshots,
+      members: this.members,
+      book,
+      level,
+      time: this.time,
+      drain: this.drain,
+      digests: this.digests,
+      isDiskFull: () => this.fullDisk.isFull,
+      outage: () => this.outage.failure,
+      backup: () => this.backups?.status,
+    });
+    this.expirer = new Expirer({
+      clock,
+      time: this.time,
+      raft: this.raft,
+      applier: this.applier,
+      execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
+    });
+    const { backup: plan } = options;
+    this.backups = plan && new Backups({
+      node: options,
+      plan,
+      cluster: directory.identity.cluster,
+      origin: () => this.members.origin,
+      raft: this.raft,
+      applier: this.applier,
+      time: this.time,
+      snapshots: this.snapshots,
+      status: () => this.collector.status(),
+      ask: (member) => this.cluster.check(member),
+      linearize: (deadlineAt) => loop.linearize(deadlineAt),
+      execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
+    });
+    this.memory = new MemoryReturn(options.ports);
+    this.hangs = new Hangs(clock, tickMs);
+  }
+}

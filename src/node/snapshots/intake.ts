@@ -1,0 +1,150 @@
+/**
+ * Receives a snapshot from the leader in chunks. When the file is verified and durable, Raft gets
+ * the leader's install message. There is one transfer at a time, and a new one replaces it.
+ */
+
+import { type Log, ok } from "../../base/mod.ts";
+import type { Install, NodeId } from "../../raft/mod.ts";
+import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
+import {
+  describeStorageError,
+  type SnapshotReceiver,
+  type SnapshotStore,
+  type StorageError,
+} from "../../storage/mod.ts";
+import type { Applier } from "../applier.ts";
+
+type Transfer = {
+  readonly from: NodeId;
+  readonly attempt: number;
+  readonly receiver: SnapshotReceiver;
+  /** For the state machine only, because there is no space to store it. */
+  readonly inMemory: boolean;
+  finishing: boolean;
+};
+
+export type SnapshotIntakeOptions = {
+  readonly self: NodeId;
+  readonly log: Log;
+  readonly store: SnapshotStore;
+  readonly send: (to: NodeId, ack: SnapshotAck) => void;
+  /** The term and commit index of this node. Older snapshots are not needed. */
+  readonly standing: () => { readonly term: number; readonly commit: number };
+  readonly deliver: (install: Install) => void;
+  readonly isDiskFull: () => boolean;
+  /** There was no space for a snapshot of this size. */
+  readonly onFull: (error: StorageError, sizeBytes: number) => void;
+  /** A snapshot of this level was received, and its mark will be appended to the log. */
+  readonly onLevel: (level: number) => void;
+  readonly applier: Applier;
+};
+
+const NOT_STORED = "its disk is full";
+
+export class SnapshotIntake {
+  readonly #options: SnapshotIntakeOptions;
+  #transfer: Transfer | null = null;
+  #received = 0;
+
+  constructor(options: SnapshotIntakeOptions) {
+    this.#options = options;
+  }
+
+  /** Snapshots received since the start. */
+  get received(): number {
+    return this.#received;
+  }
+
+  onChunk(from: NodeId, chunk: SnapshotChunk): void {
+    const { term, commit } = this.#options.standing();
+    if (chunk.term < term) return;
+    const { index } = chunk.snapshot.position;
+    const { isDiskFull, applier } = this.#options;
+    const isOfUse = !applier.isRestoring && applier.needs(index);
+    if (index <= commit && !(applier.isDiverged && isOfUse)) {
+      // Not needed. Raft tells the leader this node's position.
+      this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+      return this.#deliver(from, chunk);
+    }
+    if (isDiskFull() && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
+    const transfer = this.#transferFor(from, chunk);
+    if (transfer === null || transfer.finishing) return;
+    const { receiver } = transfer;
+    if (chunk.offset === receiver.offset) {
+      const written = receiver.write(chunk.offset, chunk.bytes);
+      if (!written.ok) return this.#failed(from, chunk, written.error);
+    }
+    if (receiver.offset === chunk.sizeBytes) void this.#finish(from, chunk, transfer);
+    else this.#ack(from, chunk, { done: false, offset: receiver.offset });
+  }
+
+  /** Keeps the received part. A new transfer of the same snapshot continues from there. */
+  suspend(): void {
+    if (this.#transfer && !this.#transfer.finishing) this.#transfer.receiver.suspend();
+    this.#transfer = null;
+  }
+
+  #transferFor(from: NodeId, chunk: SnapshotChunk): Transfer | null {
+    const current = this.#transfer;
+    if (current?.from === from && current.attempt === chunk.attempt) return current;
+    if (current?.finishing) return null; // its file is being verified; the sender will try again
+    this.suspend();
+    const { store, isDiskFull } = this.#options;
+    const { snapshot, sizeBytes, attempt } = chunk;
+    const inMemory = isDiskFull();
+    const receiver = inMemory
+      ? ok(store.receiveInMemory(snapshot, sizeBytes))
+      : store.receive(snapshot, sizeBytes);
+    if (!receiver.ok) {
+      this.#failed(from, chunk, receiver.error);
+      return null;
+    }
+    this.#transfer = { from, attempt, receiver: receiver.value, inMemory, finishing: false };
+    return this.#transfer;
+  }
+
+  async #finish(from: NodeId, chunk: SnapshotChunk, transfer: Transfer): Promise<void> {
+    transfer.finishing = true;
+    const finished = await transfer.receiver.finish();
+    if (this.#transfer === transfer) this.#transfer = null;
+    if (!finished.ok) return this.#failed(from, chunk, finished.error);
+    this.#options.onLevel(finished.value.level);
+    if (transfer.inMemory) {
+      this.#options.applier.restore(chunk.snapshot);
+      return this.#refuse(from, chunk, NOT_STORED); // it is sent again until there is space
+    }
+    this.#received++;
+    this.#options.log.info("snapshot received", { from, index: chunk.snapshot.position.index });
+    this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
+    this.#deliver(from, chunk);
+  }
+
+  #deliver(from: NodeId, { term, snapshot }: SnapshotChunk): void {
+    this.#options.deliver({ kind: "install", from, to: this.#options.self, term, snapshot });
+  }
+
+  #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
+    this.#refuse(from, chunk, describeStorageError(error));
+    if (error.code === "full") this.#options.onFull(error, chunk.sizeBytes);
+  }
+
+  #refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {
+    this.suspend();
+    this.#options.log.warn("snapshot not received", { from, reason });
+    this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
+  }
+
+  #ack(
+    to: NodeId,
+    chunk: SnapshotChunk,
+    answer: { done: boolean; offset: number; refused?: string },
+  ): void {
+    this.#options.send(to, {
+      kind: "snapshotAck",
+      term: chunk.term,
+      position: chunk.snapshot.position,
+      attempt: chunk.attempt,
+      ...answer,
+    });
+  }
+}

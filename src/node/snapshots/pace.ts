@@ -1,0 +1,50 @@
+/** Pauses in long work, which so uses at most a quarter of the time of the node and its disk. */
+
+import { type Clock, sleep } from "../../base/mod.ts";
+
+const PAUSE_SHARE = 3;
+/** Limits the pauses, so that the work also ends on a very slow disk. */
+const PAUSE_MS_MAX = 100;
+
+export class Pace {
+  readonly #clock: Clock;
+  #startedAt: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#startedAt = clock.now();
+  }
+
+  /** Called after each step. */
+  async pause(): Promise<void> {
+    await rest(this.#clock, this.#clock.now() - this.#startedAt);
+    this.#startedAt = this.#clock.now();
+  }
+}
+
+/** A node counts as busy for so long after a write. */
+const BUSY_MS = 100;
+/** The longest work of a node that is not busy before it looks for requests. */
+const TURN_MS = 2;
+
+/**
+ * Pauses like {@link Pace} while clients write, and hardly at all otherwise. `writes` returns a number
+ * that changes with each write.
+ */
+export function pauseWhenBusy(clock: Clock, writes: () => number): () => Promise<void> {
+  let seen = writes();
+  let busyUntil = -Infinity;
+  let resumedAt = clock.now();
+  return async () => {
+    const now = clock.now();
+    if (writes() !== seen) [seen, busyUntil] = [writes(), now + BUSY_MS];
+    if (now < busyUntil) await rest(clock, now - resumedAt);
+    else if (now - resumedAt >= TURN_MS) await clock.yield();
+    else return;
+    resumedAt = clock.now();
+  };
+}
+
+function rest(clock: Clock, workedMs: number): Promise<void> {
+  return sleep(clock, Math.min(PAUSE_SHARE * workedMs, PAUSE_MS_MAX));
+}

@@ -1,0 +1,169 @@
+/**
+ * Sends snapshots to followers that need removed log entries. A snapshot is sent in chunks, which
+ * the follower acknowledges. It also says where to continue.
+ */
+
+import { type Clock, limits, type Log, type Timer } from "../../base/mod.ts";
+import type { Install, NodeId } from "../../raft/mod.ts";
+import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
+import {
+  describeStorageError,
+  type SnapshotReader,
+  type SnapshotStore,
+} from "../../storage/mod.ts";
+
+type Transfer = {
+  readonly attempt: number;
+  readonly install: Install;
+  readonly reader: SnapshotReader;
+  /** Bytes that the follower has. */
+  acknowledged: number;
+  /** Bytes that were sent. */
+  sent: number;
+  heardAt: number;
+  readonly isPaced: boolean;
+  /** Runs between two chunks of a paced transfer. */
+  pause: Timer | null;
+};
+
+export type SnapshotSenderOptions = {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly store: SnapshotStore;
+  readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
+  /** The follower did not get the snapshot. Raft must find out again what it needs. */
+  readonly onFailure: (to: NodeId) => void;
+  readonly isVoter: (id: NodeId) => boolean;
+  /** A transfer fails if nothing is acknowledged for this long. */
+  readonly timeoutMs: number;
+};
+
+/** Bytes that may be sent before the first of them is acknowledged. */
+const WINDOW_BYTES = 4 * limits.snapshotChunkBytes;
+
+/**
+ * No write waits for a learner, so it gets at most 32 MiB/s, and clients are hardly delayed. If it
+ * needs another snapshot soon afterwards, the log grows too fast for that, and the limit is lifted.
+ */
+const LEARNER_PAUSE_MS = 8;
+const SOON_MS = 60_000;
+
+export class SnapshotSender {
+  readonly #options: SnapshotSenderOptions;
+  readonly #transfers = new Map<NodeId, Transfer>();
+  readonly #deliveredAt = new Map<NodeId, number>();
+  #attempt = 0;
+
+  constructor(options: SnapshotSenderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Starts sending the snapshot of `install`. An earlier transfer to the same node is cancelled.
+   */
+  start(install: Install): void {
+    const { to, snapshot } = install;
+    this.cancel(to);
+    const reader = this.#options.store.open(snapshot.position);
+    if (!reader.ok) {
+      this.#options.log.warn("snapshot cannot be sent", {
+        to,
+        reason: describeStorageError(reader.error),
+      });
+      return this.#options.onFailure(to);
+    }
+    this.#options.log.info("snapshot transfer started", {
+      to,
+      index: snapshot.position.index,
+      bytes: reader.value.sizeBytes,
+    });
+    const now = this.#options.clock.now();
+    const isRepeated = now < (this.#deliveredAt.get(to) ?? -Infinity) + SOON_MS;
+    const transfer: Transfer = {
+      attempt: ++this.#attempt,
+      install,
+      reader: reader.value,
+      acknowledged: 0,
+      sent: 0,
+      heardAt: now,
+      isPaced: !this.#options.isVoter(to) && !isRepeated,
+      pause: null,
+    };
+    this.#transfers.set(to, transfer);
+    this.#pump(to, transfer);
+  }
+
+  acknowledged(from: NodeId, ack: SnapshotAck): void {
+    const transfer = this.#transfers.get(from);
+    if (transfer === undefined || transfer.attempt !== ack.attempt) return;
+    transfer.heardAt = this.#options.clock.now();
+    if (ack.refused !== undefined) {
+      this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
+      return this.#fail(from);
+    }
+    if (ack.done) {
+      this.#options.log.info("snapshot delivered", {
+        to: from,
+        index: transfer.install.snapshot.position.index,
+      });
+      this.#deliveredAt.set(from, transfer.heardAt);
+      return this.cancel(from);
+    }
+    // The follower decides where to continue, even if that is before or after the expected offset.
+    if (ack.offset > transfer.sent || ack.offset < transfer.acknowledged) {
+      transfer.sent = ack.offset;
+    }
+    transfer.acknowledged = ack.offset;
+    this.#pump(from, transfer);
+  }
+
+  cancel(to: NodeId): void {
+    const transfer = this.#transfers.get(to);
+    transfer?.pause?.cancel();
+    transfer?.reader.close();
+    this.#transfers.delete(to);
+  }
+
+  cancelAll(): void {
+    for (const to of [...this.#transfers.keys()]) this.cancel(to);
+  }
+
+  tick(): void {
+    const { clock, timeoutMs } = this.#options;
+    for (const [to, transfer] of this.#transfers) {
+      if (clock.now() - transfer.heardAt >= timeoutMs) this.#fail(to);
+    }
+  }
+
+  #fail(to: NodeId): void {
+    this.cancel(to);
+    this.#options.onFailure(to);
+  }
+
+  #pump(to: NodeId, transfer: Transfer): void {
+    const { reader, install, attempt } = transfer;
+    while (
+      transfer.pause === null && transfer.sent < reader.sizeBytes &&
+      transfer.sent - transfer.acknowledged < WINDOW_BYTES
+    ) {
+      const bytes = reader.readRaw(transfer.sent, limits.snapshotChunkBytes);
+      if (!bytes.ok || bytes.value.length === 0) return this.#fail(to);
+      const left = this.#options.send(to, {
+        kind: "snapshotChunk",
+        term: install.term,
+        snapshot: install.snapshot,
+        sizeBytes: reader.sizeBytes,
+        offset: transfer.sent,
+        bytes: bytes.value,
+        attempt,
+      });
+      if (!left) return; // the link is full or down; the next acknowledgement or timeout continues
+      transfer.sent += bytes.value.length;
+      if (!transfer.isPaced) continue;
+      transfer.pause = this.#options.clock.after(LEARNER_PAUSE_MS, () => {
+        transfer.pause = null;
+        this.#pump(to, transfer);
+      });
+    }
+  }
+}

@@ -1,0 +1,332 @@
+/**
+ * The snapshots of one node: taking its own when the log has grown enough, deleting what they
+ * replace, and sending and receiving them.
+ */
+
+import { assert, err, hex, type Result, sleep } from "../../base/mod.ts";
+import type { Links, SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
+import { type Index, type Install, isVoter, type NodeId, type Raft } from "../../raft/mod.ts";
+import {
+  type DataDirectory,
+  describeStorageError,
+  snapshotFrames,
+  type SnapshotReader,
+  type StorageError,
+} from "../../storage/mod.ts";
+import type { Applier } from "../applier.ts";
+import type { Backup, SnapshotMetrics } from "../types.ts";
+import type { NodeOptions } from "../options.ts";
+import { pauseWhenBusy } from "./pace.ts";
+import { SnapshotIntake } from "./intake.ts";
+import { SnapshotSender } from "./sender.ts";
+import { Snapshotter } from "./snapshotter.ts";
+
+export type SnapshotsOptions = {
+  readonly node: NodeOptions;
+  readonly directory: DataDirectory;
+  readonly links: Links;
+  readonly raft: Raft;
+  readonly applier: Applier;
+  readonly isDiskFull: () => boolean;
+  readonly onFull: (error: StorageError, bytes: number) => void;
+  /** A snapshot of this level was received. */
+  readonly onLevel: (level: number) => void;
+  /** Calls `act`, which changes Raft, and schedules a turn. */
+  readonly input: (act: () => void) => void;
+  readonly onFailure: (error: StorageError) => void;
+};
+
+/**
+ * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
+ * disk and memory, and makes the next start faster. It is taken when they exceed this multiple of
+ * the state plus this part of `snapshotBytes`, at most once a minute.
+ */
+const KEPT_TO_STATE_MAX = 4;
+const KEPT_PART_MIN = 1 / 4;
+const EARLY_INTERVAL_MS = 60_000;
+
+/** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
+const STATE_TO_LOG_MAX = 4;
+
+/** How long a backup waits for a snapshot that is being taken, and how often it looks. */
+const UP_TO_DATE_MS_MAX = 600_000;
+const UP_TO_DATE_POLL_MS = 200;
+
+export class Snapshots {
+  readonly #options: SnapshotsOptions;
+  readonly #snapshotter: Snapshotter;
+  readonly #sender: SnapshotSender;
+  readonly #intake: SnapshotIntake;
+  /** Index of the newest marked snapshot. Older ones are deleted when the next one is marked. */
+  #newest: Index;
+  /** Size of the newest marked snapshot. */
+  #bytes: number;
+  /** Size of the log between it and the next one. */
+  #logBytes = 0;
+  #earlyAt = -Infinity;
+
+  constructor(options: SnapshotsOptions) {
+    const { node, directory, links, raft, applier, isDiskFull, onFull, onLevel, input } = options;
+    const { clock, log } = node.ports;
+    const store = directory.snapshots;
+    this.#options = options;
+    this.#newest = directory.recovered.snapshot.position.index;
+    this.#bytes = snapshotBytes(directory);
+    this.#snapshotter = new Snapshotter({ clock, log, store });
+    this.#sender = new SnapshotSender({
+      clock,
+      log,
+      store,
+      send: (to, chunk) => links.send(to, chunk),
+      onFailure: (to) => input(() => raft.lost(to)),
+      isVoter: (id) => isVoter(raft.membership, id),
+      timeoutMs: 5 * node.timing.electionTimeoutMs,
+    });
+    this.#intake = new SnapshotIntake({
+      self: node.self,
+      log,
+      store,
+      send: (to, ack) => links.send(to, ack),
+      standing: () => raft.status,
+      isDiskFull,
+      onFull,
+      onLevel,
+      applier,
+      deliver: (install) => this.#deliver(install),
+    });
+  }
+
+  get metrics(): SnapshotMetrics {
+    return { ...this.#snapshotter.metrics, received: this.#intake.received };
+  }
+
+  /** Starts a snapshot if enough entries have been applied since the last one. */
+  takeWhenDue(): void {
+    const { applier, node } = this.#options;
+    const { bytes, entries } = applier.sinceSnapshot;
+    const scale = this.#scale();
+    const due = bytes >= scale * node.storage.snapshotBytes ||
+      entries >= this.#entriesDue(entries, scale * node.storage.snapshotEntries);
+    if (due && this.#mayTake()) void this.#take();
+  }
+
+  /** Starts a snapshot early if log and snapshot are much larger than the state. */
+  #takeEarly(): void {
+    const { applier, node } = this.#options;
+    const { bytes, entries } = applier.sinceSnapshot;
+    const now = node.ports.clock.now();
+    if (entries === 0 || now < this.#earlyAt + EARLY_INTERVAL_MS) return;
+    if (!this.#isMostlyWaste(this.#bytes + bytes, applier.kv.sizeBytes)) return;
+    if (!this.#mayTake()) return;
+    this.#earlyAt = now;
+    void this.#take();
+  }
+
+  /**
+   * Not while entries are applied but not stored (full disk), because the log must contain the
+   * snapshot's position.
+   */
+  #mayTake(): boolean {
+    return this.#snapshotter.idle && this.#hasPlace();
+  }
+
+  #hasPlace(): boolean {
+    const { applier, raft } = this.#options;
+    return !applier.isRestoring && !applier.isDiverged && raft.status.applied === applier.applied;
+  }
+
+  /** A snapshot that is sent to a client; null while the state has no place in the log. */
+  backup(): Backup | null {
+    if (!this.#hasPlace()) return null;
+    const { applier, directory, node, raft } = this.#options;
+    const ref = raft.snapshotAt(applier.applied);
+    const image = applier.kv.freeze();
+    const head = { cluster: directory.identity.cluster, ref, level: image.level };
+    return {
+      cluster: node.clusterName,
+      clusterId: hex(head.cluster),
+      revision: image.applied,
+      frames: snapshotFrames(node.ports.hash, head, image),
+      pause: pauseWhenBusy(node.ports.clock, () => applier.applied),
+      close: () => image.close(),
+    };
+  }
+
+  /** A snapshot with everything that is applied now. Its reader must be closed. */
+  async upToDate(): Promise<Result<SnapshotReader, string>> {
+    const { applier, directory: { snapshots }, node: { ports: { clock } } } = this.#options;
+    const { applied } = applier;
+    const giveUpAt = clock.now() + UP_TO_DATE_MS_MAX;
+    while (clock.now() < giveUpAt) {
+      if (applier.isDiverged) return err("the data of this node is wrong");
+      const latest = snapshots.latest();
+      if (latest !== undefined && latest.position.index >= applied) {
+        const opened = snapshots.open(latest.position);
+        return opened.ok ? opened : err(describeStorageError(opened.error));
+      }
+      if (!this.#mayTake()) await sleep(clock, UP_TO_DATE_POLL_MS);
+      else if (!await this.#take()) {
+        return err("no snapshot could be taken; see the log of the node");
+      }
+    }
+    return err("no snapshot could be taken in time, as on a full disk");
+  }
+
+  #isMostlyWaste(keptBytes: number, neededBytes: number): boolean {
+    const { snapshotBytes } = this.#options.node.storage;
+    return keptBytes > KEPT_TO_STATE_MAX * neededBytes + KEPT_PART_MIN * snapshotBytes;
+  }
+
+  /**
+   * Multiplier for both settings when the state is large. Otherwise writing gigabytes after every
+   * 100,000 entries would keep the node and its disk busy. It is a power of two, so that the due
+   * positions of `#entriesDue` remain due when it grows.
+   */
+  #scale(): number {
+    const { applier, node } = this.#options;
+    let scale = 1;
+    while (STATE_TO_LOG_MAX * scale * node.storage.snapshotBytes < applier.kv.sizeBytes) scale *= 2;
+    return scale;
+  }
+
+  /**
+   * How many entries after the last snapshot the next one is due: at multiples of `interval`,
+   * shifted by another offset on each voter. So voters take turns, and a majority is never slowed
+   * down by its own snapshots.
+   */
+  #entriesDue(entries: number, interval: number): number {
+    const { applier, node, raft } = this.#options;
+    const { voters } = raft.membership;
+    const rank = Math.max(0, voters.findIndex(({ id }) => id === node.self));
+    const last = applier.applied - entries + Math.floor(rank * interval / voters.length);
+    return interval - last % interval;
+  }
+
+  /**
+   * The mark of the snapshot at `index` is durable. Deletes what is older than the one before it.
+   */
+  async marked(index: Index): Promise<void> {
+    assert(index >= this.#newest, "snapshots are marked in order");
+    const previous = this.#newest;
+    this.#newest = index;
+    // Deleting the previous snapshot frees its file and the log between the two.
+    const freedBytes = this.#bytes + this.#logBytes;
+    this.#bytes = snapshotBytes(this.#options.directory);
+    this.#logBytes = 0;
+    const isWaste = this.#isMostlyWaste(freedBytes, this.#bytes) && await this.#isReadable(index);
+    const bound = isWaste ? index : previous;
+    const retired = await this.#options.directory.retire(bound);
+    if (!retired.ok) this.#options.onFailure(retired.error);
+  }
+
+  /**
+   * Whether the newest snapshot can be read completely. The previous one, and the log after it, are
+   * kept in case the newest is damaged. If they are much larger than the newest, they are deleted
+   * after this check.
+   */
+  async #isReadable(index: Index): Promise<boolean> {
+    const { directory: { snapshots }, node: { ports: { clock } } } = this.#options;
+    const newest = snapshots.latest();
+    if (newest?.position.index !== index) return false;
+    const opened = snapshots.open(newest.position);
+    if (!opened.ok) return false;
+    const reader = opened.value;
+    try {
+      while (true) {
+        const block = reader.next();
+        if (!block.ok) return false;
+        if (block.value === undefined) return true;
+        await clock.yield();
+      }
+    } finally {
+      reader.close();
+    }
+  }
+
+  /**
+   * Starts a transfer only if there is a link, because a transfer fails only after a long timeout.
+   */
+  send(install: Install): void {
+    const { links, raft, input } = this.#options;
+    if (links.isUp(install.to)) this.#sender.start(install);
+    else input(() => raft.lost(install.to));
+  }
+
+  /**
+   * Another node needs a snapshot of at least `index`, because its state is wrong. If there is none,
+   * this takes one. The node asks again.
+   */
+  provide(to: NodeId, index: Index): void {
+    const { directory, node, raft, applier } = this.#options;
+    if (raft.role !== "leader" || applier.isDiverged) return;
+    const newest = directory.snapshots.latest();
+    if (newest !== undefined && newest.position.index >= index) {
+      this.send({
+        kind: "install",
+        from: node.self,
+        to,
+        term: raft.status.term,
+        snapshot: newest,
+      });
+    } else if (applier.applied >= index && this.#mayTake()) void this.#take();
+  }
+
+  /**
+   * A snapshot of the leader is stored. Raft ignores it if this node's log is as new, but it may replace
+   * a wrong state. Then the log must start at it, too.
+   */
+  #deliver(install: Install): void {
+    const { raft, applier, input } = this.#options;
+    const { snapshot } = install;
+    const replacesState = applier.isDiverged && snapshot.position.index <= raft.commit;
+    input(() => {
+      raft.step(install);
+      if (replacesState) raft.compact(snapshot);
+    });
+    if (replacesState) applier.restore(snapshot);
+  }
+
+  onChunk(from: NodeId, chunk: SnapshotChunk): void {
+    this.#intake.onChunk(from, chunk);
+  }
+
+  onAck(from: NodeId, ack: SnapshotAck): void {
+    this.#sender.acknowledged(from, ack);
+  }
+
+  disconnected(peer: NodeId): void {
+    this.#sender.cancel(peer);
+  }
+
+  tick(): void {
+    this.#takeEarly();
+    this.#sender.tick();
+  }
+
+  close(): void {
+    this.#sender.cancelAll();
+    this.#intake.suspend();
+  }
+
+  /** Returns whether the snapshot is durable. */
+  async #take(): Promise<boolean> {
+    const { raft, applier, input } = this.#options;
+    this.#logBytes = applier.sinceSnapshot.bytes;
+    const ref = raft.snapshotAt(applier.applied);
+    const image = applier.kv.freeze();
+    applier.snapshotStarted();
+    const durable = await this.#snapshotter.take(ref, image);
+    if (durable) input(() => raft.compact(ref));
+    return durable;
+  }
+}
+
+/** Size of the newest snapshot file, or 0 if there is none. */
+function snapshotBytes({ snapshots }: DataDirectory): number {
+  const newest = snapshots.latest();
+  const opened = newest && snapshots.open(newest.position);
+  if (!opened?.ok) return 0;
+  const { sizeBytes } = opened.value;
+  opened.value.close();
+  return sizeBytes;
+}

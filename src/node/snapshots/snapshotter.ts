@@ -1,0 +1,94 @@
+/**
+ * Takes snapshots of this node's own state. A frozen image of the state machine is written block by
+ * block while the node continues to work.
+ */
+
+import { type Clock, err, Histogram, lengthOf, type Log, ok, type Result } from "../../base/mod.ts";
+import type { Image } from "../../kv/mod.ts";
+import type { SnapshotRef } from "../../raft/mod.ts";
+import {
+  describeStorageError,
+  type SnapshotStore,
+  type SnapshotWriter,
+  type StorageError,
+} from "../../storage/mod.ts";
+import type { SnapshotMetrics } from "../types.ts";
+import { Pace } from "./pace.ts";
+
+export class Snapshotter {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #store: SnapshotStore;
+  #busy = false;
+  #failedAt = Number.NEGATIVE_INFINITY;
+  readonly #durationMs = Histogram.ofLatency();
+  #failed = 0;
+  #lastBytes: number | undefined;
+
+  constructor(options: { clock: Clock; log: Log; store: SnapshotStore }) {
+    this.#clock = options.clock;
+    this.#log = options.log;
+    this.#store = options.store;
+  }
+
+  /** Whether a snapshot may start now: only one at a time, and not immediately after a failure. */
+  get idle(): boolean {
+    return !this.#busy && this.#clock.now() - this.#failedAt >= RETRY_MS;
+  }
+
+  get metrics(): Omit<SnapshotMetrics, "received"> {
+    const durationMs = this.#durationMs.snapshot();
+    return { durationMs, failed: this.#failed, lastBytes: this.#lastBytes };
+  }
+
+  /**
+   * Writes `image` as the snapshot `ref`, and closes it. Returns true when the snapshot is durable.
+   * A failure is only logged, because the log still contains everything. A later attempt may
+   * succeed.
+   */
+  async take(ref: SnapshotRef, image: Image): Promise<boolean> {
+    this.#busy = true;
+    const startedAt = this.#clock.now();
+    const written = await this.#write(ref, image);
+    image.close();
+    this.#busy = false;
+    const { index } = ref.position;
+    if (!written.ok) {
+      this.#failedAt = this.#clock.now();
+      this.#failed++;
+      this.#log.warn("snapshot failed", { index, reason: describeStorageError(written.error) });
+      return false;
+    }
+    const ms = this.#clock.now() - startedAt;
+    this.#durationMs.observe(ms);
+    this.#lastBytes = written.value;
+    this.#log.info("snapshot taken", { index, bytes: written.value, ms: Math.round(ms) });
+    return true;
+  }
+
+  async #write(ref: SnapshotRef, image: Image): Promise<Result<number, StorageError>> {
+    const created = this.#store.create(ref, image.level);
+    if (!created.ok) return created;
+    const bytes = await this.#writeBlocks(created.value, image);
+    if (!bytes.ok) {
+      created.value.abort();
+      return bytes;
+    }
+    const finished = await created.value.finish(image.digest);
+    return finished.ok ? bytes : err(finished.error);
+  }
+
+  async #writeBlocks(writer: SnapshotWriter, image: Image): Promise<Result<number, StorageError>> {
+    let bytes = 0;
+    const pace = new Pace(this.#clock);
+    for (const block of image.blocks()) {
+      const appended = await writer.append(...block);
+      if (!appended.ok) return appended;
+      bytes += lengthOf(block);
+      await pace.pause();
+    }
+    return ok(bytes);
+  }
+}
+
+const RETRY_MS = 10_000;

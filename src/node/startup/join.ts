@@ -1,0 +1,211 @@
+/**
+ * A new node asks the cluster to admit it, and makes its data directory. Afterwards it starts like any
+ * other node, and the leader sends it the data.
+ */
+
+import {
+  type Address,
+  err,
+  hex,
+  hostAndPort,
+  LEVELS,
+  limits,
+  type Location,
+  NetworkError,
+  ok,
+  peerAddressOf,
+  printableText,
+  type PublicKeyBytes,
+  type Result,
+  type SecureEndpoint,
+  sleep,
+} from "../../base/mod.ts";
+import {
+  type Book,
+  BOOK_LEVEL,
+  decodeCall,
+  encodeBook,
+  encodeCall,
+  type Invitation,
+  lists,
+} from "../../members/mod.ts";
+import {
+  call,
+  type Dialed,
+  KeyedTransport,
+  PlainTransport,
+  type SelfIdentity,
+} from "../../peers/mod.ts";
+import {
+  clusterOf,
+  describeStorageError,
+  type JoiningDirectory,
+  openJoiningDirectory,
+} from "../../storage/mod.ts";
+import type { Ports, Seed } from "../options.ts";
+import { clusterId, type StartError } from "./start.ts";
+import { answerProbes } from "../members/probe.ts";
+import { resolveSeed, SEED_FAILS, seedText } from "../members/seeds.ts";
+
+export type JoinOptions = {
+  readonly ports: Ports;
+  readonly invitation: Invitation;
+  readonly directory: string;
+  readonly location: Location;
+  /** Where to listen, if that differs from `location`. */
+  readonly listen?: Address;
+  /** Asked in addition to the members that the invitation names. */
+  readonly seeds?: readonly Seed[];
+  readonly version: string;
+  readonly isSpare: boolean;
+  /** This node's key, and the network for the key in the invitation. Absent without keys. */
+  readonly keys?: { readonly own: PublicKeyBytes; readonly invited: SecureEndpoint };
+  readonly timeoutMs: number;
+};
+
+/** `isFinal`: another attempt would fail too. `isSent`: the cluster may have admitted this node. */
+type Miss = { readonly reason: string; readonly isFinal: boolean; readonly isSent: boolean };
+type Contact = {
+  readonly address: Address;
+  readonly keys: readonly PublicKeyBytes[];
+  readonly seed?: Seed;
+};
+
+const RETRY_MS = 250;
+
+/** Succeeds at once if this node has joined with this invitation, so that a command can be repeated. */
+export async function joinCluster(options: JoinOptions): Promise<Result<void, StartError>> {
+  const { ports, directory: path, invitation: { clusterName, era, name: node } } = options;
+  const cluster = clusterId(ports.hash, clusterName);
+  const place = { ...ports, path, cluster, era, node, level: BOOK_LEVEL };
+  const opened = await openJoiningDirectory(place, ports.hash.sha256(options.invitation.secret));
+  if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
+  const directory = opened.value;
+  const levels = { min: BOOK_LEVEL, max: LEVELS.max };
+  const self = { id: node, cluster: clusterOf(place), directory: directory.id, boot: 0, levels };
+  try {
+    return directory.isComplete ? ok() : await join(options, self, directory);
+  } finally {
+    directory.release();
+  }
+}
+
+async function join(
+  options: JoinOptions,
+  self: SelfIdentity,
+  directory: JoiningDirectory,
+): Promise<Result<void, StartError>> {
+  const admitted = await whileListening(options, self, () => askAll(options, self));
+  if (admitted.ok) {
+    const made = await directory.complete(encodeBook(admitted.value));
+    return made.ok ? ok() : err({ reason: describeStorageError(made.error) });
+  }
+  const { reason, isSent } = admitted.error;
+  if (!isSent) directory.abandon();
+  const doubt = `; ${self.id} may have been admitted, so repeat this with the same data directory`;
+  return err({ reason: isSent ? reason + doubt : reason });
+}
+
+async function whileListening(
+  { ports, location, listen = peerAddressOf(location) }: JoinOptions,
+  self: SelfIdentity,
+  work: () => Promise<Result<Book, Miss>>,
+): Promise<Result<Book, Miss>> {
+  try {
+    const listener = await answerProbes(ports, listen, self.directory);
+    return await work().finally(() => listener.close());
+  } catch (error) {
+    if (!(error instanceof NetworkError)) throw error;
+    const reason = `cannot listen for the other nodes: ${error.reason}`;
+    return err({ reason, isFinal: true, isSent: false });
+  }
+}
+
+/** Asks one member after the other, until one has decided or the time is over. */
+async function askAll(options: JoinOptions, self: SelfIdentity): Promise<Result<Book, Miss>> {
+  const { ports: { clock }, invitation: { clusterName }, timeoutMs } = options;
+  const giveUpAt = clock.now() + timeoutMs;
+  const unresolved = new Set<string>();
+  let isSent = false;
+  while (true) {
+    const misses: Miss[] = [];
+    for (const contact of await contactsOf(options, unresolved)) {
+      const answer = await ask(options, self, contact);
+      if (answer.ok) return answer;
+      // A member has decided. Other final answers come from strangers at a former address.
+      if (answer.error.isFinal && answer.error.isSent) return err({ ...answer.error, isSent });
+      isSent ||= answer.error.isSent;
+      const seed = contact.seed === undefined ? "" : `seed ${seedText(contact.seed)}: `;
+      misses.push({ ...answer.error, reason: seed + answer.error.reason });
+    }
+    if (misses.every(({ isFinal }) => isFinal) || clock.now() >= giveUpAt) {
+      const reasons = [...new Set(misses.map(({ reason }) => reason)), ...unresolved].join("; ");
+      const reason = `no member of ${clusterName} has admitted ${self.id} (${reasons})`;
+      return err({ reason, isFinal: true, isSent });
+    }
+    await sleep(clock, RETRY_MS);
+  }
+}
+
+/** Adds the problems of seeds to `unresolved`, and logs those that are new. */
+async function contactsOf(options: JoinOptions, unresolved: Set<string>): Promise<Contact[]> {
+  const { ports, location, invitation: { contacts }, seeds = [] } = options;
+  const keys = contacts.flatMap((contact) => contact.keys);
+  const found = await Promise.all(seeds.map(async (seed) => {
+    const addresses = await resolveSeed(ports.network, seed, location.peerPort);
+    if (addresses.ok) return addresses.value.map((address) => ({ address, keys, seed }));
+    if (!unresolved.has(addresses.error)) ports.log.warn(SEED_FAILS, { reason: addresses.error });
+    unresolved.add(addresses.error);
+    return [];
+  }));
+  return [
+    ...contacts.map(({ location, keys }) => ({ address: peerAddressOf(location), keys })),
+    ...found.flat(),
+  ];
+}
+
+async function ask(
+  options: JoinOptions,
+  self: SelfIdentity,
+  contact: Contact,
+): Promise<Result<Book, Miss>> {
+  const { ports, invitation: { secret }, location, version, isSpare } = options;
+  const where = hostAndPort(contact.address.host, contact.address.port);
+  const stranger = `the node at ${where} is not of the cluster that this invitation is for`;
+  const dialed = await dial(options, contact);
+  if (!dialed.ok) {
+    const isFinal = dialed.error.code === "denied";
+    return err({ reason: isFinal ? stranger : dialed.error.reason, isFinal, isSent: false });
+  }
+  const keys = options.keys === undefined ? [] : [options.keys.own];
+  const application = { kind: "application", secret, location, keys, version, isSpare } as const;
+  const answer = await call({ ports, self }, dialed.value, encodeCall(application));
+  if (!answer.ok) {
+    const { reason, isRefused } = answer.error;
+    return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
+  }
+  const decoded = decodeCall(answer.value.body);
+  const message = decoded.ok ? decoded.value : undefined;
+  if (message?.kind === "refusal") {
+    return err({ reason: printableText(message.reason), isFinal: message.isFinal, isSent: true });
+  }
+  const own = { id: self.id, directory: hex(self.directory) };
+  if (message?.kind === "admission" && lists(message.book, own)) return ok(message.book);
+  return err({ reason: `${where} gave no valid answer`, isFinal: false, isSent: true });
+}
+
+async function dial(
+  { ports, keys, invitation: { name: self } }: JoinOptions,
+  contact: Contact,
+): Promise<Result<Dialed, NetworkError>> {
+  const authorised = new Map([["contact", contact.keys]]);
+  const transport = keys === undefined
+    ? new PlainTransport(ports.network)
+    : new KeyedTransport({ endpoint: keys.invited, self, authorised });
+  try {
+    return ok(await transport.dial(["contact"], contact.address, limits.dialTimeoutMs));
+  } catch (error) {
+    if (error instanceof NetworkError) return err(error);
+    throw error;
+  }
+}

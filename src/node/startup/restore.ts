@@ -1,0 +1,120 @@
+/**
+ * Makes the data directory of a node of a new cluster, which begins with the data of a backup.
+ *
+ * Each node of the new cluster can do so with the same file: the results differ only in the ids of
+ * the directories. As in any new cluster, all founders must be there for the first election.
+ */
+
+import {
+  BackupCopy,
+  type BackupFault,
+  readBackup,
+  type RestorableBackup,
+} from "../../backup/mod.ts";
+import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../base/mod.ts";
+import {
+  type Book,
+  type Configured,
+  encodeBook,
+  provisionalBook,
+  type RestoredMembers,
+  restoredMembers,
+  storedBook,
+} from "../../members/mod.ts";
+import {
+  type BackupReader,
+  describeStorageError,
+  restoreDataDirectory,
+  type RestoredRole,
+} from "../../storage/mod.ts";
+import type { Ports } from "../options.ts";
+import { bootstrapMembership, clusterId, type StartError } from "./start.ts";
+
+export type RestoreOptions = Configured & {
+  readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
+  readonly clusterName: string;
+  readonly directory: string;
+  /** Called after each block. If it throws, what was written is removed. */
+  readonly pause: (blockBytes: number) => Promise<void>;
+  /** Called after a failure with each file that could not be removed. */
+  readonly onLeft?: (path: string) => void;
+};
+
+export type RestoredNode = RestoredMembers & {
+  /** The number of items. */
+  readonly size: number;
+  /** The new cluster continues after it. */
+  readonly revision: number;
+};
+
+/**
+ * The new cluster has no revision that the old one had, so that watches and conditions from before
+ * are never mistaken. The old cluster would need 230 days with 50,000 writes per second for as many.
+ */
+const REVISIONS_SKIPPED = 1e12;
+/** Clients send revisions with up to 15 digits. */
+const REVISION_MAX = 1e15 - REVISIONS_SKIPPED;
+const ID_BYTES = 16;
+
+/** The backup is checked while it is copied. */
+export async function restoreNode(
+  options: RestoreOptions,
+  backup: RestorableBackup,
+): Promise<Result<RestoredNode, StartError>> {
+  const { ports, self, clusterName, members, directory, pause, onLeft = () => {} } = options;
+  const { hash } = ports;
+  return await readBackup(backup, async (reader) => {
+    const { index, term } = reader.head.ref.position;
+    const revision = index + REVISIONS_SKIPPED;
+    if (revision > REVISION_MAX) {
+      return refused(`revision ${index} is too high to continue from; use keva import`);
+    }
+    const cluster = clusterId(hash, clusterName);
+    const era = eraOf(hash, reader, backup);
+    const place = { ...ports, path: directory, cluster, era, node: self };
+    const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
+    const image = new BackupCopy(reader, { backup, revision, hash, pause });
+    const oldBook = () =>
+      image.records ? storedBook(image.records, hex(reader.head.cluster)) : null;
+    const restored = await restoreDataDirectory(place, {
+      ref,
+      level: reader.head.level,
+      image,
+      onLeft,
+      role: () => roleOf(options, oldBook()),
+    });
+    if (restored.ok) {
+      const known = restoredMembers(oldBook(), options);
+      return known.ok ? ok({ ...known.value, size: image.size, revision }) : refused(known.error);
+    }
+    const { error } = restored;
+    return "isDamaged" in error ? err(error) : refused(describeStorageError(error));
+  }, hash);
+}
+
+function roleOf(options: RestoreOptions, old: Book | null): Result<RestoredRole, BackupFault> {
+  const { self, ports: { random } } = options;
+  const members = restoredMembers(old, options);
+  if (!members.ok) return refused(members.error);
+  const { founders } = members.value;
+  if (old === null || founders.includes(self)) {
+    return ok({ kind: "founder", membership: bootstrapMembership(founders.map((id) => ({ id }))) });
+  }
+  const id = random.bytes(ID_BYTES);
+  const book = encodeBook(provisionalBook(old, { id: self, directory: hex(id) }, options));
+  return ok({ kind: "joiner", joined: { id, book } });
+}
+
+function refused(reason: string): Result<never, BackupFault> {
+  return err({ reason, isDamaged: false });
+}
+
+/**
+ * The era keeps nodes of the old cluster out of the new one, even if both have the same name. It is
+ * made from the backup, so all nodes that are restored from one backup have the same era.
+ */
+function eraOf(hash: Hash, { head }: BackupReader, { digest }: RestorableBackup): Uint8Array {
+  const { index, term } = head.ref.position;
+  const source = new ByteWriter().raw(head.cluster).u64(index).u64(term).text(digest);
+  return hash.sha256(source.finish()).slice(0, ID_BYTES);
+}

@@ -1,0 +1,193 @@
+/**
+ * Starts a node: opens and recovers its data directory, loads its snapshot and starts its links.
+ */
+
+import {
+  EMPTY,
+  err,
+  type Hash,
+  LEVELS,
+  type Log,
+  NetworkError,
+  ok,
+  peerAddressOf,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
+import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../../members/mod.ts";
+import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
+import { decodeMembership, isBootstrapping, type Membership, type NodeId } from "../../raft/mod.ts";
+import {
+  type DataDirectory,
+  describeStorageError,
+  openDataDirectory,
+  writeNote,
+} from "../../storage/mod.ts";
+import { loadSnapshot } from "../applier.ts";
+import { ClusterLevel, levelMismatch } from "../cluster_level.ts";
+import { AddressBook } from "../members/address_book.ts";
+import { Node } from "../node.ts";
+import type { Started } from "../parts.ts";
+import { type NodeOptions, ownLocation, type Permanence } from "../options.ts";
+import { PeerStarts } from "../members/peer_starts.ts";
+import { refuseBootstrap, refuseSuccession } from "../members/second_cluster.ts";
+
+/** Why a node did not start, and what to do. */
+export type StartError = { readonly reason: string } & Permanence;
+
+/** Starts a node. After a failure, everything that was opened is closed again. */
+export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
+  const { ports } = options;
+  // Storage and links are opened before the node exists. Their events are ignored until then.
+  let node: Node | null = null;
+  const opened = await openDataDirectory({
+    ...ports,
+    path: options.directory,
+    cluster: clusterId(ports.hash, options.clusterName),
+    node: options.self,
+    bootstrap: refuseBootstrap(options) ?? bootstrapMembership(options.members),
+    settings: { segmentBytes: options.storage.segmentBytes },
+    events: {
+      onStored: (writes) => node?.inbox.onStored(writes),
+      onFailure: (error) => node?.inbox.onStorageFailure(error),
+      onFull: (error) => node?.inbox.onDiskFull(error),
+      onSpace: () => node?.inbox.onDiskSpace(),
+    },
+  });
+  if (!opened.ok) {
+    const isPermanent = opened.error.code === "halted";
+    return err({ reason: describeStorageError(opened.error), ...isPermanent && { isPermanent } });
+  }
+  const directory = opened.value;
+  logRecovery(ports.log, directory);
+  const found = await initialState(directory, options);
+  if (!found.ok) {
+    await directory.release();
+    return found;
+  }
+  const { kv, level, book } = found.value;
+  directory.raiseLevel(level.min); // the last start may have ended before this
+  const recovered = latestMembership(directory);
+  const starts = new PeerStarts(options);
+  const links = new Links({
+    ports,
+    transport: transportOf(options),
+    self: {
+      id: options.self,
+      cluster: directory.identity.cluster,
+      directory: directory.identity.directory,
+      boot: directory.identity.boot,
+      process: 1 + ports.random.below(2 ** 32 - 1),
+      levels: level,
+    },
+    listen: options.listen ?? peerAddressOf(ownLocation(options)),
+    peers: book.peers,
+    starts,
+    refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
+    onCall: (request) => node?.inbox.onCall(request) ?? Promise.resolve(EMPTY),
+    onMessage: (from, message) => node?.inbox.onMessage(from, message),
+    isPredecessor: (cluster) => cluster === (book.inherited ?? book.predecessor)?.cluster,
+    answers: (peer) => node?.inbox.answers(peer) ?? Promise.resolve(false),
+    onUp: (peer) => node?.inbox.onPeerUp(peer),
+    onDown: (peer) => node?.inbox.onPeerDown(peer),
+  });
+  links.authorise(book.authorised, book.guests);
+  try {
+    await links.start();
+  } catch (error) {
+    if (!(error instanceof NetworkError)) throw error;
+    await directory.release();
+    return err({ reason: `cannot listen for the other nodes: ${error.reason}` });
+  }
+  node = new Node(options, { directory, links, starts, book, kv, level });
+  return ok(node);
+}
+
+function transportOf({ ports, self, keys }: NodeOptions): Transport {
+  return keys === undefined
+    ? new PlainTransport(ports.network)
+    : new KeyedTransport({ ...keys, self });
+}
+
+/** Nodes with the same cluster name belong together. */
+export function clusterId(hash: Hash, name: string): Uint8Array {
+  return hash.sha256(utf8(name)).slice(0, 16);
+}
+
+export function bootstrapMembership(members: readonly { readonly id: NodeId }[]): Membership {
+  const ids = members.map(({ id }) => id).sort();
+  return { voters: ids.map((id) => ({ id, directory: "" })), learners: [] };
+}
+
+/** The state of the snapshot from which the log starts. Refuses data that this node cannot use. */
+async function initialState(
+  directory: DataDirectory,
+  options: NodeOptions,
+): Promise<Result<Pick<Started, "kv" | "level" | "book">, StartError>> {
+  const { ports: { hash, clock }, levelMax = LEVELS.max } = options;
+  const { snapshot, entries } = directory.recovered;
+  const pause = () => clock.yield();
+  const kv = await loadSnapshot(directory.snapshots, snapshot, { hash, pause });
+  if (!kv.ok) return err({ reason: kv.error });
+  const level = new ClusterLevel(levelMax, kv.value, entries);
+  const book = new AddressBook(options, directory.identity, kv.value);
+  if (book.newest !== null) level.raise(BOOK_LEVEL); // the log of a new member does not show it yet
+  if (book.removal !== null) return err({ reason: book.removal, isPermanent: true });
+  const old = inheritedBook(kv.value, book.cluster);
+  const mismatch = levelMismatch(level) ??
+    (book.newest === null ? membershipMismatch(directory, options, old) : null);
+  if (mismatch !== null) return err({ reason: mismatch });
+  const founders = latestMembership(directory);
+  const reason = old !== null && book.newest === null && isBootstrapping(founders)
+    ? await refuseSuccession(options, { old, identity: directory.identity, founders })
+    : null;
+  if (reason === null) return ok({ kv: kv.value, level, book });
+  // Otherwise a later start, while the old cluster is down for a moment, would replace it.
+  await writeNote({ disk: options.ports.disk, path: options.directory }, "halted", reason);
+  return err({ reason, isPermanent: true });
+}
+
+/** Without an address book, only the configuration has the addresses of the members. */
+function membershipMismatch(
+  directory: DataDirectory,
+  { self, members, keys }: NodeOptions,
+  old: StoredBook | null,
+): string | null {
+  if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
+    return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
+      `key of another node; copy that file from another member, or run "keva member replace ${self}"`;
+  }
+  const recovered = latestMembership(directory);
+  // Then there is a book in the log or on other nodes, and only its file is missing.
+  if (hasChangesInLog(directory)) return null;
+  const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
+  // After a restore, founders that had been replaced are admitted later.
+  const configured = members.map(({ id }) => id)
+    .filter((id) => known.includes(id) || entryOf(old, id)?.isFounder !== false).sort();
+  if (known.join() === configured.join()) return null;
+  return `the configuration lists the nodes ${configured.join(", ")}, but this data directory ` +
+    `belongs to a cluster of ${known.join(", ")}: list the same nodes, or use another directory`;
+}
+
+function hasChangesInLog({ recovered: { snapshot, entries } }: DataDirectory): boolean {
+  const bindings = isBootstrapping(snapshot.membership) ? 1 : 0;
+  return snapshot.membership.voters.length === 0 ||
+    entries.filter(({ kind }) => kind === "membership").length > bindings;
+}
+
+export function latestMembership({ recovered }: Pick<DataDirectory, "recovered">): Membership {
+  const entry = recovered.entries.findLast(({ kind }) => kind === "membership");
+  const decoded = entry && decodeMembership(entry.payload);
+  return decoded?.ok ? decoded.value : recovered.snapshot.membership;
+}
+
+function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
+  const last = recovered.entries.at(-1) ?? recovered.snapshot.position;
+  log.info("recovered", {
+    boot: identity.boot,
+    snapshot: recovered.snapshot.position.index,
+    entries: recovered.entries.length,
+    last: `${last.index}@${last.term}`,
+    term: recovered.hard.term,
+  });
+}

@@ -1,0 +1,108 @@
+/**
+ * A command that waits for its outcome, and the failures that are possible.
+ */
+
+import type { Index, NodeId } from "../../raft/mod.ts";
+import type { Reply } from "./reply.ts";
+import type { Failure } from "../types.ts";
+
+export type Submission = {
+  /** The encoded command. The leader writes its time into it before appending it. */
+  readonly command: Uint8Array;
+  /** The largest possible size of its outcome. Absent: it is small. */
+  readonly outcomeBytesMax?: number;
+  /** In milliseconds of the node's monotonic clock. */
+  readonly deadlineAt: number;
+  /** Called once with the outcome, or with "notLeader" if nothing was done with the command. */
+  readonly settle: (reply: Reply) => void;
+};
+
+/** The failures of reads and writes. */
+export const failures = {
+  noLeader: (leader: NodeId | null, trouble: string | null = null): Failure => ({
+    code: "noLeader",
+    effect: "none",
+    reason: leader === null
+      ? trouble ?? "no leader is known: a majority of the cluster may be down or cut off"
+      : `the leader ${leader} could not be reached`,
+    leader,
+  }),
+  overloaded: (what: string, leader: NodeId | null): Failure => ({
+    code: "overloaded",
+    effect: "none",
+    reason: `too many ${what} are waiting`,
+    leader,
+  }),
+  timedOut: (leader: NodeId | null): Failure => ({
+    code: "timeout",
+    effect: "unknown",
+    reason: "the command was sent but not answered in time",
+    leader,
+  }),
+  readTimedOut: (leader: NodeId | null): Failure => ({
+    code: "timeout",
+    effect: "none",
+    reason: "the leader did not confirm the read in time",
+    leader,
+  }),
+  connectionLost: (leader: NodeId | null): Failure => ({
+    code: "leaderChanged",
+    effect: "unknown",
+    reason: "the connection to the leader broke while the command was under way",
+    leader,
+  }),
+  overwritten: (leader: NodeId | null): Failure => ({
+    code: "leaderChanged",
+    effect: "none",
+    reason: "another leader's entry took the command's place in the log",
+    leader,
+  }),
+  outcomeLost: (leader: NodeId | null): Failure => ({
+    code: "leaderChanged",
+    effect: "unknown",
+    reason: "this node lost leadership while the command was under way",
+    leader,
+  }),
+  outcomeSkipped: (leader: NodeId | null): Failure => ({
+    code: "leaderChanged",
+    effect: "unknown",
+    reason: "this node caught up by a snapshot that does not tell the command's outcome",
+    leader,
+  }),
+  diskFull: (reason: string, leader: NodeId | null): Failure => ({
+    code: "diskFull",
+    effect: "none",
+    reason,
+    leader,
+  }),
+  stopping: (leader: NodeId | null): Failure => ({
+    code: "stopping",
+    effect: "none",
+    reason: "this node is shutting down",
+    leader,
+  }),
+  dataWrong: (index: Index, leader: NodeId | null): Failure => ({
+    code: "dataWrong",
+    effect: "none",
+    reason: `at entry ${index} the data of this node differed from that of the majority`,
+    leader,
+  }),
+  joining: (leader: NodeId | null, trouble: string | null): Failure => ({
+    code: "joining",
+    effect: "none",
+    reason: trouble ?? "this node has joined the cluster, but does not have its data yet",
+    leader,
+  }),
+  leaving: (leader: NodeId | null): Failure => ({
+    code: "stopping",
+    effect: "none",
+    reason: "this node is being removed from the cluster",
+    leader,
+  }),
+  drained: (leader: NodeId | null): Failure => ({
+    code: "stopping",
+    effect: "none",
+    reason: "this node was drained, to be stopped",
+    leader,
+  }),
+} as const;

@@ -1,0 +1,189 @@
+/**
+ * The writes of a node. A client's write waits until a leader is known. Then this node appends it
+ * to its own log, or forwards it to the leader. Writes that other nodes forward are appended in the
+ * same way. `Submission.settle` returns the answer to the client or to the other node.
+ */
+
+import { type Clock, err, type Histogram, limits, type Result } from "../../base/mod.ts";
+import { type Outcome, stampCommand } from "../../kv/mod.ts";
+import type { Forward, ForwardReply, Links } from "../../peers/mod.ts";
+import type { Entry, Index, NodeId, Raft } from "../../raft/mod.ts";
+import type { ClusterTime } from "../cluster_time.ts";
+import { forwardedWrites } from "./forwarded_writes.ts";
+import { PendingWrites } from "./pending_writes.ts";
+import { Proposals } from "./proposals.ts";
+import type { Reply } from "./reply.ts";
+import { failures, type Submission } from "./submission.ts";
+import type { Failure } from "../types.ts";
+
+export type WritesOptions = {
+  readonly clock: Clock;
+  readonly time: ClusterTime;
+  readonly raft: Raft;
+  readonly links: Links;
+  /** The number of starts with this data directory. */
+  readonly boot: number;
+  /** The highest level that this node supports. */
+  readonly levelMax: number;
+  /** Why this leader cannot store writes because of full disks, or null. */
+  readonly diskFull: () => string | null;
+  /** Whether this node's state is wrong. Then the outcomes of commands would be wrong too. */
+  readonly isDiverged: () => boolean;
+};
+
+export class Writes {
+  readonly #options: WritesOptions;
+  readonly #proposals = new Proposals();
+  readonly #pending: PendingWrites;
+  /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
+  #refusedBy: NodeId | null = null;
+  /** Since when writes wait to be sent together with an acknowledgement. */
+  #gatheringSince: number | null = null;
+
+  constructor(options: WritesOptions) {
+    this.#options = options;
+    this.#pending = new PendingWrites(options.boot);
+  }
+
+  /** The number of writes whose outcome is open. */
+  get count(): number {
+    return this.#proposals.count + this.#pending.count;
+  }
+
+  /** Commands appended to this node's log, and those in each frame forwarded to a leader. */
+  get meters(): { readonly proposals: number; readonly forwardCommands: Histogram } {
+    return { proposals: this.#proposals.total, forwardCommands: this.#pending.frameCommands };
+  }
+
+  /** Accepts a client's command. The next `dispatch` appends or forwards it. Never rejects. */
+  submit(
+    { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
+  ): Promise<Result<Outcome, Failure>> {
+    return new Promise((answer) => {
+      const submission: Submission = {
+        command,
+        outcomeBytesMax,
+        deadlineAt,
+        settle: (reply) => {
+          if (reply === "notLeader") this.#pending.putBack(submission, this.#leader);
+          else answer(reply);
+        },
+      };
+      if (!this.#pending.push(submission)) {
+        answer(err(failures.overloaded("writes", this.#leader)));
+      }
+    });
+  }
+
+  /**
+   * Appends all waiting writes to this node's log, or forwards them to the leader. If this node
+   * will soon send the leader an acknowledgement, they are forwarded together with it. Called at
+   * the end of each turn, and when this node has stored entries.
+   */
+  dispatch(self: NodeId): void {
+    const leader = this.#leader;
+    if (this.#pending.waiting === 0 || leader === null || leader === this.#refusedBy) return;
+    if (leader === self) {
+      this.#propose(this.#pending.drain());
+      if (this.#pending.waiting > 0) this.#refusedBy = self; // it is handing leadership over
+      return;
+    }
+    const { clock, links } = this.#options;
+    // A leader without a link to this node could not answer, so the outcome would be unknown.
+    if (!links.canReceiveFrom(leader) || this.#isGathering()) return;
+    // Earlier forwards may be unanswered. Waiting for their answers would double the size of
+    // frames, but the writes of this node's clients would no longer overlap. Measurements showed a
+    // seventh fewer writes per second.
+    this.#pending.forward(
+      leader,
+      clock.now(),
+      (to, forward) => links.send(to, { kind: "forward", ...forward }),
+    );
+  }
+
+  onForward(from: NodeId, forward: Forward): void {
+    const { clock, links, levelMax } = this.#options;
+    const { id } = forward;
+    const directory = links.directoryOf(from);
+    const submissions = forwardedWrites(forward, {
+      nowMs: clock.now(),
+      levelMax,
+      send: (replies) => {
+        // A new member with the same name uses the same ids (N10).
+        if (links.directoryOf(from) !== directory) return;
+        links.send(from, { kind: "forwardReply", id, replies });
+      },
+    });
+    if (submissions.length > 0) this.#propose(submissions);
+  }
+
+  onForwardReply(from: NodeId, { id, replies }: ForwardReply): void {
+    if (!this.#pending.replied(from, id, replies)) this.#refusedBy = from;
+  }
+
+  applied(entry: Entry, outcome: Outcome | null): void {
+    this.#proposals.applied(entry, outcome, this.#leader);
+  }
+
+  /** A snapshot has replaced the state, which now includes all entries up to `index`. */
+  skippedTo(index: Index): void {
+    this.#proposals.skippedTo(index, this.#leader);
+  }
+
+  /** The state is wrong, so this node cannot tell the outcomes of the commands in its log. */
+  disown(): void {
+    this.#proposals.failAll(failures.outcomeLost(this.#leader));
+  }
+
+  disconnected(peer: NodeId): void {
+    this.#pending.disconnected(peer);
+  }
+
+  tick(): void {
+    const now = this.#options.clock.now();
+    this.#refusedBy = null;
+    this.#proposals.expire(now, this.#leader);
+    this.#pending.expire(now, this.#leader);
+  }
+
+  /** Settles all open writes. Those that may have been stored end with effect unknown. */
+  close(): void {
+    this.#proposals.failAll(failures.timedOut(this.#leader));
+    this.#pending.close(this.#leader);
+  }
+
+  /** Whether writes should still wait. Limited, so that clients need not wait for a slow disk. */
+  #isGathering(): boolean {
+    const now = this.#options.clock.now();
+    this.#gatheringSince ??= now;
+    const endsAt = this.#gatheringSince + limits.forwardGatherMsMax;
+    if (this.#options.raft.isStoring && now < endsAt) return true;
+    this.#gatheringSince = null;
+    return false;
+  }
+
+  #propose(submissions: readonly Submission[]): void {
+    const refusal = this.#append(submissions);
+    if (refusal === null) return;
+    for (const submission of submissions) submission.settle(refusal);
+  }
+
+  /** Appends commands to this node's log. Otherwise says why none of them was appended. */
+  #append(submissions: readonly Submission[]): Reply | null {
+    const { time, raft, diskFull, isDiverged } = this.#options;
+    if (raft.role !== "leader" || isDiverged()) return "notLeader";
+    const full = diskFull();
+    if (full !== null) return err(failures.diskFull(full, this.#leader));
+    if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
+    const timeMs = time.nowMs();
+    for (const { command } of submissions) stampCommand(command, timeMs);
+    const first = raft.propose(submissions.map(({ command }) => command));
+    if (!first.ok) return "notLeader";
+    this.#proposals.add(first.value, submissions);
+    return null;
+  }
+
+  get #leader(): NodeId | null {
+    return this.#options.raft.leader;
+  }
+}

@@ -1,0 +1,57 @@
+/** The members of a cluster, and the results of changing them. */
+
+/** A node that is `joining` becomes a voter when it has all data. Spares do not vote. */
+export type MemberRole = "voter" | "joining" | "spare" | "leaving";
+
+export type ListedMember = {
+  readonly id: string;
+  readonly role: MemberRole;
+  readonly peerAddress: string;
+  readonly clientAddress: string;
+  /** Empty while the cluster has level 1. */
+  readonly version: string;
+};
+
+export type MemberList = {
+  readonly cluster: string;
+  readonly leader: string | null;
+  readonly members: readonly ListedMember[];
+  /** Those that can still be used. */
+  readonly invitations: readonly { readonly name: string; readonly expiresMs: number }[];
+};
+
+export type MemberEvent = {
+  readonly kind: "joined" | "promoted" | "moved" | "leaving" | "removed";
+  readonly id: string;
+};
+
+export type MemberUpdate = MemberList & {
+  /** What has happened since the list before. Empty in the first list of each connection. */
+  readonly events: readonly MemberEvent[];
+};
+
+export type Invitation = {
+  readonly name: string;
+  /** For `keva join`. Whoever has it can join once, and read all data. */
+  readonly invitation: string;
+  readonly expiresMs: number;
+};
+
+export type Removal = {
+  readonly name: string;
+  /** False: the removal is stored, but the leader has not finished it yet. */
+  readonly isComplete: boolean;
+  /** Those that remain. */
+  readonly voters: readonly string[];
+};
+
+/** The result of finishing an upgrade. */
+export type FinishedUpgrade = {
+  /** The level of the cluster. */
+  readonly level: number;
+  /** The members that have not confirmed it yet. */
+  readonly pending: readonly string[];
+};
+
+/** `node` can be stopped. `complete` are the other nodes that have all data. */
+export type DrainAnswer = { readonly node: string; readonly complete: readonly string[] };

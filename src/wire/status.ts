@@ -1,0 +1,125 @@
+/** The status of a node and of the cluster. */
+
+import type { MemberRole } from "./members.ts";
+
+export type NodeStatus = {
+  readonly id: string;
+  readonly version: string;
+  /** The identity of its cluster. Absent while that is being founded, and in older versions. */
+  readonly clusterId?: string;
+  /** The level of the cluster, and the highest that this node supports. Absent: both are 1. */
+  readonly level?: number;
+  readonly levelMax?: number;
+  readonly role: "follower" | "candidate" | "leader" | "learner";
+  readonly term: number;
+  readonly leader: string | null;
+  readonly lastIndex: number;
+  readonly commit: number;
+  readonly applied: number;
+  readonly snapshotIndex: number;
+  readonly firstIndex: number;
+  readonly items: number;
+  /** Digest of the replicated state at `applied`. Equal on all nodes at the same index. */
+  readonly digest: string;
+  readonly uptimeMs: number;
+  readonly diskFreeBytes: number;
+  readonly diskFull: boolean;
+  /** How long it has been waiting for its disk, if that is longer than `limits.diskStallMs`. */
+  readonly diskStalledMs?: number;
+  /** In answers to questions: the time since its last sync. Absent on a full disk. */
+  readonly syncedAgoMs?: number;
+  /** Added by the node that asked: it could not wait until the disk had answered or counted as stalled. */
+  readonly isDiskUnproven?: boolean;
+  /**
+   * Cluster time, by which items expire, as far as this node knows it. Older versions do not report
+   * it.
+   */
+  readonly clusterTimeMs?: number;
+  /** The clock of this node's machine. Older versions do not report it. */
+  readonly wallTimeMs?: number;
+  /** When that clock was last changed, and by how much. Absent: not since the start. */
+  readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
+  /** The node serves no clients, because it will be stopped. */
+  readonly drained?: boolean;
+  /** The revision of the address book on its disk. Absent: it has none. */
+  readonly bookRevision?: number;
+  /** The node is being removed, and has answered its last request. */
+  readonly hasLeft?: boolean;
+  /** The members with which it has links in both directions. Older versions: only of the leader. */
+  readonly linked?: readonly string[];
+  /** Of the leader: the members that have not answered it for an election timeout, if there are any. */
+  readonly unheard?: readonly string[];
+  /** Why it serves no clients. `isPlanned`: it is drained, joins or leaves. */
+  readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
+  /**
+   * The last time that a majority had other data than this node. It serves no clients until its data
+   * was replaced. Absent: never since the start.
+   */
+  readonly wrongData?: Divergence;
+  /** At this index, nodes had different data, and no majority had the same. */
+  readonly disputedAt?: number;
+  /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
+  readonly trouble?: string;
+  /** One sentence for each seed that leads to no member, if there are any. */
+  readonly seedProblems?: readonly string[];
+  /**
+   * 99th percentile, over the last one to two minutes, of the time to sync a frame to disk. Absent
+   * without measurements, and in older versions.
+   */
+  readonly fsyncP99Ms?: number;
+  /** The same for the delay of the event loop. */
+  readonly loopDelayP99Ms?: number;
+  readonly backup?: BackupStatus;
+};
+
+export type Divergence = {
+  /** At this index, a majority had other data. */
+  readonly index: number;
+  readonly agoMs: number;
+  /** Whether the data was replaced by that of the leader since. */
+  readonly isReplaced: boolean;
+};
+
+/** The last valid backup of the cluster that was made on schedule. */
+export type LastBackup = {
+  /** In milliseconds since 1970, in cluster time. */
+  readonly atMs: number;
+  readonly revision: number;
+  readonly path: string;
+  /** The node that made it; empty if that is not known. */
+  readonly by: string;
+};
+
+/** Only of nodes with scheduled backups. */
+export type BackupStatus = {
+  readonly everyMs: number;
+  /** Absent: none is known. */
+  readonly last?: LastBackup;
+  /** Of the leader: who is to make the backup that is due. */
+  readonly task?: { readonly id: string; readonly by: string };
+  /** The backup that this node makes or has made last, and why that failed. */
+  readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
+  /** Of the leader: why there is no newer backup. */
+  readonly problem?: string;
+};
+
+export type MemberView = {
+  readonly id: string;
+  readonly peerAddress: string;
+  readonly clientAddress: string;
+  /** Absent in the answers of older versions, whose members are all voters. */
+  readonly role?: MemberRole;
+  /** Whether it counts for a majority. Absent like `role`. */
+  readonly isVoter?: boolean;
+  readonly reachable: boolean;
+  /** The number of committed entries that the member has not applied. Null if it is unreachable. */
+  readonly lag: number | null;
+  /** Absent if the member is unreachable. */
+  readonly status?: NodeStatus;
+};
+
+export type ClusterView = {
+  readonly cluster: string;
+  readonly answeredBy: string;
+  readonly members: readonly MemberView[];
+};

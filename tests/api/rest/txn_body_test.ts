@@ -1,0 +1,36 @@
+/** Parsing of transactions in JSON. `testdata/txn.http` has more examples. */
+
+import assert from "node:assert/strict";
+import { transactRequest } from "../../../src/api/rest/txn_body.ts";
+import { limits, utf8 } from "../../../src/base/mod.ts";
+
+function refused(json: unknown): string | null {
+  const request = transactRequest(json);
+  return request.ok ? null : request.error.detail;
+}
+
+Deno.test("transactRequest() counts checks and steps before it parses them", () => {
+  const most = Array(limits.operationsPerCommandMax).fill({ op: "get", key: "a" });
+  assert.equal(refused({ then: most }), null);
+  const tooMany = "A transaction has at most 128 checks and steps; this one has 129.";
+  assert.equal(refused({ then: [...most, 1] }), tooMany);
+  assert.equal(refused({ then: most, else: [{}] }), tooMany);
+  assert.equal(refused({ checks: Array(129).fill("x") }), tooMany);
+});
+
+Deno.test("transactRequest() accepts base64 with line breaks and without padding", () => {
+  const put = (valueBase64: string) => ({ then: [{ op: "put", key: "a", valueBase64 }] });
+  for (const text of ["aGk=", "aGk", "aG\nk=\n"]) {
+    const request = transactRequest(put(text));
+    assert.ok(request.ok);
+    assert.deepEqual(request.value.steps[0], {
+      kind: "put",
+      key: utf8("a"),
+      value: utf8("hi"),
+      contentType: "",
+    });
+  }
+  for (const text of ["a", "aG-_", "aG=k", "{}"]) {
+    assert.equal(refused(put(text)), "then[0]: valueBase64 is not base64.");
+  }
+});

@@ -1,0 +1,277 @@
+/** Letting connections in, and ending them in good order. Virtual time. */
+
+import assert from "node:assert/strict";
+import { AssertionError, latin1Bytes, ok, sleep } from "../../../src/base/mod.ts";
+import { BodyMemory } from "../../../src/api/http/body_memory.ts";
+import { gate, request, serverTest, statuses } from "../support.ts";
+
+const GET = request("GET /v1/storage/key/a");
+const LIVE = request("GET /livez");
+
+serverTest("serveHttp() turns connections away beyond the cap in all", async (start) => {
+  const harness = await start({ limits: { connectionsMax: 2 } });
+  const first = await harness.connect("a");
+  await harness.connect("b");
+  const third = await harness.connect("c");
+  await harness.clock.advance(10);
+  const answer = third.take();
+  assert.deepEqual(statuses(answer), [503]);
+  assert.match(answer, /Retry-After: 1\r\n/);
+  assert.match(answer, /"code":"tooManyConnections"/);
+  assert.ok(third.ended);
+  assert.equal(harness.server.counters.refused.value, 1);
+  first.close();
+  await harness.clock.advance(10);
+  const fourth = await harness.connect("d");
+  assert.deepEqual(statuses(await fourth.exchange(LIVE)), [200], "a slot is free again");
+  await harness.stop();
+});
+
+serverTest("serveHttp() turns connections away beyond the cap of their address", async (start) => {
+  const harness = await start({ limits: { connectionsPerAddressMax: 1 } });
+  await harness.connect("a");
+  const second = await harness.connect("a");
+  assert.deepEqual(statuses(await second.exchange(LIVE)), [503]);
+  const other = await harness.connect("b");
+  assert.deepEqual(statuses(await other.exchange(LIVE)), [200]);
+  await harness.stop();
+});
+
+serverTest(
+  "serveHttp() closes without a word when too many are being turned away",
+  async (start) => {
+    const harness = await start({ limits: { connectionsMax: 0, refusedConnectionsMax: 1 } });
+    const network = harness.network.on("a");
+    const dial = () => network.dial({ host: "server", port: 380 }, 1000);
+    const dialed = [dial(), dial()];
+    await harness.clock.advance(5);
+    await Promise.all(dialed);
+    assert.equal(harness.server.counters.open.value, 1);
+    assert.equal(harness.server.counters.refused.value, 2);
+    await harness.stop();
+  },
+);
+
+Deno.test("BodyMemory refuses beyond its bound and asserts what is released", () => {
+  const memory = new BodyMemory(10);
+  assert.ok(memory.reserve(9));
+  assert.ok(memory.reserve(1));
+  assert.equal(memory.reserve(1), false);
+  memory.release(10);
+  assert.throws(() => memory.release(1), AssertionError);
+});
+
+serverTest("serveHttp() refuses bodies with 503 before memory runs out", async (start) => {
+  const harness = await start({ limits: { bodyBytesInFlightMax: 1500 } });
+  const open = gate(harness);
+  // Chunked, since a body that comes along with its head takes no memory of its own.
+  const head = request("PUT /v1/storage/key/a", ["Transfer-Encoding: chunked"]);
+  const put = `${head}3e8\r\n${"x".repeat(1000)}\r\n0\r\n\r\n`;
+  const first = await harness.connect();
+  assert.equal(await first.exchange(put), "");
+  const second = await harness.connect();
+  const refused = await second.exchange(put);
+  assert.deepEqual(statuses(refused), [503]);
+  assert.match(refused, /"code":"memoryLimit","effect":"none","retryable":true/);
+  assert.match(refused, /Retry-After: 1\r\n/);
+  open();
+  await harness.clock.advance(10);
+  assert.deepEqual(statuses(first.take()), [200]);
+  assert.deepEqual(statuses(await harness.exchange(put)), [200], "answered bodies are free again");
+  await harness.stop();
+});
+
+serverTest(
+  "HttpServer.drain() answers what is under way, closes, then ends the idle",
+  async (start) => {
+    const harness = await start();
+    const open = gate(harness);
+    const busy = await harness.connect();
+    const idle = await harness.connect();
+    const fresh = await harness.connect();
+    await idle.exchange(LIVE);
+    await busy.exchange(GET);
+    let drained = false;
+    const draining = harness.server.drain(5000).then(() => drained = true);
+    await harness.clock.advance(1000);
+    assert.equal(idle.ended, false, "while others are served it may still bring a request");
+    assert.match(await idle.exchange(LIVE), /200 OK[^]*Connection: close/);
+    assert.equal(idle.ended, true);
+    assert.equal(drained, false);
+    open();
+    await harness.clock.advance(100);
+    assert.match(busy.take(), /204 No Content[^]*Connection: close/);
+    assert.equal(busy.ended && fresh.ended && drained, true);
+    await draining;
+    assert.equal(harness.server.counters.open.value, 0);
+  },
+);
+
+serverTest(
+  "HttpServer.drain() sends new connections elsewhere, and soon refuses them",
+  async (start) => {
+    const harness = await start();
+    gate(harness);
+    const busy = await harness.connect();
+    await busy.exchange(GET);
+    const draining = harness.server.drain(5000);
+    assert.match(
+      await (await harness.connect()).exchange(LIVE),
+      /^HTTP\/1.1 503 [^]*"code":"stopping"/,
+    );
+    await harness.clock.advance(1000);
+    const dialed = harness.network.on("client").dial({ host: "server", port: 380 }, 1000);
+    const refused = assert.rejects(dialed, /refused/);
+    await harness.clock.advance(10);
+    await refused;
+    await harness.clock.advance(5000);
+    await draining;
+  },
+);
+
+serverTest(
+  "HttpServer.drain() ends early when all are idle, at once when there are none",
+  async (start) => {
+    const harness = await start();
+    const client = await harness.connect();
+    await client.exchange(LIVE);
+    const draining = harness.server.drain(5000);
+    await harness.clock.advance(500);
+    assert.equal(client.ended, true);
+    await draining;
+    const empty = await start();
+    await Promise.all([empty.server.drain(5000), empty.clock.settle()]);
+  },
+);
+
+serverTest("HttpServer.drain() lets a half-sent request arrive", async (start) => {
+  const harness = await start();
+  const client = await harness.connect();
+  const put = request("PUT /v1/storage/key/a", [], "0123456789");
+  await client.exchange(put.slice(0, -5));
+  const draining = harness.server.drain(5000);
+  await harness.clock.advance(1000);
+  assert.match(
+    await client.exchange(put.slice(-5)),
+    /200 OK[^]*Connection: close[^]*"done":"true"/,
+  );
+  await draining;
+});
+
+serverTest("HttpServer.drain() closes everything at its deadline", async (start) => {
+  const harness = await start();
+  gate(harness);
+  const client = await harness.connect();
+  await client.exchange(GET);
+  const draining = harness.server.drain(5000);
+  await harness.clock.advance(4990);
+  assert.equal(client.ended, false);
+  await harness.clock.advance(20);
+  assert.equal(client.ended, true);
+  await draining;
+});
+
+const WATCH = request("GET /v1/storage/watch");
+
+serverTest(
+  "HttpServer.drain() ends streams, so that those who watch go on elsewhere",
+  async (start) => {
+    const harness = await start();
+    const client = await harness.connect();
+    assert.match(await client.exchange(WATCH), /200 OK/);
+    const drained = harness.server.drain(5000);
+    await harness.clock.advance(1000);
+    assert.equal(client.take(), "0\r\n\r\n");
+    assert.ok(client.ended);
+    await drained;
+    await harness.stop();
+  },
+);
+
+serverTest(
+  "a drained node ends watches, and each other connection after one more answer",
+  async (start) => {
+    const harness = await start();
+    const [watching, idle, busy] = [
+      await harness.connect(),
+      await harness.connect(),
+      await harness.connect(),
+    ];
+    await watching.exchange(WATCH);
+    await idle.exchange(LIVE);
+    const open = gate(harness);
+    await busy.exchange(GET);
+    void harness.replica.drain();
+    await harness.clock.advance(1000);
+    assert.equal(watching.take(), "0\r\n\r\n");
+    assert.deepEqual([watching.ended, idle.ended, busy.ended], [true, false, false]);
+    open();
+    assert.match(await idle.exchange(GET), /503 Service Unavailable[^]*Connection: close/);
+    assert.ok(idle.ended);
+    await harness.clock.advance(10);
+    assert.match(busy.take(), /204 No Content[^]*Connection: close/);
+
+    await harness.replica.endDrain();
+    const back = await harness.connect();
+    await back.exchange(GET);
+    await harness.clock.advance(1000);
+    assert.equal(back.ended, false);
+    void harness.replica.drain();
+    const draining = harness.server.drain(5000);
+    assert.match(await (await harness.connect()).exchange(LIVE), /^HTTP\/1.1 503 /);
+    await harness.clock.advance(1000);
+    await draining;
+  },
+);
+
+serverTest("serveHttp() lets a stream go when its client hangs up", async (start) => {
+  const harness = await start();
+  const client = await harness.connect();
+  await client.exchange(WATCH);
+  assert.equal(harness.server.counters.open.value, 1);
+  client.close();
+  await harness.clock.advance(10);
+  assert.equal(harness.server.counters.open.value, 0);
+  await harness.stop();
+});
+
+serverTest(
+  "serveHttp() ends a stream whose client does not read, and holds nothing for him",
+  async (start) => {
+    const harness = await start({ limits: { bodyTimeoutMs: 1000 } });
+    const dialed = harness.network.on("client").dial({ host: "server", port: 380 }, 1000);
+    await harness.clock.advance(2);
+    const connection = await dialed;
+    void connection.write(latin1Bytes(WATCH));
+    await harness.clock.advance(10);
+    const value = new Uint8Array(64 * 1024);
+    for (let i = 0; i < 100; i++) {
+      harness.replica.change({ kind: "put", key: latin1Bytes("k"), value, contentType: "" });
+      await harness.clock.advance(1);
+    }
+    await harness.clock.advance(2000);
+    assert.equal(harness.server.counters.open.value, 0);
+    assert.equal(harness.server.counters.timeouts.value, 1);
+    await harness.stop();
+  },
+);
+
+serverTest(
+  "HttpServer.drain() breaks a backup, so that it does not look complete",
+  async (start) => {
+    const harness = await start();
+    const backup = harness.replica.backup();
+    assert.ok(backup.ok);
+    const pause = () => sleep(harness.clock, 50);
+    harness.replica.backup = () => ok({ ...backup.value, frames: endless(), pause });
+    const client = await harness.connect();
+    assert.match(await client.exchange(request("GET /v1/backup")), /200 OK/);
+    await Promise.all([harness.server.drain(5000), harness.clock.advance(1000)]);
+    assert.ok(client.ended);
+    assert.doesNotMatch(client.take(), /0\r\n\r\n$/);
+  },
+);
+
+function* endless(): Generator<Uint8Array> {
+  while (true) yield latin1Bytes("frame");
+}

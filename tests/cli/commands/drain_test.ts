@@ -1,0 +1,44 @@
+/** keva drain with a cluster in memory. */
+
+import assert from "node:assert/strict";
+import { createTestCluster } from "../../../src/mod.ts";
+import { on } from "../real_cluster.ts";
+
+Deno.test("drain says that a node is safe to stop, or why it is not", async () => {
+  const cluster = await createTestCluster(3);
+  const keva = (...args: string[]) => on(cluster, args);
+  try {
+    const safe = "n1 is safe to stop: n2 and n3 have all data.\n";
+    assert.deepEqual(await keva("drain", "n1", "--timeout", "60"), {
+      exit: 0,
+      stdout: safe,
+      stderr: "",
+    });
+    const refused = await keva("get", "k", "--timeout", "0.2");
+    assert.equal(refused.exit, 1);
+    assert.match(refused.stderr, /^keva: this node was drained, to be stopped\. Send the request/);
+    const status = await keva("status");
+    assert.match(status.stdout, /\nn1 is drained: it serves no clients until it restarts\.\n/);
+    assert.equal(status.exit, 0);
+    const back = await keva("drain", "n1", "--undo");
+    assert.deepEqual(back, { exit: 0, stdout: "n1 is in service.\n", stderr: "" });
+    assert.equal((await keva("put", "k", "v")).exit, 0);
+
+    await cluster.stop("n3");
+    const needed = await keva("drain", "n1", "--timeout", "5");
+    assert.deepEqual([needed.exit, needed.stdout], [1, ""]);
+    assert.match(
+      needed.stderr,
+      /^keva: without n1, . of 3 nodes would be up with all data, and writes need 2: .*n3 cannot be reached\. Start the missing nodes/,
+    );
+    assert.equal((await keva("put", "k", "w")).exit, 0);
+    const unknown = await keva("drain", "n\x1b4");
+    assert.equal(unknown.exit, 1);
+    assert.equal(
+      unknown.stderr,
+      "keva: the cluster has no node n\\u{1b}4. Its nodes are n1, n2, n3.\n",
+    );
+  } finally {
+    await cluster.close();
+  }
+});

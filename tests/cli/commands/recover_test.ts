@@ -1,0 +1,92 @@
+/** keva recover: what it makes from data directories, what it asks, and what it refuses. */
+
+import assert from "node:assert/strict";
+import type { MemoryDisk } from "../../../src/memory/mod.ts";
+import type { TestCluster } from "../../../src/mod.ts";
+import { RESTORE, withBackup } from "../backup_on_disk.ts";
+import { on } from "../real_cluster.ts";
+import { world } from "../fake_context.ts";
+
+/** A disk with the data directories `/data` of host1 and `/other` of host2, with two items each. */
+function withDirectories(test: (cluster: TestCluster, disk: MemoryDisk) => Promise<void>) {
+  return withBackup(async (cluster, disk) => {
+    assert.equal((await on(cluster, RESTORE, { disk })).exit, 0);
+    const other = ["restore", "/a.snap", "-i", "host2", "-w", "/other"];
+    assert.equal((await on(cluster, other, { disk })).exit, 0);
+    await test(cluster, disk);
+  });
+}
+
+Deno.test("recover writes a backup of all data, and says what is known", () =>
+  withDirectories(async (cluster, disk) => {
+    const recover = ["recover", "/data", "/other", "--to", "/r.snap", "--cluster-name", "keva"];
+    const { exit, stdout, stderr } = await on(cluster, recover, { disk });
+    assert.deepEqual([exit, stderr], [0, ""]);
+    assert.match(
+      stdout,
+      /^\/data: host1, up to revision (\d+) of term 1\n\/other: host2, up to revision \1 of term 1\n/,
+    );
+    assert.match(
+      stdout,
+      /\nThis is the data of 2 of 2 nodes\. It contains all acknowledged writes\.\n/,
+    );
+    assert.match(
+      stdout,
+      /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\nKeep all nodes off .*\n$/,
+    );
+    const printed = await on(cluster, ["backup", "print", "/r.snap"], { disk });
+    assert.equal(printed.stdout, (await on(cluster, ["export"])).stdout);
+    const again = await on(cluster, recover, { disk });
+    assert.match(again.stderr, /^keva: \/r\.snap exists already/);
+  }));
+
+Deno.test("recover asks for the name of the cluster, and does nothing for another one", () =>
+  withDirectories(async (cluster, disk) => {
+    const recover = ["recover", "/data", "--to", "/r.snap"];
+    const before = disk.list("/");
+    const silent = await on(cluster, recover, { disk });
+    assert.equal(silent.exit, 2);
+    assert.match(silent.stderr, /--cluster-name/);
+    const { stdin, stdout } = world().context;
+    const typing = (typed: string | null) => {
+      const given = world({ args: recover });
+      const terminal = {
+        stdin: { ...stdin, isTerminal: true },
+        stdout: { ...stdout, isTerminal: true },
+      };
+      return on(cluster, recover, {
+        disk,
+        overrides: {
+          ...terminal,
+          readLine: () => Promise.resolve(typed),
+          exit: given.context.exit,
+        },
+      });
+    };
+    assert.match((await typing("old")).stderr, /^keva: the cluster is not called "old"\n$/);
+    assert.match((await typing("")).stderr, /^keva: nothing was recovered\n$/);
+    assert.match((await typing(null)).stderr, /^keva: nothing was recovered\n$/);
+    assert.deepEqual(disk.list("/"), before);
+    assert.equal((await typing(" keva ")).exit, 0);
+    assert.ok(disk.exists("/r.snap"));
+  }));
+
+Deno.test("recover makes the data directory of a cluster with one node", () =>
+  withDirectories(async (cluster, disk) => {
+    const recover = ["recover", "/other", "/data", "--to", "/new", "--cluster-name", "keva"];
+    const { exit, stdout } = await on(cluster, recover, { disk });
+    assert.equal(exit, 0);
+    assert.match(
+      stdout,
+      /\nRecovered 2 items to \/new, for host2 as the only node of the new cluster/,
+    );
+    assert.match(stdout, /\nIts revisions continue after 2\d{12}\.\n/);
+    const [identity] = (await on(cluster, ["inspect", "dir", "/new"], { disk })).stdout.match(
+      /identity: node .*/,
+    ) ?? [];
+    const before = await on(cluster, ["inspect", "dir", "/other"], { disk });
+    assert.match(identity ?? "", /node host2, cluster \w{32}/);
+    assert.ok(!before.stdout.includes(identity as string), "the cluster has a new id");
+    const again = await on(cluster, recover, { disk });
+    assert.match(again.stderr, /^keva: \/new: there is data already/);
+  }));

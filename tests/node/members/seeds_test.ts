@@ -1,0 +1,77 @@
+/** Seeds that fail are reported once, and those that work are not. */
+
+import assert from "node:assert/strict";
+import type { Seed } from "../../../src/node/options.ts";
+import { SimCluster } from "../../support/sim_cluster.ts";
+
+const MINUTE_MS = 60_000;
+/** The simulated network has no SRV records. */
+const TYPO = { host: "_typo._tcp.example" };
+
+async function withSeeds(seeds: Seed[], isKeyed = false): Promise<SimCluster> {
+  const cluster = await SimCluster.started({ nodes: 3, isKeyed });
+  cluster.seeds = seeds;
+  await cluster.stop("n1");
+  await cluster.start("n1");
+  cluster.seeds = [];
+  return cluster;
+}
+
+function seedLines(cluster: SimCluster, id = "n1"): string[] {
+  return (cluster.logged.get(id) ?? []).filter((line) => line.startsWith("a seed"));
+}
+
+for (const isKeyed of [false, true]) {
+  const keys = isKeyed ? "with keys" : "without keys";
+
+  Deno.test(`seeds ${keys}: wrong ones are reported once, before they are needed`, async () => {
+    const cluster = await withSeeds([TYPO, { host: "n2", port: 9 }], isKeyed);
+    const problems = [
+      "seed _typo._tcp.example cannot be resolved: it has no records",
+      "seed n2:9: no other member answers at n2:9",
+    ];
+    const lines = problems.map((reason) => `a seed does not work ${JSON.stringify({ reason })}`);
+    await cluster.clock.advance(MINUTE_MS / 4);
+    assert.deepEqual(seedLines(cluster), lines);
+    assert.deepEqual(cluster.node("n1").status().seedProblems, problems);
+    cluster.crash("n3");
+    await cluster.clock.advance(15 * MINUTE_MS);
+    assert.deepEqual(seedLines(cluster), lines);
+  });
+
+  Deno.test(`seeds ${keys}: those of this node and of linked members are not reported`, async () => {
+    const cluster = await withSeeds([{ host: "n1" }, { host: "n2" }], isKeyed);
+    await cluster.clock.advance(MINUTE_MS);
+    cluster.crash("n3");
+    await cluster.clock.advance(MINUTE_MS);
+    assert.deepEqual(seedLines(cluster), []);
+    assert.equal(cluster.node("n1").status().seedProblems, undefined);
+  });
+}
+
+Deno.test("seeds: one that fails again and again does not flood the log", async () => {
+  const cluster = await withSeeds([{ host: "n3" }]);
+  for (let round = 0; round < 3; round++) {
+    cluster.crash("n3");
+    await cluster.clock.advance(MINUTE_MS / 2);
+    assert.equal(cluster.node("n1").status().seedProblems?.length, 1);
+    await cluster.start("n3");
+    await cluster.clock.advance(1.5 * MINUTE_MS);
+    assert.equal(cluster.node("n1").status().seedProblems, undefined);
+  }
+  const events = seedLines(cluster).map((line) => line.split(" {")[0]);
+  assert.deepEqual(events, ["a seed does not work", "a seed works again"]);
+});
+
+Deno.test("seeds: a node that cannot join names those that have failed", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const { memberOperations } = cluster.node("n1");
+  const invited = await cluster.wait(memberOperations.invite("n2", cluster.clock.now() + 5_000));
+  assert.ok(invited.ok);
+  cluster.crash("n1");
+  cluster.seeds = [TYPO, { host: "elsewhere" }];
+  const joined = await cluster.wait(cluster.join("n2", invited.value.invitation.reveal()));
+  assert.ok(!joined.ok);
+  assert.match(joined.error.reason, /; seed elsewhere: .*; seed _typo\S+ cannot be resolved/);
+  assert.equal(seedLines(cluster, "n2").length, 1);
+});

@@ -1,0 +1,157 @@
+/** Which data a recovery uses after the loss of a majority, and what it knows about the rest. */
+
+import assert from "node:assert/strict";
+import type { Disk } from "../../../src/base/mod.ts";
+import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
+import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
+import { disksOf } from "../../support/disks_of.ts";
+import { SimCluster } from "../../support/sim_cluster.ts";
+
+function stopped(cluster: SimCluster): Disk {
+  return disksOf(new Map(cluster.ids.map((id) => [id, cluster.disk(id)])));
+}
+
+function open(disk: Disk, paths: readonly string[]): Recovery {
+  const opened = openRecovery({ ports: { disk, hash: nativeHash(), clock: systemClock() }, paths });
+  assert.ok(opened.ok, opened.ok ? "" : opened.error.reason);
+  return opened.value;
+}
+
+function refusal(disk: Disk, paths: readonly string[]): string {
+  const opened = openRecovery({ ports: { disk, hash: nativeHash(), clock: systemClock() }, paths });
+  assert.ok(!opened.ok, "it must be refused");
+  return opened.error.reason;
+}
+
+async function digestOf(recovery: Recovery): Promise<string> {
+  const loaded = await recovery.load(() => Promise.resolve());
+  assert.ok(loaded.ok, loaded.ok ? "" : loaded.error.reason);
+  const { state, head } = loaded.value;
+  assert.equal(state.applied, head.ref.position.index);
+  return state.digest();
+}
+
+/** A cluster with snapshots, whose first leader has a long tail that nobody else has. */
+async function divergent() {
+  const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 20 });
+  for (let count = 0; count < 50; count++) await cluster.put("n1", `key${count % 7}`, `${count}`);
+  await cluster.converged();
+  const cut = await cluster.leader();
+  const others = cluster.ids.filter((id) => id !== cut);
+  cluster.network.partition([cut], others);
+  const lost = Array.from({ length: 9 }, (_, i) => cluster.offer(cut, `lost${i}`, "x", 500));
+  await cluster.wait(Promise.all(lost));
+  const [near] = others as [string];
+  await cluster.clock.until(() => others.includes(cluster.node(near).status().leader ?? ""));
+  assert.ok((await cluster.put(near, "last", "acknowledged")).ok);
+  const leader = cluster.node(near).status().leader as string;
+  return { cluster, cut, leader, follower: others.find((id) => id !== leader) as string };
+}
+
+Deno.test("recovery uses the log with the highest term, even if another one is longer", async () => {
+  const { cluster, cut, leader, follower } = await divergent();
+  await cluster.clock.until(() => cluster.node(follower).applied === cluster.node(leader).applied);
+  const expected = cluster.node(leader).digest;
+  for (const id of cluster.ids) cluster.kill(id);
+  const disk = stopped(cluster);
+  for (const rest of [follower, leader]) {
+    const recovery = open(disk, [`/${cut}`, `/${rest}`]);
+    const [best, other] = recovery.found;
+    assert.deepEqual([best.id, other?.id], [rest, cut]);
+    assert.ok(
+      best.last.term > (other?.last.term ?? 0) && best.last.index < (other?.last.index ?? 0),
+    );
+    assert.deepEqual([recovery.voters, recovery.missing.length], [3, 1]);
+    assert.equal(await isComplete(recovery), true);
+    assert.equal(await digestOf(recovery), expected);
+    recovery.close();
+  }
+});
+
+Deno.test("recovery from one of three nodes says whose writes may be lost, and changes no file", async () => {
+  const { cluster, cut } = await divergent();
+  for (const id of cluster.ids) cluster.kill(id);
+  const disk = stopped(cluster);
+  const { operationCount } = cluster.disk(cut);
+  const recovery = open(disk, [`/${cut}`, `/${cut}`]);
+  assert.deepEqual(recovery.missing, cluster.ids.filter((id) => id !== cut));
+  assert.equal(await isComplete(recovery), false);
+  assert.equal(recovery.isNamed("sim"), true);
+  assert.equal(recovery.isNamed("keva"), false);
+  await digestOf(recovery);
+  assert.match(
+    refusal(disk, [`/${cut}`]),
+    /^\/n\d: a node is running on this data directory; stop/,
+  );
+  recovery.close();
+  assert.equal(cluster.disk(cut).operationCount, operationCount);
+});
+
+Deno.test("recovery does not count a node that came back with an emptied disk", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await cluster.put("n1", "key", "value");
+  for (const id of cluster.ids) cluster.crash(id);
+  cluster.wipe("n2");
+  await cluster.start("n2");
+  cluster.kill("n2");
+  const disk = stopped(cluster);
+  const recovery = open(disk, ["/n2", "/n1"]);
+  assert.deepEqual(recovery.found.map(({ id }) => id), ["n1", "n2"]);
+  assert.deepEqual(recovery.missing, ["n2", "n3"]);
+  assert.equal(await isComplete(recovery), false);
+  recovery.close();
+  assert.match(refusal(disk, ["/n2"]), /^\/n2 has no data/);
+});
+
+Deno.test("recovery refuses what is no data directory, damaged, or of another cluster", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await cluster.put("n1", "key", "value");
+  for (const id of cluster.ids) cluster.kill(id);
+  cluster.wipe("n3");
+  const disk = stopped(cluster);
+  assert.match(refusal(disk, ["/n1", "/n3"]), /^\/n3: this is no data directory of a node/);
+  cluster.disk("n2").corrupt(`data/wal/${disk.list("/n2/wal")[0]}`, 100, 1);
+  assert.match(refusal(disk, ["/n1", "/n2"]), /^\/n2\/wal\/\d+\.wal at byte \d+: .*without \/n2/);
+  open(disk, ["/n1"]).close(); // A refusal has released the others.
+});
+
+Deno.test("recover: half of the disks are enough only if the members have never changed", async () => {
+  const cluster = await SimCluster.started({ nodes: 2 });
+  const isEnough = (id: string) => {
+    const disk = disksOf(new Map([[id, cluster.disk(id).afterCrash("drop")]]));
+    const ports = { clock: cluster.clock, disk, hash: nativeHash() };
+    const opened = openRecovery({ ports, paths: [`/${id}`] });
+    assert.ok(opened.ok);
+    return isComplete(opened.value);
+  };
+  const [leader, other] = [cluster.node(await cluster.leader()), await cluster.follower()];
+  assert.equal(await isEnough(other), true);
+  void leader.memberOperations.remove(other, cluster.terms(Infinity));
+  await cluster.clock.until(() => leader.membership.voters.length === 1);
+  cluster.crash(other); // its log still has two voters
+  assert.ok((await cluster.put(leader.id, "only", "here")).ok);
+  assert.equal(await isEnough(other), false);
+});
+
+async function isComplete(recovery: Recovery): Promise<boolean> {
+  const loaded = await recovery.load(() => Promise.resolve());
+  assert.ok(loaded.ok);
+  return recovery.isComplete(loaded.value.state);
+}
+
+for (const levelMax of [1, 3]) {
+  Deno.test(`recovery refuses directories of two clusters with one name, at level ${levelMax}`, async () => {
+    const disks = new Map<string, Disk>();
+    for (const seed of [1, 2]) {
+      const cluster = new SimCluster({ nodes: 3, seed });
+      for (const id of cluster.ids) {
+        cluster.levelMax.set(id, levelMax);
+        await cluster.start(id);
+      }
+      await cluster.ready();
+      await cluster.clock.advance(1_000);
+      disks.set(`n${seed}`, cluster.disk(`n${seed}`).afterCrash("drop"));
+    }
+    assert.match(refusal(disksOf(disks), ["/n1", "/n2"]), /data of different clusters/);
+  });
+}
