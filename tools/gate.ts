@@ -1,69 +1,81 @@
 /**
- * Runs all checks that a change must pass: `deno task ok` and `deno task test`.
+ * Runs the checks that a change must pass: `deno task ok`, `test` and `quick`.
  *
- * Every step runs even if an earlier one failed. The last line is `N passed, N failed`, in which each
- * failed step that is not a test counts as one failure.
+ * Everything runs even if something else has failed. The last line is `N passed, N failed`, in which
+ * each failed check that is not a test counts as one failure.
  */
 
 import { buildBinary } from "./build.ts";
 import { orUsage } from "./command_line.ts";
-import { filesUnder, ROOT } from "./paths.ts";
-import { runTests, type Totals } from "./test_run.ts";
+import { ROOT } from "./paths.ts";
+import { poolForThisMachine, runInPool } from "./pool.ts";
+import { isQuick, longestFirst, needsBuild, testFilesUnder } from "./test_files.ts";
+import { neverRun, progressLine, type SkipInFile, skipsOf, summary } from "./test_report.ts";
+import { type Job, killJobs, type Outcome, runJob, testJob } from "./test_run.ts";
 
-const USAGE = `deno task ok             checks formatting, types and lint, and runs every test
-deno task test           the same without formatting
-deno task test PATH…     only the tests under these paths`;
+const USAGE = `deno task ok              checks formatting, types and lint, and runs every test
+deno task quick           the same without end-to-end tests and other long ones
+deno task test            the same as ok without formatting
+deno task test PATH…      only the tests under these paths
+deno task test --skipped  only the files in which the last full run skipped tests; fails if a test
+                          is skipped again that this machine could run`;
 
-/** The sources for lint and type check. */
 const SOURCES = ["main.ts", "src", "tests", "tools", "bench", "examples"];
+const FORMAT: Job = { name: "format", args: ["fmt", "--check"] };
+const TYPES: Job = { name: "types", args: ["check", "--quiet", ...SOURCES] };
+const LINT: Job = { name: "lint", args: ["lint", "--quiet", ...SOURCES] };
 
-/** These tests start many processes, so they run one file at a time. */
-const END_TO_END = "tests/e2e";
+/** The tests that the last full run skipped. */
+const SKIPS_FOLDER = `${ROOT}/dist/.cache`;
+const SKIPS_FILE = `${SKIPS_FOLDER}/skipped.json`;
 
-const totals: Totals = { passed: 0, failed: 0, ignored: 0 };
+const outcomes: Outcome[] = [];
+/** Failures outside of jobs. */
+const problems: string[] = [];
 
-async function main(mode: string | undefined, paths: string[]): Promise<void> {
-  if (mode === "ok") await step("format", () => deno("fmt", "--check"));
-  if (paths.length === 0) {
-    const sources = SOURCES.filter((path) => filesUnder(path).length > 0);
-    await step("types", () => deno("check", "--quiet", ...sources));
-    await step("lint", () => deno("lint", "--quiet", ...sources));
+async function main(mode: string | undefined, args: string[]): Promise<void> {
+  const format = mode === "test" ? [] : [FORMAT];
+  if (args.includes("--skipped")) await runSkipped();
+  else if (args.length > 0) await run(format, args.flatMap(filesFor));
+  else if (mode === "quick") await run([TYPES, LINT, ...format], filesFor("tests").filter(isQuick));
+  else {
+    await run([TYPES, LINT, ...format], filesFor("tests"));
+    await Deno.mkdir(SKIPS_FOLDER, { recursive: true });
+    await Deno.writeTextFile(SKIPS_FILE, JSON.stringify(skipsOf(outcomes)));
   }
-  const { parallel, alone } = selectTests(paths);
-  await run("tests", parallel, ["--parallel"]);
-  if (alone.length > 0 && await step("build", built)) await run("end-to-end tests", alone, []);
-  if (totals.passed === 0 && totals.failed === 0) {
-    console.error("No test was found.");
-    totals.failed = 1;
-  }
-  const ignored = totals.ignored === 0 ? "" : `, ${totals.ignored} skipped`;
-  console.log(`\n${totals.passed} passed, ${totals.failed} failed${ignored}`);
-  Deno.exit(totals.failed === 0 ? 0 : 1);
 }
 
-/** Runs a step that is not a test. It is counted only if it fails. */
-async function step(name: string, work: () => Promise<boolean>): Promise<boolean> {
-  heading(name);
-  const good = await work();
-  if (!good) {
-    console.error(`${name} failed`);
-    totals.failed += 1;
+async function runSkipped(): Promise<void> {
+  const text = await Deno.readTextFile(SKIPS_FILE).catch(() => undefined);
+  if (text === undefined) {
+    problems.push("--skipped needs an earlier full run: run deno task test first.");
+    return;
   }
-  return good;
+  const before: SkipInFile[] = JSON.parse(text);
+  await run([], before.map(({ file }) => file));
+  for (const { file, test, reason } of neverRun(before, skipsOf(outcomes))) {
+    problems.push(`${file}: "${test}" was skipped in both runs: it ${reason}.`);
+  }
 }
 
-async function run(name: string, files: string[], flags: string[]): Promise<void> {
-  if (files.length === 0) return;
-  heading(name);
-  const { passed, failed, ignored } = await runTests(ROOT, files, flags);
-  totals.passed += passed;
-  totals.failed += failed;
-  totals.ignored += ignored;
+function filesFor(path: string): string[] {
+  const files = testFilesUnder(path);
+  if (files.length === 0) {
+    problems.push(`Cannot find a test under ${path}: name a *_test.ts file or a folder of them.`);
+  }
+  return files;
 }
 
-async function deno(...args: string[]): Promise<boolean> {
-  const { success } = await new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).spawn().status;
-  return success;
+async function run(checks: readonly Job[], files: readonly string[]): Promise<void> {
+  const isBuilt = files.some(needsBuild) && await built();
+  const tests = longestFirst(files).filter((file) => isBuilt || !needsBuild(file)).map(testJob);
+  const jobs = [...checks, ...tests];
+  const runAndTell = (job: Job) => async (): Promise<void> => {
+    const outcome = await runJob(job);
+    outcomes.push(outcome);
+    console.log(progressLine(outcome, outcomes.length, jobs.length));
+  };
+  await runInPool(jobs.map(runAndTell), poolForThisMachine());
 }
 
 async function built(): Promise<boolean> {
@@ -71,38 +83,33 @@ async function built(): Promise<boolean> {
     await buildBinary();
     return true;
   } catch (error) {
-    console.error(error instanceof Error ? error.message : error);
+    const reason = error instanceof Error ? error.message : error;
+    problems.push(`No end-to-end test ran, because the build failed: ${reason}`);
     return false;
   }
 }
 
-/** The test files under `paths` (default: all), separated into parallel ones and end-to-end tests. */
-function selectTests(paths: string[]): { parallel: string[]; alone: string[] } {
-  const all: string[] = [];
-  for (const path of paths.length === 0 ? ["tests"] : paths) {
-    const found = filesUnder(path.replace(/^\.\/|\/$/g, "")).filter((file) =>
-      /_test\.ts$/.test(file)
-    );
-    if (found.length === 0) {
-      console.error(`Cannot find a test under ${path}: name a *_test.ts file or a folder of them.`);
-      totals.failed += 1;
-    }
-    all.push(...found);
-  }
-  const isAlone = (path: string): boolean => path.startsWith(`${END_TO_END}/`);
-  return { parallel: all.filter((path) => !isAlone(path)), alone: all.filter(isAlone) };
-}
-
-function heading(name: string): void {
-  console.log(`\n── ${name}`);
+function end(): never {
+  console.log(summary(outcomes, problems));
+  Deno.exit(problems.length === 0 && outcomes.every(({ failed }) => failed === 0) ? 0 : 1);
 }
 
 /** Undefined for `--help`. */
-function parsePaths(args: string[]): string[] | undefined {
+function parseArguments(args: string[]): string[] | undefined {
   if (args.includes("--help") || args.includes("-h")) return undefined;
-  const flag = args.find((arg) => arg.startsWith("-"));
+  const flag = args.find((arg) => arg.startsWith("-") && arg !== "--skipped");
   if (flag !== undefined) throw new Error(`Unknown option '${flag}'`);
+  if (args.includes("--skipped") && args.length > 1) throw new Error("--skipped takes no paths");
   return args;
 }
 
-await main(Deno.args[0], orUsage(USAGE, () => parsePaths(Deno.args.slice(1))));
+const args = orUsage(USAGE, () => parseArguments(Deno.args.slice(1)));
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+  if (Deno.build.os === "windows" && signal !== "SIGINT") continue;
+  Deno.addSignalListener(signal, () => {
+    problems.push(`${signal} ended the run during: ${killJobs().join(", ") || "the build"}.`);
+    end();
+  });
+}
+await main(Deno.args[0], args);
+end();

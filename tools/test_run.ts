@@ -1,44 +1,84 @@
-/**
- * Runs `deno test`, prints its output, and counts the tests.
- *
- * The counts come from its summary line, because the JUnit report omits files that cannot be loaded,
- * and counts steps as tests.
- */
+/** Runs one test file, or one check such as the lint, in a process of its own. */
 
-export interface Totals {
-  passed: number;
-  failed: number;
-  ignored: number;
+import { ROOT } from "./paths.ts";
+import { type Results, resultsOf } from "./test_output.ts";
+
+export interface Job {
+  /** The path of a test file, or the name of a check. */
+  readonly name: string;
+  /** The arguments of `deno`. */
+  readonly args: readonly string[];
 }
 
-const SUMMARY = /^(?:ok|FAILED) \| (\d+) passed.*? \| (\d+) failed(?:.*? \| (\d+) ignored)?/;
-// deno-lint-ignore no-control-regex -- terminal colours are control characters
-const COLOURS = /\x1b\[[0-9;]*m/g;
+export interface Outcome extends Results {
+  readonly name: string;
+  readonly seconds: number;
+  readonly output: string;
+}
 
-export async function runTests(root: string, files: string[], flags: string[]): Promise<Totals> {
+/** Longer than any file takes on a busy machine. A file that hangs fails, and shows its output. */
+const LIMIT_MINUTES = 30;
+/** How long to wait for the end of the output, which a process that was left behind may keep open. */
+const OUTPUT_END_MS = 5_000;
+
+const running = new Map<Deno.ChildProcess, string>();
+
+export function testJob(path: string): Job {
+  return { name: path, args: ["test", "-A", "--no-check", path] };
+}
+
+export async function runJob({ name, args }: Job): Promise<Outcome> {
+  const startedAt = performance.now();
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["test", "-A", "--no-check", ...flags, ...files],
-    cwd: root,
-    env: Deno.stdout.isTerminal() && !Deno.noColor ? { FORCE_COLOR: "1" } : {},
+    args: [...args],
+    cwd: ROOT,
+    stdin: "null",
     stdout: "piped",
+    stderr: "piped",
+    // In a session of its own, a job can be ended with the nodes that it started. Linux also shares
+    // the processors equally among sessions, so a job with many busy processes starves no other.
+    detached: true,
   }).spawn();
-  const [shown, counted] = child.stdout.tee();
-  const [output, { success }] = await Promise.all([
-    new Response(counted).text(),
-    child.status,
-    shown.pipeTo(Deno.stdout.writable, { preventClose: true }),
-  ]);
-  return totalsOf(output, success);
+  running.set(child, name);
+  let output = "";
+  const abandoned = new AbortController();
+  const reading = Promise.allSettled(
+    [child.stdout, child.stderr].map((stream) =>
+      stream.pipeThrough(new TextDecoderStream()).pipeTo(
+        new WritableStream({ write: (text) => void (output += text) }),
+        { signal: abandoned.signal },
+      )
+    ),
+  );
+  const limit = setTimeout(() => {
+    output += `\n${name} did not end within ${LIMIT_MINUTES} minutes.\n`;
+    kill(child);
+  }, LIMIT_MINUTES * 60_000);
+  const { success } = await child.status;
+  clearTimeout(limit);
+  kill(child);
+  running.delete(child);
+  const giveUp = setTimeout(() => abandoned.abort(), OUTPUT_END_MS);
+  await reading;
+  clearTimeout(giveUp);
+  const seconds = (performance.now() - startedAt) / 1000;
+  const results = resultsOf(output, success);
+  if (success && results.failed > 0) {
+    output += "A test is ignored without a reason: use testWith of tests/support/needs.ts.\n";
+  }
+  return { name, seconds, output, ...results };
 }
 
-/** A failed run counts as at least one failure, also if it ended without a summary. */
-export function totalsOf(output: string, success: boolean): Totals {
-  const lines = output.replaceAll(COLOURS, "").split("\n");
-  const summary = lines.map((line) => SUMMARY.exec(line)).findLast((match) => match !== null);
-  const [, passed, failed, ignored] = summary?.map(Number) ?? [];
-  return {
-    passed: passed || 0,
-    failed: success ? failed || 0 : Math.max(failed || 0, 1),
-    ignored: ignored || 0,
-  };
+/** Ends all jobs, which Ctrl-C does not reach, and returns their names. */
+export function killJobs(): string[] {
+  running.keys().forEach(kill);
+  return [...running.values()];
+}
+
+function kill({ pid }: Deno.ChildProcess): void {
+  try {
+    Deno.kill(Deno.build.os === "windows" ? pid : -pid, "SIGKILL");
+  } catch {
+    // All its processes have ended.
+  }
 }

@@ -4,7 +4,7 @@
  * writes more than the default of 2 GiB.
  */
 
-import { freePorts } from "../../tests/e2e/support/cluster.ts";
+import { freePorts } from "../../tests/support/ports.ts";
 import { output, RunningProcess } from "../../tests/e2e/support/process.ts";
 import { until } from "../../tests/support/wait.ts";
 import { LoadProcess } from "../load/process.ts";

@@ -1,6 +1,6 @@
 /** The floor as a target; see `node.ts`. It uses Keva's load generator, and the same HTTP requests. */
 
-import { freePorts } from "../../tests/e2e/support/cluster.ts";
+import { freePorts } from "../../tests/support/ports.ts";
 import { NAMES, type RowsOnly, RowsOnlyTarget } from "../rows_only.ts";
 import type { TargetKind } from "../target.ts";
 

@@ -1,6 +1,6 @@
 /** Three nodes of NATS with a key-value bucket. `bench/README.md` says what it guarantees. */
 
-import { freePorts } from "../../tests/e2e/support/cluster.ts";
+import { freePorts } from "../../tests/support/ports.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { findOrFetch, printedVersion } from "../debian.ts";
 import { NAMES, type RowsOnly, RowsOnlyTarget } from "../rows_only.ts";

@@ -1,6 +1,6 @@
 /** Three nodes of ZooKeeper. `bench/README.md` says what they guarantee with these settings. */
 
-import { freePorts } from "../../tests/e2e/support/cluster.ts";
+import { freePorts } from "../../tests/support/ports.ts";
 import { output } from "../../tests/e2e/support/process.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { findOrFetch, printedVersion } from "../debian.ts";

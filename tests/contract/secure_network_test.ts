@@ -253,7 +253,7 @@ doorTest("keeps few silent strangers of one address, and none of them for long",
   assert.ok(silent.length > limits.halfOpenLinksPerAddressMax);
   const sinceFull = new Stopwatch();
   await door.until(() => door.refused.length === silent.length);
-  assert.ok(sinceFull.elapsedMs < 3 * limits.handshakeTimeoutMs);
+  assert.ok(sinceFull.stop() < 3 * limits.handshakeTimeoutMs);
   for (const one of silent) one.close();
   const near = await b.endpoint.dial(door.address, 5_000, a.key);
   await door.until(() => door.accepted.length === 1);

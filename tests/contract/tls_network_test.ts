@@ -284,7 +284,7 @@ doorTest("anonymous", "closes at once when it is spoken to without TLS", async (
   await plain.write(utf8("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
   const sinceSent = new Stopwatch();
   await door.until(() => door.refused.length > 0);
-  assert.ok(sinceSent.elapsedMs < limits.clientHandshakeTimeoutMs / 2);
+  assert.ok(sinceSent.stop() < limits.clientHandshakeTimeoutMs / 2);
   plain.close();
 });
 
@@ -321,7 +321,7 @@ doorTest(
     await door.letsIn(dialByNode(door.address, { localAddress: "127.0.0.2" }));
     const sinceFull = new Stopwatch();
     await door.until(() => door.refused.length === silent.length);
-    assert.ok(sinceFull.elapsedMs < 2 * limits.clientHandshakeTimeoutMs);
+    assert.ok(sinceFull.stop() < 2 * limits.clientHandshakeTimeoutMs);
     for (const one of silent) one.close();
     await door.letsIn(dial(door.address));
   },

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { KevaClient } from "../../src/client/mod.ts";
 import { bundle, MAIN_MODULE } from "../../tools/bundle.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { type Cluster, clusterTest, freePorts } from "./support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { type Cluster, clusterTest } from "./support/cluster.ts";
 import { output, RunningProcess } from "./support/process.ts";
 
 const SUITE = "tests/e2e/client/suite.ts";

@@ -1,7 +1,8 @@
 /** `keva dev` runs a cluster in one terminal, and the commands that it prints work. */
 
 import assert from "node:assert/strict";
-import { BINARY, freePorts } from "./support/cluster.ts";
+import { freeRange } from "../support/ports.ts";
+import { BINARY } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { CURL, testWith } from "../support/needs.ts";
@@ -161,28 +162,12 @@ function exists(pid: number): boolean {
   }
 }
 
-/** An empty directory, and the first of enough free ports for three nodes. */
+/** An empty directory, and the first of enough free ports for ten nodes. */
 async function withDirectory(run: (cwd: string, port: number) => Promise<void>): Promise<void> {
   const cwd = await Deno.makeTempDir({ prefix: "keva-e2e-" });
   try {
-    await run(cwd, await freeBlock());
+    await run(cwd, freeRange(20));
   } finally {
     await Deno.remove(cwd, { recursive: true });
-  }
-}
-
-function freeBlock(): Promise<number> {
-  return until("free ports", () => {
-    const [port] = freePorts(1) as [number];
-    return [0, 1, 2, 10, 11, 12].every((offset) => isFree(port + offset)) && port;
-  });
-}
-
-function isFree(port: number): boolean {
-  try {
-    Deno.listen({ hostname: "127.0.0.1", port }).close();
-    return true;
-  } catch {
-    return false;
   }
 }

@@ -1,7 +1,8 @@
 /** The commands from the README of dkv, with other ports, on a cluster of Keva. */
 
 import assert from "node:assert/strict";
-import { BINARY, freePorts } from "./support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { BINARY } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { CURL, testWith } from "../support/needs.ts";

@@ -46,7 +46,7 @@ clusterTest("expiry: lifetimes continue after the leader or the whole cluster wa
   await leader.kill();
   const tookMs = await goneAt(cluster, "short") - startedMs;
   assert.ok(tookMs >= 4_000, `gone after ${tookMs} ms`);
-  assert.ok(sinceStored.elapsedMs < 4_000 + LATE_MS_MAX, `gone only after ${tookMs} ms`);
+  assert.ok(sinceStored.stop() < 4_000 + LATE_MS_MAX, `gone only after ${tookMs} ms`);
 
   const again = Date.now();
   await store(await cluster.leader(), "over the night", 5);

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { codeOf, runEmbeddingPage } from "../embedding/support.ts";
 import { GIT, NPM_REGISTRY, testWith } from "../support/needs.ts";
-import { freePorts } from "./support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { copyTree } from "./support/tree.ts";
 

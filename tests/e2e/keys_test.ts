@@ -110,7 +110,7 @@ clusterTest("keys: a revoked node is disconnected within a second, and can be au
     const views = await Promise.all([n1, n2].map(keysOf));
     return views.every(({ links }) => links.find(({ node }) => node === "n3")?.up === false);
   });
-  const tookMs = sinceRevoked.elapsedMs;
+  const tookMs = sinceRevoked.stop();
   assert.ok(tookMs < REVOKED_MS, `closed after ${tookMs} ms`);
   await n1.running.line(/key revoked.*peer=n3/);
   const key = bytesOf("key");

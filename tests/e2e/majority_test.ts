@@ -34,7 +34,7 @@ clusterTest(
       last.client.request("GET", `${keyTarget(key)}?timeout=2`),
       last.client.request("PUT", `${keyTarget(key)}?timeout=2`, { body: bytesOf("2") }),
     ]);
-    const tookMs = sinceAsked.elapsedMs;
+    const tookMs = sinceAsked.stop();
     for (const answer of [read, write]) {
       assert.equal(answer.status, 503);
       assert.ok(answer.headers.has("retry-after"));
@@ -105,7 +105,7 @@ clusterTest(
     // The frozen process answers these reads after the others have written new values.
     const late = Array.from({ length: 8 }, () => register.read(leader));
     await register.count(others[0] as Node, 1);
-    const resumedMs = sinceFrozen.elapsedMs;
+    const resumedMs = sinceFrozen.stop();
     await register.count(others[0] as Node, WRITES_MEANWHILE);
     leader.thaw();
     const reads = Promise.all([

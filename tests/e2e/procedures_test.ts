@@ -229,7 +229,8 @@ clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({
   await admin.type(runbooks.next(lost));
   n1.start();
   await n1.ready();
-  assert.ok(sinceLost.elapsedMs < 60_000, `${sinceLost.elapsedMs} ms`);
+  const tookMs = sinceLost.stop();
+  assert.ok(tookMs < 60_000, `${tookMs} ms`);
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("alone"))).effect, "done");
   assert.equal(textOf(await get(n1.client, bytesOf("n2")) ?? bytesOf("none")), "old");
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { CURL, need, NPM_REGISTRY, testWith } from "../support/needs.ts";
+import { isFree } from "../support/ports.ts";
 import { output } from "./support/process.ts";
 import { commandsOf, Terminal } from "./support/readme.ts";
 import { copyTree } from "./support/tree.ts";
@@ -70,13 +71,4 @@ async function typeAll(): Promise<void> {
 
 function commandsOn(page: string): string[] {
   return commandsOf(Deno.readTextFileSync(`${ROOT}/${page}`));
-}
-
-function isFree(port: number): boolean {
-  try {
-    Deno.listen({ hostname: "127.0.0.1", port }).close();
-    return true;
-  } catch {
-    return false;
-  }
 }

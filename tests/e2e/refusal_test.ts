@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { BINARY, type Cluster, clusterTest, freePorts, type Node } from "./support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { member } from "./support/members.ts";
 import { output } from "./support/process.ts";

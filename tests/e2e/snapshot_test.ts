@@ -53,7 +53,7 @@ async function missWrites(
   const sinceStart = new Stopwatch(() => cluster.pids);
   follower.start();
   await follower.running.line(/snapshot received/);
-  const receivedMs = sinceStart.elapsedMs;
+  const receivedMs = sinceStart.stop();
   assert.ok(receivedMs < RECEIVED_WITHIN_MS, `received only after ${receivedMs} ms`);
   // The follower also needs the entries after the snapshot.
   await writeMany({ ...bulk, nodes: cluster.running, writes: 2_000 });

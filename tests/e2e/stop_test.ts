@@ -126,7 +126,7 @@ clusterTest(
       const outcome = await put(node.client, bytesOf("first"), bytesOf("value"));
       return outcome.effect === "done" && outcome;
     });
-    const tookMs = sinceStart.elapsedMs;
+    const tookMs = sinceStart.stop();
     console.log(`start to first acknowledged write: ${Math.round(tookMs)} ms`);
     assert.equal(outcome.effect, "done");
     assert.ok(tookMs < START_MS_MAX);
@@ -136,7 +136,7 @@ clusterTest(
 clusterTest("start: three nodes on empty directories serve soon", {}, async ({ cluster }) => {
   const sinceStart = new Stopwatch(() => cluster.pids);
   await cluster.start();
-  const tookMs = sinceStart.elapsedMs;
+  const tookMs = sinceStart.stop();
   console.log(`start of three nodes to linearizable reads on all: ${Math.round(tookMs)} ms`);
   assert.ok(tookMs < 3 * START_MS_MAX);
 });

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { bytesEqual } from "../../src/base/mod.ts";
-import { CLIENT_THREADS, clusterTest, freePorts } from "./support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { CLIENT_THREADS, clusterTest } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { textOf } from "./support/kv.ts";
 import { printed } from "./support/process.ts";

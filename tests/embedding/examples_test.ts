@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
-import { freePort } from "./support.ts";
+import { freePort } from "../support/ports.ts";
 
 const EXAMPLES: Record<string, (directory: string) => { args: string[]; prints: RegExp }> = {
   "embedded_node.ts": (directory) => ({
@@ -13,8 +13,9 @@ const EXAMPLES: Record<string, (directory: string) => { args: string[]; prints: 
     args: ["run", "-A", "examples/served_node.ts", directory, `${freePort()}`],
     prints: /^users\/anna since \d+\nusers\/bert since \d+$/,
   }),
+  // The gate checks the types of the examples with all others.
   "test_cluster_test.ts": () => ({
-    args: ["test", "-A", "examples/test_cluster_test.ts"],
+    args: ["test", "-A", "--no-check", "examples/test_cluster_test.ts"],
     prints: /1 passed/,
   }),
 };

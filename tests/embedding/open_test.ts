@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { KevaClient, KevaNode } from "../../src/mod.ts";
-import { freePort } from "./support.ts";
+import { freePort } from "../support/ports.ts";
 
 async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-open-" });

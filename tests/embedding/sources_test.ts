@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { KevaNode } from "../../src/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { codeOf, freePort, runEmbeddingPage } from "./support.ts";
+import { freePort } from "../support/ports.ts";
+import { codeOf, runEmbeddingPage } from "./support.ts";
 
 type RunDeno = (...args: string[]) => Promise<string>;
 

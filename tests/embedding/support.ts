@@ -1,13 +1,6 @@
 import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 
-/** A free port on this machine. */
-export function freePort(): number {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  listener.close();
-  return listener.addr.port;
-}
-
 /** The code blocks of a page of the manual. */
 export function codeOf(page: string, language: string): string[] {
   const text = Deno.readTextFileSync(`${ROOT}/${page}`);

@@ -12,7 +12,7 @@ export type FolderCoverage = {
 };
 
 export const FOLDERS = ["raft", "kv", "storage", "peers"] as const;
-const TESTS = ["raft", "kv", "storage", "peers", "node", "crash", "sim/sim_test.ts"];
+const TESTS = ["raft", "kv", "storage", "peers", "node", "crash", "sim/fixed_seeds_test.ts"];
 
 export async function measureCoverage(): Promise<FolderCoverage[]> {
   const directory = Deno.makeTempDirSync({ prefix: "keva-coverage-" });

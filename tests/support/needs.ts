@@ -3,7 +3,7 @@
  * their reasons, and fails if a test is ignored without one.
  */
 
-import { skipLine } from "../../tools/test_output.ts";
+import { NOT_ON_THIS_MACHINE, skipLine } from "../../tools/test_output.ts";
 
 /** Returns why a test cannot run, or undefined if it can. */
 export type Need = () => string | undefined;
@@ -15,7 +15,7 @@ export function need(what: string, isMet: () => boolean): Need {
 
 /** Something that depends on the kernel or on privileges. CI passes without it. */
 export function machineNeed(what: string, isMet: () => boolean): Need {
-  return checkedOnce(`this machine does not allow ${what}`, isMet);
+  return checkedOnce(`${NOT_ON_THIS_MACHINE} ${what}`, isMet);
 }
 
 /** A program, which is installed if `command` succeeds. */

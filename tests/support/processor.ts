@@ -13,34 +13,51 @@ export function computedMs(pid?: number): number {
   return pid === undefined ? own.ranMs : times(`${pid}`)?.ranMs ?? 0;
 }
 
-/** Measures a duration without the time of waiting for a processor. */
+/** The time for which each thread has waited for a processor so far. */
+type Waits = ReadonlyMap<string, number>;
+
+const SAMPLE_MS = 50;
+
+/**
+ * Measures a duration without the time of waiting for a processor. Threads often wait at the same time,
+ * so of each short interval only the longest wait is subtracted.
+ */
 export class Stopwatch {
-  readonly #processes: () => readonly number[];
+  readonly #readWaits: () => Waits;
   readonly #startedAt = performance.now();
-  readonly #waitedBefore: ReadonlyMap<string, number>;
+  readonly #sampling = setInterval(() => this.#sample(), SAMPLE_MS);
+  #waits: Waits;
+  #waitedMs = 0;
 
   /** `processes` returns the ids of the other processes whose waiting times are subtracted. */
-  constructor(processes: () => readonly number[] = () => []) {
-    this.#processes = processes;
-    this.#waitedBefore = this.#waited();
+  constructor(processes: () => readonly number[] = () => [], readWaits = waitsOf) {
+    this.#readWaits = () => readWaits(processes());
+    this.#waits = this.#readWaits();
+    Deno.unrefTimer(this.#sampling);
   }
 
-  get elapsedMs(): number {
-    const waits = [...this.#waited()].map(([thread, waitedMs]) =>
-      waitedMs - (this.#waitedBefore.get(thread) ?? 0)
-    );
-    return performance.now() - this.#startedAt - waits.reduce((sum, wait) => sum + wait, 0);
+  /** Returns the milliseconds since the start. */
+  stop(): number {
+    clearInterval(this.#sampling);
+    this.#sample();
+    return Math.max(performance.now() - this.#startedAt - this.#waitedMs, 0);
   }
 
-  /** The waiting time of each thread. */
-  #waited(): Map<string, number> {
-    const threads = this.#processes().flatMap((pid) =>
-      threadsOf(pid).map((thread) => `${pid}/task/${thread}`)
-    );
-    return new Map(
-      ["thread-self", ...threads].map((thread) => [thread, times(thread)?.waitedMs ?? 0]),
-    );
+  #sample(): void {
+    const waits = this.#readWaits();
+    const added = [...waits].map(([thread, waitedMs]) => waitedMs - (this.#waits.get(thread) ?? 0));
+    this.#waitedMs += Math.max(0, ...added);
+    this.#waits = waits;
   }
+}
+
+function waitsOf(processes: readonly number[]): Waits {
+  const threads = processes.flatMap((pid) =>
+    threadsOf(pid).map((thread) => `${pid}/task/${thread}`)
+  );
+  return new Map(
+    ["thread-self", ...threads].map((thread) => [thread, times(thread)?.waitedMs ?? 0]),
+  );
 }
 
 function threadsOf(pid: number): string[] {

@@ -1,6 +1,7 @@
 /** Waits for a state, not for a time, so that tests pass on a slow machine. */
 
-const POLL_MS = 20;
+/** The pauses grow with the wait, because each look may cost three nodes a request. */
+const POLL_MS = { min: 20, max: 100, shareOfWait: 0.1 };
 
 /**
  * How long tests wait for a state. It is generous, because everything may take fifty times as long
@@ -14,12 +15,13 @@ export async function until<T>(
   look: () => T | undefined | false | Promise<T | undefined | false>,
   timeoutMs = PATIENCE_MS,
 ): Promise<T> {
-  const deadline = performance.now() + timeoutMs;
+  const startedAt = performance.now();
   while (true) {
     const found = await look();
     if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadline) throw new Error(`${what}: not within ${timeoutMs} ms`);
-    await pause(POLL_MS);
+    const waitedMs = performance.now() - startedAt;
+    if (waitedMs > timeoutMs) throw new Error(`${what}: not within ${timeoutMs} ms`);
+    await pause(Math.min(Math.max(waitedMs * POLL_MS.shareOfWait, POLL_MS.min), POLL_MS.max));
   }
 }
 

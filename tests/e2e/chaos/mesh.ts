@@ -1,6 +1,7 @@
 /** The network between the nodes of a cluster, with a proxy for each link. */
 
-import { freePorts, type Node } from "../support/cluster.ts";
+import { freePorts } from "../../support/ports.ts";
+import type { Node } from "../support/cluster.ts";
 import { Route, TcpProxy } from "../../support/tcp_proxy.ts";
 
 export class Mesh {

@@ -7,6 +7,7 @@ import type { ClusterStatus } from "../../../src/node/mod.ts";
 import type { NodeStatus } from "../../../src/wire/mod.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import { type Need, need, testWith } from "../../support/needs.ts";
+import { freePorts } from "../../support/ports.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { type ClientTls, HttpClient } from "./http.ts";
 import { textOf } from "./kv.ts";
@@ -429,22 +430,4 @@ function configText(nodes: readonly Node[], options: ClusterOptions, reader?: No
   });
   const listen = reader === undefined ? [] : [`[network]\nlisten = "${reader.address}"\n`];
   return [settings ?? "", ...listen, ...tables].join("\n");
-}
-
-/**
- * Free ports below the range for outgoing connections. Otherwise such a connection could take the
- * port of a node while it is restarted.
- */
-export function freePorts(count: number): number[] {
-  const found = new Set<number>();
-  while (found.size < count) {
-    const port = 10_000 + Math.floor(Math.random() * 20_000);
-    try {
-      Deno.listen({ hostname: LOCAL, port }).close();
-      found.add(port);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
-    }
-  }
-  return [...found];
 }

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { AwsClient } from "aws4fetch";
 import { program } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
-import { freePorts } from "./cluster.ts";
+import { freePorts } from "../../support/ports.ts";
 import { RunningProcess } from "./process.ts";
 
 export const MINIO = program("minio (conda-forge: minio-server)", "minio", "--version");

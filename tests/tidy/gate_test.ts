@@ -1,0 +1,107 @@
+/** The gate must not report success for tests that failed or never ran. */
+
+import assert from "node:assert/strict";
+import { toFileUrl } from "../../tools/paths.ts";
+import { runInPool } from "../../tools/pool.ts";
+import { isQuick, LONG_FILES, longestFirst, testFilesUnder } from "../../tools/test_files.ts";
+import { NOT_ON_THIS_MACHINE, resultsOf } from "../../tools/test_output.ts";
+import { neverRun, summary } from "../../tools/test_report.ts";
+import { type Outcome, runJob, testJob } from "../../tools/test_run.ts";
+import { until } from "../support/wait.ts";
+
+Deno.test("resultsOf() parses the summary of the test runner, with and without colours", () => {
+  const line = "\x1b[31mFAILED\x1b[0m | 5 passed (2 steps) | 2 failed (1 step) | 1 ignored (3s)";
+  assert.deepEqual(resultsOf(`skipped "a": needs b\nx ... ok\n${line}\n\n`, false), {
+    passed: 5,
+    failed: 2,
+    skips: [{ test: "a", reason: "needs b" }],
+  });
+  assert.deepEqual(resultsOf("ok | 7 passed | 0 failed (1s)\n", true), {
+    passed: 7,
+    failed: 0,
+    skips: [],
+  });
+});
+
+Deno.test("resultsOf() uses the last summary, because a test may print another one", () => {
+  const output = "ok | 9 passed | 0 failed (1s)\nok | 1 passed | 0 failed (1s)\n";
+  assert.equal(resultsOf(output, true).passed, 1);
+});
+
+Deno.test("resultsOf() counts an aborted run as one failure", () => {
+  assert.deepEqual(resultsOf("error: killed\n", false), { passed: 0, failed: 1, skips: [] });
+  assert.equal(resultsOf("ok | 1 passed | 0 failed (1s)\n", false).failed, 1);
+});
+
+async function outcomeOf(source: string): Promise<Outcome> {
+  const path = await Deno.makeTempFile({ prefix: "keva-gate-", suffix: "_test.ts" });
+  try {
+    await Deno.writeTextFile(path, source);
+    return await runJob(testJob(path));
+  } finally {
+    await Deno.remove(path);
+  }
+}
+
+Deno.test("the summary has the output of a failed file, and its skipped tests with reasons", async () => {
+  const outcome = await outcomeOf(`
+    import { need, testWith } from "${toFileUrl("tests/support/needs.ts")}";
+    const [air, moon] = [need("air", () => true), need("a moon", () => false)];
+    testWith("passes", [air], () => {});
+    testWith('says "hello": twice', [air, moon], () => { throw new Error("has run"); });
+    testWith("fails", [], () => { throw new Error("planted"); });`);
+  const text = summary([outcome], ["The build failed."]);
+  assert.match(text, /── output of [^]*Error: planted/);
+  assert.match(text, /── 1 skipped: needs a moon\n\S+_test.ts: says "hello": twice\n/);
+  assert.match(text, /The build failed.\n\n1 passed, 2 failed$/);
+});
+
+Deno.test("a test that is ignored without a reason fails", async () => {
+  const outcome = await outcomeOf(`Deno.test.ignore("hidden", () => {});`);
+  assert.equal(outcome.failed, 1);
+  assert.match(outcome.output, /testWith/);
+});
+
+Deno.test("neverRun() finds tests that two runs skipped, unless the machine cannot run them", () => {
+  const skip = (test: string, reason = "needs curl") => ({ file: "a_test.ts", test, reason });
+  const impossible = skip("mounts", `${NOT_ON_THIS_MACHINE} mounts`);
+  const before = [skip("first"), skip("both", "needs git"), impossible];
+  const now = [skip("second"), skip("both"), { ...skip("first"), file: "b_test.ts" }, impossible];
+  assert.deepEqual(neverRun(before, now), [skip("both")]);
+});
+
+Deno.test("the pool runs its jobs in order, and more of them while processors are idle", async () => {
+  const ends: (() => void)[] = [];
+  const started: number[] = [];
+  const jobs = [0, 1, 2, 3, 4, 5].map((number) => () => {
+    started.push(number);
+    return new Promise<void>((end) => ends.push(end));
+  });
+  let [idle, looks] = [false, 0];
+  const isIdle = () => ++looks > 0 && idle;
+  const looked = (count = looks + 5) => until("looks at the processors", () => looks >= count);
+  const pool = runInPool(jobs, { least: 2, most: 4, isIdle, intervalMs: 1 });
+  await looked();
+  assert.deepEqual(started, [0, 1]);
+  idle = true;
+  await looked();
+  assert.deepEqual(started, [0, 1, 2, 3]);
+  idle = false;
+  for (const end of ends.splice(0, 3)) end();
+  await looked();
+  assert.deepEqual(started, [0, 1, 2, 3, 4]);
+  await until("the last job", () => {
+    for (const end of ends.splice(0)) end();
+    return started.length === jobs.length;
+  });
+  await pool;
+});
+
+Deno.test("long files exist, start first, and are not part of the quick run", () => {
+  const files = longestFirst(testFilesUnder("./tests/"));
+  assert.deepEqual(Object.keys(LONG_FILES).filter((file) => !files.includes(file)), []);
+  assert.equal(LONG_FILES[files[0] as string], Math.max(...Object.values(LONG_FILES)));
+  const quick = files.filter(isQuick);
+  assert.deepEqual(quick, files.slice(-quick.length));
+  assert.deepEqual(quick.filter((file) => file in LONG_FILES || file.includes("/e2e/")), []);
+});

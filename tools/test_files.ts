@@ -1,0 +1,59 @@
+/** Finds test files, and decides their order. */
+
+import { filesUnder } from "./paths.ts";
+
+const END_TO_END = "tests/e2e/";
+
+/**
+ * Files that take long, with their approximate seconds. They start first, so that no processor is idle
+ * at the end, and `deno task quick` leaves them out. The gate prints the candidates after each run.
+ */
+export const LONG_FILES: Readonly<Record<string, number>> = {
+  "tests/e2e/browser_test.ts": 110,
+  "tests/e2e/kill_test.ts": 100,
+  "tests/e2e/install_test.ts": 100,
+  "tests/e2e/procedures_test.ts": 90,
+  "tests/e2e/upgrade_test.ts": 90,
+  "tests/e2e/abuse_test.ts": 80,
+  "tests/e2e/members_test.ts": 80,
+  "tests/e2e/tls_test.ts": 80,
+  "tests/e2e/deno_kv_test.ts": 70,
+  "tests/e2e/expiry_test.ts": 70,
+  "tests/e2e/damage_test.ts": 60,
+  "tests/e2e/drain_test.ts": 60,
+  "tests/e2e/hanging_files_test.ts": 60,
+  "tests/e2e/memory_test.ts": 60,
+  "tests/e2e/snapshot_test.ts": 60,
+  "tests/e2e/stop_test.ts": 60,
+  "tests/e2e/chaos_test.ts": 50,
+  "tests/sim/fixed_seeds_test.ts": 50,
+  "tests/crash/crash_test.ts": 30,
+  "tests/embedding/sources_test.ts": 20,
+  "tests/contract/closed_connections_test.ts": 10,
+  "tests/fuzz/fuzz_test.ts": 10,
+};
+
+/** What other files take. */
+const END_TO_END_SECONDS = 25;
+const UNIT_SECONDS = 1;
+
+/** The test files in a folder, or the file itself. */
+export function testFilesUnder(path: string): string[] {
+  return filesUnder(path.replace(/^\.\/|\/$/g, "")).filter((file) => file.endsWith("_test.ts"));
+}
+
+export function needsBuild(file: string): boolean {
+  return file.startsWith(END_TO_END);
+}
+
+export function isQuick(file: string): boolean {
+  return secondsOf(file) === UNIT_SECONDS;
+}
+
+export function longestFirst(files: readonly string[]): string[] {
+  return [...new Set(files)].sort((a, b) => secondsOf(b) - secondsOf(a));
+}
+
+function secondsOf(file: string): number {
+  return LONG_FILES[file] ?? (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
+}

@@ -1,0 +1,61 @@
+/** What the gate prints about the jobs that have ended. */
+
+import { NOT_ON_THIS_MACHINE, type Skip } from "./test_output.ts";
+import type { Outcome } from "./test_run.ts";
+
+export interface SkipInFile extends Skip {
+  readonly file: string;
+}
+
+const SLOWEST = 10;
+
+export function progressLine(outcome: Outcome, done: number, total: number): string {
+  const { name, seconds, passed, failed, skips } = outcome;
+  const counts = Object.entries({ passed, failed, skipped: skips.length })
+    .filter(([, count]) => count > 0).map(([word, count]) => `${count} ${word}`);
+  const position = `${String(done).padStart(String(total).length)}/${total}`;
+  const verdict = failed === 0 ? "ok    " : "FAILED";
+  return `${position} ${verdict} ${timeText(seconds)}  ${name}  ${counts.join(", ")}`.trimEnd();
+}
+
+export function skipsOf(outcomes: readonly Outcome[]): SkipInFile[] {
+  return outcomes.flatMap(({ name, skips }) => skips.map((skip) => ({ file: name, ...skip })));
+}
+
+/** Tests that two runs have skipped, although this machine could run them. */
+export function neverRun(before: readonly SkipInFile[], now: readonly SkipInFile[]): SkipInFile[] {
+  return now.filter(({ file, test, reason }) =>
+    !reason.startsWith(NOT_ON_THIS_MACHINE) &&
+    before.some((skip) => skip.file === file && skip.test === test)
+  );
+}
+
+/** `problems` are failures outside of jobs, a sentence each. */
+export function summary(outcomes: readonly Outcome[], problems: readonly string[]): string {
+  const failures = outcomes.filter(({ failed }) => failed > 0);
+  const slowest = outcomes.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST);
+  const skipped = [...Map.groupBy(skipsOf(outcomes), ({ reason }) => reason)];
+  const sum = (count: "passed" | "failed"): number =>
+    outcomes.reduce((sum, outcome) => sum + outcome[count], 0);
+  return [
+    ...failures.flatMap(({ name, output }) => section(`output of ${name}`, [output.trimEnd()])),
+    ...section("slowest", slowest.map(({ name, seconds }) => `${timeText(seconds)}  ${name}`)),
+    ...skipped.flatMap(([reason, skips]) =>
+      section(
+        `${skips.length} skipped: ${reason}`,
+        skips.map(({ file, test }) => `${file}: ${test}`),
+      )
+    ),
+    ...section("failed", [...failures.map(({ name }) => name), ...problems]),
+    "",
+    `${sum("passed")} passed, ${sum("failed") + problems.length} failed`,
+  ].join("\n");
+}
+
+function section(heading: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : ["", `── ${heading}`, ...lines];
+}
+
+function timeText(seconds: number): string {
+  return `${seconds.toFixed(1).padStart(6)} s`;
+}
