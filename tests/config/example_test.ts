@@ -1,7 +1,8 @@
 /** keva.toml.example describes every setting correctly. */
 
 import assert from "node:assert/strict";
-import { loadConfig, nodeConfig, type Setting, settings } from "../../src/config/mod.ts";
+import { loadConfig, nodeConfig, settings } from "../../src/config/mod.ts";
+import { explanationOf } from "../../tools/references/settings.ts";
 
 const example = Deno.readTextFileSync(new URL("../../keva.toml.example", import.meta.url));
 
@@ -12,26 +13,10 @@ function load(text: string) {
   return loaded.value;
 }
 
-/** The commented setting and the comment above it, joined to one line. */
-function documentation(setting: Setting): { text: string; value: string } {
-  const [table, key] = setting.path.length === 2 ? setting.path : [null, setting.path[0]];
-  const start = table === null ? 0 : example.indexOf(`\n[${table}]\n`);
-  assert.ok(start >= 0, `no table [${table}]`);
-  const section = example.slice(start).split(/\n\[/, table === null ? 1 : 2).join("\n[");
-  const found = new RegExp(`((?:^# .*\\n)+)^# ${key} = (.*)$`, "m").exec(section);
-  assert.ok(found, `${setting.name} is not in the example`);
-  return {
-    text: (found[1] as string).replaceAll(/\n?# /g, " ").replaceAll("\n", " "),
-    value: found[2] as string,
-  };
-}
-
 for (const setting of settings()) {
   Deno.test(`keva.toml.example has the unit, default and bounds of ${setting.name}`, () => {
-    const { text, value } = documentation(setting);
-    const unit = setting.unit[0]?.toUpperCase() + setting.unit.slice(1);
-    const expected = `${unit}; default ${setting.defaultValue}; ${setting.allowed}.`;
-    assert.ok(text.includes(expected), `"${expected}" is missing in:${text}`);
+    // Throws unless the comment ends with those of the schema.
+    const { value } = explanationOf(setting, example);
     const isSentence = ["timing.heartbeat_ms", "cluster.replace_after"].includes(setting.name) ||
       ["path", "address", "place", "URL", "name"].includes(setting.unit);
     if (!isSentence) assert.equal(value, setting.defaultValue);

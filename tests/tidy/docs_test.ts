@@ -1,0 +1,85 @@
+/** Generated pages are current, and whatever refers to a page or a heading finds it. */
+
+import assert from "node:assert/strict";
+import { posix } from "node:path";
+import { filesUnder, ROOT } from "../../tools/paths.ts";
+import { references } from "../../tools/references/main.ts";
+
+const PAGES = [
+  ...[...Deno.readDirSync(ROOT)].map(({ name }) => name),
+  ...filesUnder("docs", "src", "bench", "examples"),
+].filter((path) => path.endsWith(".md"));
+const SOURCES = filesUnder("src").filter((path) => path.endsWith(".ts"));
+
+function read(path: string): string {
+  return Deno.readTextFileSync(`${ROOT}/${path}`);
+}
+
+/** The first group of each match. */
+function found(text: string, pattern: RegExp): string[] {
+  return [...text.matchAll(pattern)].map(([, group = ""]) => group);
+}
+
+function withoutCodeBlocks(path: string): string {
+  return read(path).replaceAll(/^ *```[^]*?^ *```$/gm, "");
+}
+
+function headingsOf(path: string): string[] {
+  return found(withoutCodeBlocks(path), /^#+ (.*)$/gm);
+}
+
+/** As GitHub makes it. */
+function anchorOf(heading: string): string {
+  return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
+}
+
+function leadsSomewhere(page: string, link: string): boolean {
+  const [file = "", anchor] = link.split("#");
+  const target = file === "" ? page : posix.join(posix.dirname(page), file);
+  if (filesUnder(target).length === 0) return false;
+  return anchor === undefined || headingsOf(target).map(anchorOf).includes(anchor);
+}
+
+Deno.test("the references of settings and metrics are current; if not, run `deno task docs`", async () => {
+  for (const [path, text] of await references()) assert.equal(read(path), text);
+});
+
+Deno.test("docs/metrics.md has every metric that the source or a page names", () => {
+  const inSource = SOURCES.flatMap((path) =>
+    found(read(path), /\b(?:counter|gauge|histogram)\(\s*"(\w+)"/g)
+  );
+  const listed = found(read("docs/metrics.md"), /^\| `(\w+)`/gm);
+  assert.deepEqual(listed, inSource.sort());
+  const named = filesUnder("README.md", "docs").flatMap((path) =>
+    found(read(path), /`(keva_\w+)`/g)
+  );
+  assert.deepEqual(named.filter((name) => name !== "keva_port" && !listed.includes(name)), []);
+});
+
+Deno.test("every link between pages leads to a file, and to a heading if it names one", () => {
+  const links = PAGES.flatMap((page) =>
+    found(withoutCodeBlocks(page), /\]\((?!\w+:)([^)\s]+)\)/g).map((link) => ({ page, link }))
+  );
+  assert.ok(links.length > 0);
+  assert.deepEqual(links.filter(({ page, link }) => !leadsSomewhere(page, link)), []);
+});
+
+Deno.test("the README links to every page of the manual", () => {
+  const readme = read("README.md");
+  const manual = PAGES.filter((path) => path.startsWith("docs/"));
+  assert.deepEqual(manual.filter((path) => !readme.includes(`](${path})`)), []);
+});
+
+Deno.test("every runbook that a message of the program cites exists", () => {
+  const cited = SOURCES.flatMap((path) => {
+    // Long messages are written in parts.
+    const text = read(path).replaceAll(/["'`] \+\s+["'`]/g, "");
+    return [
+      ...found(text, /"([^"\n]+)" in docs\/runbooks\.md/g),
+      ...found(text, /docs\/runbooks\.md, “([^”]+)”/g),
+    ];
+  });
+  assert.ok(cited.length > 0);
+  const headings = headingsOf("docs/runbooks.md");
+  assert.deepEqual(cited.filter((heading) => !headings.includes(heading)), []);
+});

@@ -1,0 +1,39 @@
+/** Writes the pages of the manual that are generated from the source. */
+
+import { taskFlags } from "../command_line.ts";
+import { ROOT } from "../paths.ts";
+import { metricsPage } from "./metrics.ts";
+import { settingsPage } from "./settings.ts";
+
+/** The text that each page should have, by its path. */
+export async function references(): Promise<Map<string, string>> {
+  const example = Deno.readTextFileSync(`${ROOT}/keva.toml.example`);
+  return new Map([
+    ["docs/settings.md", await formatted(settingsPage(example))],
+    ["docs/metrics.md", await formatted(metricsPage())],
+  ]);
+}
+
+/** Otherwise `deno task fmt` would change the pages, and they would count as outdated. */
+async function formatted(markdown: string): Promise<string> {
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["fmt", "--ext", "md", "-"],
+    cwd: ROOT,
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+  const [{ success, stdout }] = await Promise.all([
+    child.output(),
+    new Blob([markdown]).stream().pipeTo(child.stdin),
+  ]);
+  if (!success) throw new Error("deno fmt could not format a generated page");
+  return new TextDecoder().decode(stdout);
+}
+
+if (import.meta.main) {
+  taskFlags("deno task docs  writes docs/settings.md and docs/metrics.md from the source", {});
+  for (const [path, text] of await references()) {
+    Deno.writeTextFileSync(`${ROOT}/${path}`, text);
+    console.log(`wrote ${path}`);
+  }
+}

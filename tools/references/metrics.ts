@@ -1,0 +1,48 @@
+/** The reference of metrics, from the functions that answer `GET /metrics`. */
+
+import { HttpCounters } from "../../src/api/http/counters.ts";
+import { httpFamilies } from "../../src/api/metrics/http_families.ts";
+import { type Family, nodeFamilies } from "../../src/api/metrics/mod.ts";
+import { FakeReplica } from "../../tests/support/fake_replica.ts";
+import { code, generatedFrom, table } from "./markdown.ts";
+
+const INTRODUCTION =
+  `Every node answers \`GET /metrics\` in the text format of Prometheus. If clients
+are authenticated, this needs the [permission](security.md#policy) \`inspect\`.
+[Monitoring](cluster.md#monitoring) says which metrics to watch.
+
+Counters begin at 0 when the node starts. A metric has no value while that is unknown, such as the age of
+a backup before the first one. Labels never contain keys.`;
+
+/** Labels of which every node reports all values. */
+const ENUMERATED = ["role", "kind"];
+
+export function metricsPage(): string {
+  const rows = families().sort((a, b) => a.name < b.name ? -1 : 1)
+    .map((family) => [code(family.name), family.type, labelsOf(family), family.help]);
+  return [
+    "# Metrics",
+    generatedFrom("the descriptions in src/api/metrics"),
+    INTRODUCTION,
+    table(["metric", "type", "labels", "meaning"], rows),
+  ].join("\n\n");
+}
+
+/** Those of a leader that has a certificate and has answered a request, so that none is left out. */
+function families(): Family[] {
+  const counters = new HttpCounters();
+  counters.certificateEndsAtMs = 0;
+  counters.other.answered(200, 0);
+  return [...nodeFamilies(new FakeReplica().metrics()), ...httpFamilies(counters)];
+}
+
+function labelsOf({ samples }: Family): string {
+  const names = new Set(samples.flatMap(({ labels }) => Object.keys(labels)));
+  // Every histogram has it.
+  names.delete("le");
+  return [...names].map((name) =>
+    ENUMERATED.includes(name)
+      ? `${code(name)}: ${samples.map(({ labels }) => labels[name]).join(", ")}`
+      : code(name)
+  ).join(", ");
+}
