@@ -37,11 +37,15 @@ export function clusterInName(cluster: string): string {
   return cluster.replace(/[^\w.-]/g, "_");
 }
 
+/** Created once, because that takes much longer than using it. */
+let timeFormat: Intl.DateTimeFormat | undefined;
+
 /** In UTC, as in `20260131T201753Z`. */
 export function timeText(atMs: number): string {
   // Swedish writes it as in `2026-01-31 20:17:53`.
   const style = { dateStyle: "short", timeStyle: "medium", timeZone: "UTC" } as const;
-  const text = new Intl.DateTimeFormat("sv", style).format(atMs);
+  timeFormat ??= new Intl.DateTimeFormat("sv", style);
+  const text = timeFormat.format(atMs);
   return `${text.replace(/[-:]/g, "").replace(" ", "T")}Z`;
 }
 

@@ -42,6 +42,7 @@ type Left = {
   readonly boot: number;
 };
 
+const FOLDERS = ["data", "data/wal", "data/snapshots", "data/incoming"];
 const ENDS = ["leave", "crash", "kill", "failedSync"] as const;
 
 export async function exploreCrashes(seed: number): Promise<Explored> {
@@ -158,17 +159,10 @@ class Exploration implements Explored {
 
 /** Equal for disks that recovery cannot distinguish. */
 function contentOf(disk: SimDisk): string {
-  const files = ["data", "data/wal", "data/snapshots", "data/incoming"].flatMap((folder) =>
-    disk.list(folder).map((name) => `${folder}/${name}`)
-  );
-  const sums = files.map((path) => {
-    try {
-      return `${path} ${hash.crc32(disk.read(path, Infinity))}`;
-    } catch {
-      return path; // a directory
-    }
-  });
-  return sums.join();
+  const paths = FOLDERS.flatMap((folder) => disk.list(folder).map((name) => `${folder}/${name}`));
+  return paths.map((path) =>
+    FOLDERS.includes(path) ? path : `${path} ${hash.crc32(disk.read(path, Infinity))}`
+  ).join();
 }
 
 /**

@@ -82,5 +82,9 @@ function lineOf({ hard, mark, entries }: State): string {
 }
 
 function sumOf(payload: Uint8Array): string {
-  return `${payload.length}/${payload.reduce((sum, byte) => (sum * 31 + byte) >>> 0, 7)}`;
+  let sum = 7;
+  for (let at = 0; at < payload.length; at++) {
+    sum = Math.imul(sum, 31) + (payload[at] as number) | 0;
+  }
+  return `${payload.length}/${sum >>> 0}`;
 }
