@@ -6,7 +6,7 @@ const END_TO_END = "tests/e2e/";
 
 /**
  * Files that take long, with their approximate seconds. They start first, so that no processor is idle
- * at the end, and `deno task quick` leaves them out. The gate prints the candidates after each run.
+ * at the end, and `deno task quick` leaves them out.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/browser_test.ts": 110,
