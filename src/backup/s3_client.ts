@@ -217,7 +217,7 @@ export class S3Client {
   }
 }
 
-/** As in signatures, which some stores compare with the URL as it was sent. */
+/** Encodes a URL part exactly as the signature does, because some stores compare the two. */
 function encoded(text: string): string {
   return encodeURIComponent(text)
     .replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);

@@ -24,6 +24,7 @@ import { failures } from "./writes/submission.ts";
 
 export class Node implements Replica {
   readonly id: NodeId;
+  readonly parts: Parts;
   readonly inbox: Inbox;
   readonly advances: ChangeNotifier;
   readonly outages: ChangeNotifier;
@@ -31,18 +32,17 @@ export class Node implements Replica {
   readonly memberOperations: MemberOperations;
   readonly #clusterName: string;
   readonly #loop: Loop;
-  readonly #parts: Parts;
 
   constructor(options: NodeOptions, started: Started) {
     this.id = options.self;
     this.#clusterName = options.clusterName;
     this.#loop = new Loop(options, started);
-    this.#parts = this.#loop.parts;
+    this.parts = this.#loop.parts;
     this.inbox = new Inbox(this.id, this.#loop);
     this.advances = this.#loop.advances;
-    this.outages = this.#parts.outage.changes;
-    this.memberChanges = this.#parts.members.changes;
-    this.memberOperations = this.#parts.members.operations;
+    this.outages = this.parts.outage.changes;
+    this.memberChanges = this.parts.members.changes;
+    this.memberOperations = this.parts.members.operations;
   }
 
   execute(command: Command, deadlineAt: number): Promise<Result<Outcome, Failure>> {
@@ -54,7 +54,7 @@ export class Node implements Replica {
   }
 
   levels(): ReadonlyMap<NodeId, number | null> {
-    return this.#parts.members.levels;
+    return this.parts.members.levels;
   }
 
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>> {
@@ -62,23 +62,23 @@ export class Node implements Replica {
   }
 
   get state(): KvState {
-    return this.#parts.applier.kv;
+    return this.parts.applier.kv;
   }
 
   get outage(): Failure | null {
-    return this.#parts.outage.failure;
+    return this.parts.outage.failure;
   }
 
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    return this.#parts.drain.begin(deadlineAt);
+    return this.parts.drain.begin(deadlineAt);
   }
 
   endDrain(): Promise<void> {
-    return this.#parts.drain.end();
+    return this.parts.drain.end();
   }
 
   backup(): Result<Backup, Failure> {
-    const { raft, snapshots, members } = this.#parts;
+    const { raft, snapshots, members } = this.parts;
     if (this.#loop.isStopped) return err(failures.stopping(raft.leader));
     const backup = snapshots.backup();
     if (backup !== null) {
@@ -90,73 +90,73 @@ export class Node implements Replica {
 
   /** The state of this node in the Raft protocol. Cheap. */
   get consensus(): RaftStatus {
-    return this.#parts.raft.status;
+    return this.parts.raft.status;
   }
 
   get membership(): Membership {
-    return this.#parts.raft.membership;
+    return this.parts.raft.membership;
   }
 
   /** The index of the last applied entry. */
   get applied(): Index {
-    return this.#parts.applier.applied;
+    return this.parts.applier.applied;
   }
 
   /** Digest of the replicated state at `applied`. */
   get digest(): string {
-    return this.#parts.applier.kv.digest();
+    return this.parts.applier.kv.digest();
   }
 
   authorise(authorised: Authorised): void {
-    this.#parts.book.setKeysInFiles(authorised);
+    this.parts.book.setKeysInFiles(authorised);
   }
 
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean {
-    return this.#parts.book.keepsTrusting(member, key);
+    return this.parts.book.keepsTrusting(member, key);
   }
 
   announceKey(key: PublicKeyBytes): Promise<void> {
-    return this.#parts.members.announceKey(key);
+    return this.parts.members.announceKey(key);
   }
 
   get hasJoined(): boolean {
-    return this.#parts.book.hasJoined;
+    return this.parts.book.hasJoined;
   }
 
   get origin(): string | null {
-    return this.#parts.members.origin;
+    return this.parts.members.origin;
   }
 
   get hasHung(): boolean {
-    return this.#parts.hangs.isRecent;
+    return this.parts.hangs.isRecent;
   }
 
   memberList(): MemberList {
-    return this.#parts.members.list;
+    return this.parts.members.list;
   }
 
   renewLinks(): void {
-    this.#parts.links.renew();
+    this.parts.links.renew();
   }
 
   linkKeys(): LinkKeys {
-    return this.#parts.links.keys();
+    return this.parts.links.keys();
   }
 
   status(): NodeStatus {
-    return this.#parts.collector.status();
+    return this.parts.collector.status();
   }
 
   async checkedStatus(): Promise<NodeStatus> {
-    return await this.#parts.cluster.check(this.id) ?? this.status();
+    return await this.parts.cluster.check(this.id) ?? this.status();
   }
 
   metrics(): NodeMetrics {
-    return this.#parts.collector.metrics();
+    return this.parts.collector.metrics();
   }
 
   async clusterStatus(): Promise<ClusterStatus> {
-    const { members, cluster } = this.#parts;
+    const { members, cluster } = this.parts;
     const reports = await Promise.all(
       members.list.members.map(async ({ version: _, ...member }) => {
         const votes = { isVoter: isVoter(this.membership, member.id) };

@@ -208,7 +208,7 @@ export const SEGMENT_TABLE: readonly Row<SegmentConditions, "accept" | "refuse">
     when: { head: ["sound"], owner: ["same"], place: ["contradicts"] },
     action: "refuse",
     code: "corrupt",
-    reason: "the segment begins in another state than the log before it ends in",
+    reason: "the segment does not continue where the previous one ends",
   },
 ];
 

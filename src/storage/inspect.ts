@@ -60,7 +60,7 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
   if (!bytes.ok) return void print(describeStorageError(bytes.error));
   print(`segment ${path}, ${bytes.value.length} bytes`);
   if (place.named === undefined) print("  its name is not the name of a segment");
-  // A renamed file is read with the sequence in its head.
+  // If the file was renamed, its sequence number is taken from its header.
   const named = place.named ?? sequenceInHead(bytes.value);
   let seed: number | undefined;
   const walk = walkSegment({ ...place, bytes: bytes.value, hash, named }, {

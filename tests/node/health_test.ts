@@ -70,7 +70,11 @@ for (const isIdle of [true, false]) {
     }
     const { memberOperations } = cluster.node(leader);
     const removed = await cluster.wait(
-      memberOperations.remove(second, cluster.clock.now() + 5_000),
+      memberOperations.remove(second, {
+        deadlineAt: cluster.clock.now() + 5_000,
+        asOf: Infinity,
+        author: null,
+      }),
     );
     assert.match(removed.ok ? "" : removed.error.reason, /has a disk that does not answer/);
 
@@ -194,7 +198,7 @@ Deno.test("health: a drained node names the other servers, and is named again af
 Deno.test("health: any other outage of a node is its problem, with its text", async () => {
   const { cluster, leader, second, third } = await three();
   const outage = { ...failures.stopping(null), reason: "it has seen a ghost" };
-  Object.defineProperty(cluster.node(third), "outage", { value: outage });
+  Object.defineProperty(cluster.node(third).parts.outage, "failure", { value: outage });
   assert.equal(await problems(cluster, leader), `${third} serves no clients: it has seen a ghost`);
   assert.deepEqual(await servers(cluster, leader), [`${leader}*`, second].sort());
   assert.match(await drain(cluster, second), /serves no clients \(it has seen a ghost\)/);

@@ -35,7 +35,7 @@ export function readConfig(context: Reading, choice: ConfigChoice): LoadedConfig
   return parseConfig(context, file, choice.set ?? []);
 }
 
-/** The same for a text. */
+/** Checks the text of a configuration, and combines it with variables and flags. */
 export function parseConfig(
   context: Reading,
   file: Sources["file"],
