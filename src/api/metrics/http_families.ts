@@ -27,7 +27,7 @@ export function httpFamilies(counters: HttpCounters): Family[] {
       })),
     ),
     gauge("keva_http_connections", "Open connections.", open.value),
-    counter("keva_http_connections_accepted_total", "Connections let in.", accepted.value),
+    counter("keva_http_connections_accepted_total", "Connections accepted.", accepted.value),
     counter(
       "keva_http_connections_refused_total",
       "Connections turned away by a cap.",

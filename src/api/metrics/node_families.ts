@@ -230,7 +230,7 @@ function linkFamilies({ links }: NodeMetrics): Family[] {
     ),
     counter(
       "keva_peer_links_malformed_total",
-      "Links ended because of bytes that made no sense.",
+      "Links ended because of bytes that could not be decoded.",
       links.malformed,
     ),
   ];
