@@ -10,7 +10,7 @@ import { taskFlags } from "./command_line.ts";
 import { libraryOf, writeLauncher } from "./launcher.ts";
 import { FLAGS, PERMISSIONS } from "./npm/deno_options.js";
 import { filesUnder, ROOT } from "./paths.ts";
-import { describe, fileOf, findRuntime, type Runtime, waysToBinary } from "./runtime.ts";
+import { describe, fileOf, findRuntime, noRuntimeError, waysToBinary } from "./runtime.ts";
 
 const USAGE = `deno task build [--official-only | --third-party-runtime] [--target TRIPLE]
 
@@ -22,7 +22,7 @@ none, dist/keva is a launcher that runs the program on the npm package of Deno.
                          the same as KEVA_THIRD_PARTY_RUNTIME=1
   --target TRIPLE        builds for another platform, such as aarch64-apple-darwin`;
 
-const TARGETS = [
+export const TARGETS = [
   "x86_64-unknown-linux-gnu",
   "aarch64-unknown-linux-gnu",
   "x86_64-apple-darwin",
@@ -46,7 +46,7 @@ const INPUTS = [
   "tools/source_lines.ts",
 ];
 
-/** A cache of compiled code would be written at run time, and saves no time. */
+/** A cache of compiled code would be written at run time, and saves little time. */
 const DENO_FLAGS = [...FLAGS, "--no-code-cache", ...PERMISSIONS];
 
 /** Long enough for a slow download of the runtime. Compiling itself takes a second. */
@@ -72,18 +72,17 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   requirePinnedDeno();
   const runtime = await findRuntime(options);
   if (runtime.kind === "none" && (options.singleBinary || suffix !== "" || isForWindows)) {
-    throw new Error(
-      `Cannot get the official runtime for ${target}: ${runtime.reason}.\n${waysToBinary(target)}`,
-    );
+    throw noRuntimeError(runtime, { target, task: "build" });
   }
   const wanted = await fingerprint([target, runtime.kind, Deno.env.get("DENORT_BIN") ?? ""]);
   if (await isCurrent(output, wanted)) return output;
 
   const startMs = performance.now();
+  const denort = runtime.kind === "none" ? undefined : await fileOf(runtime);
   const files = await bundle(ROOT, "main.ts", { shortNames: true });
   await remove(output);
   if (runtime.kind === "none") await writeLauncher(output, { files, flags: DENO_FLAGS });
-  else await compile(output, { files, target, runtime });
+  else await compile(output, { files, target, denort });
   const canRun = target === Deno.build.target;
   if (canRun) await tryOut(output, runtime.kind === "given");
   await Deno.writeTextFile(stampOf(output), await stamp(output, wanted));
@@ -92,7 +91,7 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   const built = `built ${relative(output)} in ${seconds} s`;
   if (runtime.kind === "none") {
     console.log(`${built}: a launcher for ${relative(libraryOf(output))}, as ${runtime.reason}`);
-    console.log(waysToBinary(target));
+    console.log(waysToBinary(target, "build"));
   } else {
     const megabytes = ((await Deno.stat(output)).size / 1e6).toFixed(1);
     const untried = canRun ? "" : "; it cannot be tried on this machine";
@@ -113,10 +112,16 @@ export function isSingleBinary(path = `${ROOT}/dist/keva`): boolean {
   }
 }
 
-type Parts = { files: Map<string, Uint8Array>; target: string; runtime: Runtime };
+/** Throws unless `target` is undefined or one of {@link TARGETS}. */
+export function checkTarget(target: string | undefined): void {
+  if (target !== undefined && !TARGETS.includes(target)) {
+    throw new Error(`--target is "${target}"; allowed: ${TARGETS.join(", ")}`);
+  }
+}
 
-async function compile(output: string, { files, target, runtime }: Parts): Promise<void> {
-  const env = compileEnvironment(await fileOf(runtime));
+type Parts = { files: Map<string, Uint8Array>; target: string; denort: string | undefined };
+
+async function compile(output: string, { files, target, denort }: Parts): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-build-" });
   try {
     for (const [name, content] of files) {
@@ -130,7 +135,7 @@ async function compile(output: string, { files, target, runtime }: Parts): Promi
         .concat("--target", target, "--output", output, MAIN_MODULE),
       cwd: directory,
       clearEnv: true,
-      env,
+      env: compileEnvironment(denort),
       signal: AbortSignal.timeout(COMPILE_TIMEOUT_MS),
     }).spawn().status;
     if (!success) throw new Error("deno compile failed; its message is above.");
@@ -233,9 +238,7 @@ if (import.meta.main) {
     { "official-only": "switch", "third-party-runtime": "switch", target: "text" },
   );
   try {
-    if (target !== undefined && !TARGETS.includes(target)) {
-      throw new Error(`--target is "${target}"; allowed: ${TARGETS.join(", ")}`);
-    }
+    checkTarget(target);
     if (officialOnly && thirdParty) {
       throw new Error("--official-only and --third-party-runtime exclude each other; give one.");
     }

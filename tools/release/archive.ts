@@ -1,0 +1,31 @@
+/** The archive for a platform: one folder with the binary, the manual and an example configuration. */
+
+import manifest from "../../package.json" with { type: "json" };
+import { run } from "./programs.ts";
+import {
+  exampleConfiguration,
+  originOf,
+  type Platform,
+  projectFiles,
+  withStaged,
+} from "./staging.ts";
+
+/** Writes a `.zip` for Windows and a `.tar.gz` for other platforms into the directory `output`. */
+export async function writeArchive(platform: Platform, output: string): Promise<void> {
+  const name = `keva-${manifest.version}-${platform.target}`;
+  const isForWindows = platform.target.includes("windows");
+  const binary = await Deno.readFile(platform.binary);
+  const files = [
+    { path: isForWindows ? "keva.exe" : "keva", content: binary, isProgram: true },
+    { path: "BUILD.txt", content: originOf(platform) },
+    { path: "keva.toml.example", content: exampleConfiguration() },
+    ...projectFiles("README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs"),
+  ].map((file) => ({ ...file, path: `${name}/${file.path}` }));
+  await withStaged(files, ({ directory: cwd, paths, env }) => {
+    if (isForWindows) {
+      return run("zip", { args: ["-X", `${output}/${name}.zip`, ...paths], cwd, env });
+    }
+    const flags = ["--format=ustar", "--owner=0", "--group=0", "--numeric-owner", "--no-recursion"];
+    return run("tar", { args: [...flags, "-czf", `${output}/${name}.tar.gz`, ...paths], cwd, env });
+  });
+}
