@@ -28,8 +28,8 @@ async function release(request: Request): Promise<void> {
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await Deno.mkdir(OUTPUT);
   for (const platform of platforms) {
-    await writeArchive(platform, OUTPUT);
-    if (platform.target.includes("linux")) await writeDeb(platform, OUTPUT);
+    const writers = platform.target.includes("linux") ? [writeArchive, writeDeb] : [writeArchive];
+    await Promise.all(writers.map((write) => write(platform, OUTPUT)));
   }
   await run("npm", { args: ["pack", "--silent", "--pack-destination", OUTPUT], cwd: ROOT });
   const origins = platforms.map(originOf).join("");

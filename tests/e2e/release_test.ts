@@ -1,0 +1,135 @@
+/** The files of a release. The Debian package is installed in overlays, which hide it from others. */
+
+import assert from "node:assert/strict";
+import manifest from "../../package.json" with { type: "json" };
+import { ROOT } from "../../tools/paths.ts";
+import { writeArchive } from "../../tools/release/archive.ts";
+import { writeDeb } from "../../tools/release/debian.ts";
+import { findRuntime } from "../../tools/runtime.ts";
+import { machineNeed, program, succeeds, testWith } from "../support/needs.ts";
+import { clusterTest } from "./support/cluster.ts";
+import { output, printed, RunningProcess } from "./support/process.ts";
+import { RUNTIME } from "./support/release.ts";
+import { copyTree } from "./support/tree.ts";
+
+const NAME = `keva-${manifest.version}`;
+
+const DPKG = program("dpkg-deb (Debian: dpkg)", "dpkg-deb", "--version");
+const ZIP = [program("zip", "zip", "-v"), program("unzip", "unzip", "-v")];
+
+/** Run in a new mount namespace, this sends all changes of the system to memory below `$0`. */
+const OVERLAY = `mount -t tmpfs tmpfs "$0"
+  for folder in /etc /usr /var; do
+    mkdir "$0$folder" "$0$folder.work"
+    mount -t overlay -o "lowerdir=$folder,upperdir=$0$folder,workdir=$0$folder.work" overlay $folder
+  done
+  mount -t tmpfs tmpfs /run`;
+
+const OVERLAYS = machineNeed("this user to mount overlays", () => {
+  const path = Deno.makeTempDirSync({ prefix: "keva-overlay-" });
+  const works = succeeds("unshare", "--mount", "sh", "-ec", OVERLAY, path);
+  Deno.removeSync(path);
+  return works;
+});
+
+function shell(cwd: string, script: string): Promise<string> {
+  return printed("sh", { args: ["-ec", script], cwd });
+}
+
+testWith("archives and packages are reproducible, and name their runtime", [
+  DPKG,
+  ...ZIP,
+], async () => {
+  const directory = await Deno.makeTempDir({ prefix: "keva-release-" });
+  try {
+    const binary = `${directory}/binary`;
+    await Deno.writeTextFile(binary, "#!/bin/sh\necho runs; exit\n\0GLIBC_2.27\0GLIBC_2.4\0");
+    const platform = { binary, runtime: { kind: "third-party" } } as const;
+    for (const folder of [`${directory}/a`, `${directory}/b`]) {
+      await Deno.mkdir(folder);
+      await writeArchive({ ...platform, target: "x86_64-pc-windows-msvc" }, folder);
+      await writeArchive({ ...platform, target: "aarch64-apple-darwin" }, folder);
+      await writeDeb({ ...platform, target: "aarch64-unknown-linux-gnu" }, folder);
+    }
+    await shell(directory, "diff -r a b; unzip a/*.zip; tar -xf a/*.gz; dpkg-deb -x a/*.deb deb");
+    const programs = [`${NAME}-*-msvc/keva.exe`, `${NAME}-*-darwin/keva`, "deb/usr/bin/keva"];
+    assert.equal(await shell(directory, programs.join(";")), "runs\n".repeat(3));
+    const control = await shell(directory, "dpkg-deb --field a/*_arm64.deb");
+    assert.match(control, /^Depends: libc6 \(>= 2\.27\)/m);
+    const origins = await shell(directory, `cat ${NAME}-*/BUILD.txt deb/usr/share/doc/*/BUILD.txt`);
+    assert.equal((control + origins).match(/a third-party runtime/g)?.length, 4);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
+clusterTest("deno task release makes a Debian package that serves, and keeps data when purged", {
+  needs: [RUNTIME, DPKG, OVERLAYS],
+  nodes: 1,
+}, async ({ cluster }) => {
+  const { directory } = cluster;
+  const files = await release(`${directory}/project`);
+  const checked = await shell(files, "LC_ALL=C sha256sum --check SHA256SUMS");
+  assert.equal(
+    checked.replace(/keva_.*\.deb/, "DEB"),
+    `BUILD.txt: OK\n${NAME}-${Deno.build.target}.tar.gz: OK\n${NAME}.tgz: OK\nDEB: OK\n`,
+  );
+
+  await Deno.mkdir(`${directory}/changes`);
+  const machine = new RunningProcess("unshare", {
+    args: ["--mount", "sh", "-ec", `${OVERLAY}; echo ready; exec sleep 900`, "changes"],
+    cwd: directory,
+  });
+  const enter = ["--target", String(machine.pid), "--mount"];
+  const asRoot = (script: string) =>
+    printed("nsenter", { args: [...enter, "--wd", "sh", "-ec", script] });
+  try {
+    await machine.line(/^ready$/);
+    await asRoot("dpkg --install project/dist/release/*.deb");
+    await asRoot("keva check-config -c /etc/keva/keva.toml.example");
+    assert.equal(await asRoot("stat -c '%U:%G %a' /var/lib/keva"), "keva:keva 700\n");
+    await asRoot("install -m 0644 keva.toml /etc/keva");
+
+    const unit = await asRoot("cat /usr/lib/systemd/system/keva.service");
+    const setting = (name: string) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? "";
+    const [binary = "", ...args] = setting("ExecStart").replace("%H", "n1").split(" ");
+    const user = [`--reuid=${setting("User")}`, `--regid=${setting("Group")}`, "--clear-groups"];
+    const node = cluster.node("n1");
+    node.binary = binary;
+    node.launcher = ["nsenter", ...enter, "setpriv", ...user];
+    node.run(args);
+    await node.ready();
+    await asRoot("keva put greeting hello");
+    assert.equal(await asRoot("keva get greeting"), "hello");
+    assert.equal((await node.stop()).code, 0);
+
+    const data = "find /var/lib/keva -type f -user keva -exec sha256sum {} + | sort";
+    const before = await asRoot(data);
+    assert.notEqual(before, "");
+    await asRoot(`dpkg --purge keva; test ! -e ${binary}; test ! -e /etc/keva/keva.toml.example`);
+    assert.equal(await asRoot(data), before);
+  } finally {
+    await machine.kill();
+  }
+});
+
+/** Runs the task in a copy of the project at `root`, and returns the folder with its files. */
+async function release(root: string): Promise<string> {
+  copyTree(ROOT, root);
+  await Deno.symlink(`${ROOT}/node_modules`, `${root}/node_modules`);
+  await Deno.mkdir(`${root}/dist`);
+  await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
+  await Deno.symlink(`${ROOT}/dist/.cache`, `${root}/dist/.cache`);
+  // The content of the npm package takes long to build, and has its own test.
+  await Deno.writeTextFile(`${root}/tools/npm/build.ts`, "");
+  const args = ["task", "release", "--target", Deno.build.target];
+  if ((await findRuntime()).kind === "third-party") {
+    const env = { KEVA_THIRD_PARTY_RUNTIME: "1" };
+    const { code, stderr } = await output(Deno.execPath(), { args, cwd: root, env });
+    assert.equal(code, 1, "the variable is not enough for a release");
+    assert.match(stderr, /deno task release --third-party-runtime/);
+    args.push("--third-party-runtime");
+  }
+  await printed(Deno.execPath(), { args, cwd: root });
+  return `${root}/dist/release`;
+}
