@@ -1,6 +1,6 @@
 /** Builds if needed, runs the benchmark, and prints tables. Stops all processes that it has started. */
 
-import { buildBinary } from "../tools/build.ts";
+import { buildBinary, isSingleBinary } from "../tools/build.ts";
 import { orUsage } from "../tools/command_line.ts";
 import { ROOT } from "../tools/paths.ts";
 import { BINARY } from "../tests/e2e/support/cluster.ts";
@@ -28,6 +28,9 @@ async function main(options: Options): Promise<number> {
   }
   // A binary that E2E_BINARY names is used as it is.
   if (BINARY === `${ROOT}/dist/keva`) await buildBinary();
+  if (!isSingleBinary(BINARY)) {
+    console.error("Keva is a launcher here: it starts later and takes more memory than a binary.");
+  }
   await Deno.mkdir(options.dir, { recursive: true });
   const kinds = await kindsOf(options);
   const directory = await Deno.makeTempDir({ dir: options.dir, prefix: "bench-" });
