@@ -5,6 +5,7 @@
 
 import type { ClusterStatus } from "../../../src/node/mod.ts";
 import type { NodeStatus } from "../../../src/wire/mod.ts";
+import { isSingleBinary } from "../../../tools/build.ts";
 import { ROOT } from "../../../tools/paths.ts";
 import { type Need, need, testWith } from "../../support/needs.ts";
 import { freePorts } from "../../support/ports.ts";
@@ -20,12 +21,7 @@ export const BINARY = Deno.env.get("E2E_BINARY") ?? `${ROOT}/dist/keva`;
 /** The build makes a launcher script if it has no runtime for a single binary. */
 export const SINGLE_BINARY = need(
   "a single binary: DENORT_BIN, or KEVA_THIRD_PARTY_RUNTIME=1",
-  () => {
-    using file = Deno.openSync(BINARY);
-    const start = new Uint8Array(2);
-    file.readSync(start);
-    return textOf(start) !== "#!";
-  },
+  () => isSingleBinary(BINARY),
 );
 
 /** Runs every test with so many client threads. */
