@@ -24,6 +24,8 @@ export class RunningProcess {
   /** Lines of standard output and standard error, in order of arrival. */
   readonly lines: string[] = [];
   #ending: Ending | null = null;
+  /** It counts as running a little longer, until all its output is read. */
+  #hasExited = false;
   readonly #child: Deno.ChildProcess;
 
   constructor(command: string, options: ProcessOptions) {
@@ -43,7 +45,7 @@ export class RunningProcess {
 
   /** Sends a signal, unless the process has ended. */
   signal(name: Deno.Signal): void {
-    if (this.isRunning) this.#child.kill(name);
+    if (!this.#hasExited) this.#child.kill(name);
   }
 
   /** Sends a signal to all processes of the group, as Ctrl-C in a terminal does. */
@@ -78,7 +80,7 @@ export class RunningProcess {
 
   async #run(): Promise<Ending> {
     const [status] = await Promise.all([
-      this.#child.status,
+      this.#child.status.finally(() => this.#hasExited = true),
       this.#keep(this.#child.stdout),
       this.#keep(this.#child.stderr),
     ]);
