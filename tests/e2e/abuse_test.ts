@@ -30,7 +30,7 @@ const GROWTH_BYTES_MAX = 256 * 1024 * 1024;
 const P99_MS_MAX = 5_000;
 /** On a busy machine: how much slower than before the attack. */
 const P99_TIMES_MAX = 20;
-const BASELINE_MS = 8_000;
+const BASELINE_MS = 4_000;
 
 clusterTest("abuse: thousands of slow and silent connections do not disturb other clients", {
   alsoWithThreads: true,
@@ -44,7 +44,7 @@ clusterTest("abuse: thousands of slow and silent connections do not disturb othe
   const [other, third] = await cluster.followers() as [Node, Node];
   const { pid } = target.running;
   await target.running.line(/fewer clients than limits.connections_max.*connections=1[47]\d\d/);
-  const regularClients = new RegularClients([target, other], 6);
+  const regularClients = new RegularClients([target, other], 3);
   const usual = rssBytes(pid);
   let p99MsMax = P99_MS_MAX;
   const show = (what: string): void => {

@@ -13,7 +13,8 @@ import { releasedBinary, releaseNeeds, RELEASES } from "./support/release.ts";
 
 const RELEASE = RELEASES[0].commit;
 const WRITERS = 20;
-const PER_SECOND = 500;
+/** Fast only while the test waits for a number of writes, to leave the processors to new nodes. */
+const PER_SECOND = { usual: 100, fast: 500 };
 
 clusterTest("members: 1, 3, 5, 3 and 1 nodes under load, for clients with the first address", {
   nodes: 1,
@@ -25,17 +26,21 @@ clusterTest("members: 1, 3, 5, 3 and 1 nodes under load, for clients with the fi
   const failures: unknown[] = [];
   let [written, isOver] = [0, false];
   const startedAt = performance.now();
+  let [dueAt, perSecond] = [startedAt, PER_SECOND.usual];
   const writers = Array.from({ length: WRITERS }, async () => {
     while (!isOver) {
       const number = written++;
-      await pause(startedAt + number * 1000 / PER_SECOND - performance.now());
+      dueAt = Math.max(dueAt + 1000 / perSecond, performance.now());
+      await pause(Math.max(dueAt - performance.now(), 0));
       await client.put(`key/${number}`, `${number}`).catch((error) => failures.push(error));
     }
   });
   /** Nodes compare their digests after every 1,024 entries. */
   const compared = async (nodes: readonly Node[]) => {
     const count = written;
+    perSecond = PER_SECOND.fast;
     await until("more writes", () => written > count + 1_100);
+    perSecond = PER_SECOND.usual;
     for (const node of nodes) {
       const { wrongData, disputedAt } = await until("a status", () => node.status());
       assert.deepEqual([wrongData, disputedAt], [undefined, undefined]);

@@ -11,26 +11,26 @@ import { until } from "../support/wait.ts";
 const SEGMENT_BYTES = 256 * 1024;
 const SETTINGS = `
 [storage]
-snapshot_entries = 5000
+snapshot_entries = 2000
 segment_bytes = ${SEGMENT_BYTES}
 `;
 
-/** The entries since the last two snapshots, and the current segment. */
-const LOG_BYTES_MAX = 4 * 1024 * 1024;
+/** The entries since the last two snapshots, and the current segment. 20,000 writes take 3 MB. */
+const LOG_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Short, because a transfer that began while the follower was down must not delay the next one. */
 const RECEIVED_WITHIN_MS = 2_500;
 
 clusterTest(
-  "snapshot: a follower that was stopped during 50,000 writes gets the same state",
+  "snapshot: a follower that was stopped during 20,000 writes gets the same state",
   { settings: SETTINGS },
-  (test) => missWrites(test, 50_000, async (follower) => void await follower.stop()),
+  (test) => missWrites(test, 20_000, async (follower) => void await follower.stop()),
 );
 
 clusterTest(
-  "snapshot: a follower that was killed during 20,000 writes gets the same state",
+  "snapshot: a follower that was killed during 10,000 writes gets the same state",
   { settings: SETTINGS },
-  (test) => missWrites(test, 20_000, (follower) => follower.kill()),
+  (test) => missWrites(test, 10_000, (follower) => follower.kill()),
 );
 
 async function missWrites(

@@ -217,7 +217,7 @@ clusterTest("tls: a certificate is renewed under load without a failed request",
   await cluster.start();
   const pids = cluster.nodes.map(({ running }) => running.pid);
   const ledger = new Ledger();
-  const load = new Load({ nodes: cluster.nodes, ledger, random, perSecond: 100 });
+  const load = new Load({ nodes: cluster.nodes, ledger, random });
   const newConnections = new NewConnections(cluster.nodes);
 
   await newConnections.some();
