@@ -9,9 +9,9 @@ import { buildBinary } from "./build.ts";
 import { orUsage } from "./command_line.ts";
 import { ROOT } from "./paths.ts";
 import { poolForThisMachine, runInPool } from "./pool.ts";
-import { isQuick, longestFirst, needsBuild, testFilesUnder } from "./test_files.ts";
-import { neverRun, progressLine, type SkipInFile, skipsOf, summary } from "./test_report.ts";
-import { type Job, killJobs, type Outcome, runJob, testJob } from "./test_run.ts";
+import { isQuick, needsBuild, testFilesUnder, testJobs } from "./test_files.ts";
+import { neverRun, progressLine, type SkipInJob, skipsOf, summary } from "./test_report.ts";
+import { type Job, killJobs, type Outcome, runJob } from "./test_run.ts";
 
 const USAGE = `deno task ok              checks formatting, types and lint, and runs every test
 deno task quick           the same without end-to-end tests and other long ones
@@ -51,10 +51,12 @@ async function runSkipped(): Promise<void> {
     problems.push("--skipped needs an earlier full run: run deno task test first.");
     return;
   }
-  const before: SkipInFile[] = JSON.parse(text);
-  await run([], before.map(({ file }) => file));
-  for (const { file, test, reason } of neverRun(before, skipsOf(outcomes))) {
-    problems.push(`${file}: "${test}" was skipped in both runs: it ${reason}.`);
+  const before: SkipInJob[] = JSON.parse(text);
+  const jobs = testJobs(filesFor("tests"))
+    .filter(({ name }) => before.some(({ job }) => job === name));
+  await run([], jobs.flatMap(({ files }) => files));
+  for (const { job, test, reason } of neverRun(before, skipsOf(outcomes))) {
+    problems.push(`${job}: "${test}" was skipped in both runs: it ${reason}.`);
   }
 }
 
@@ -68,7 +70,7 @@ function filesFor(path: string): string[] {
 
 async function run(checks: readonly Job[], files: readonly string[]): Promise<void> {
   const isBuilt = files.some(needsBuild) && await built();
-  const tests = longestFirst(files).filter((file) => isBuilt || !needsBuild(file)).map(testJob);
+  const tests = testJobs(files.filter((file) => isBuilt || !needsBuild(file)));
   const jobs = [...checks, ...tests];
   const runAndTell = (job: Job) => async (): Promise<void> => {
     const outcome = await runJob(job);

@@ -1,12 +1,14 @@
-/** Finds test files, and decides their order. */
+/** Finds test files, and decides which of them share a process, and in which order they run. */
 
+import { dirname } from "node:path/posix";
 import { filesUnder } from "./paths.ts";
+import type { Job } from "./test_run.ts";
 
 const END_TO_END = "tests/e2e/";
 
 /**
  * Files that take long, with their approximate seconds. They start first, so that no processor is idle
- * at the end, and `deno task quick` leaves them out.
+ * at the end. Each has a process of its own, and `deno task quick` leaves them out.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/browser_test.ts": 110,
@@ -47,11 +49,22 @@ export function needsBuild(file: string): boolean {
 }
 
 export function isQuick(file: string): boolean {
-  return secondsOf(file) === UNIT_SECONDS;
+  return !needsBuild(file) && !(file in LONG_FILES);
 }
 
-export function longestFirst(files: readonly string[]): string[] {
-  return [...new Set(files)].sort((a, b) => secondsOf(b) - secondsOf(a));
+export interface TestJob extends Job {
+  readonly files: readonly string[];
+}
+
+/** The longest job comes first. The quick files of a folder are one job, which has its name. */
+export function testJobs(files: readonly string[]): TestJob[] {
+  const groups = Map.groupBy(new Set(files), (file) => isQuick(file) ? dirname(file) : file);
+  const seconds = ({ files }: TestJob) => files.reduce((sum, file) => sum + secondsOf(file), 0);
+  return [...groups].map(([group, files]) => {
+    const name = files.length === 1 ? files[0] as string : group;
+    const modules = files.length === 1 ? [name] : ["tools/test_batch.ts", "--", ...files];
+    return { name, files, args: ["test", "-A", "--no-check", ...modules] };
+  }).sort((a, b) => seconds(b) - seconds(a));
 }
 
 function secondsOf(file: string): number {

@@ -3,8 +3,8 @@
 import { NOT_ON_THIS_MACHINE, type Skip } from "./test_output.ts";
 import type { Outcome } from "./test_run.ts";
 
-export interface SkipInFile extends Skip {
-  readonly file: string;
+export interface SkipInJob extends Skip {
+  readonly job: string;
 }
 
 const SLOWEST = 10;
@@ -18,15 +18,15 @@ export function progressLine(outcome: Outcome, done: number, total: number): str
   return `${position} ${verdict} ${timeText(seconds)}  ${name}  ${counts.join(", ")}`.trimEnd();
 }
 
-export function skipsOf(outcomes: readonly Outcome[]): SkipInFile[] {
-  return outcomes.flatMap(({ name, skips }) => skips.map((skip) => ({ file: name, ...skip })));
+export function skipsOf(outcomes: readonly Outcome[]): SkipInJob[] {
+  return outcomes.flatMap(({ name, skips }) => skips.map((skip) => ({ job: name, ...skip })));
 }
 
 /** Tests that two runs have skipped, although this machine could run them. */
-export function neverRun(before: readonly SkipInFile[], now: readonly SkipInFile[]): SkipInFile[] {
-  return now.filter(({ file, test, reason }) =>
+export function neverRun(before: readonly SkipInJob[], now: readonly SkipInJob[]): SkipInJob[] {
+  return now.filter(({ job, test, reason }) =>
     !reason.startsWith(NOT_ON_THIS_MACHINE) &&
-    before.some((skip) => skip.file === file && skip.test === test)
+    before.some((skip) => skip.job === job && skip.test === test)
   );
 }
 
@@ -43,7 +43,7 @@ export function summary(outcomes: readonly Outcome[], problems: readonly string[
     ...skipped.flatMap(([reason, skips]) =>
       section(
         `${skips.length} skipped: ${reason}`,
-        skips.map(({ file, test }) => `${file}: ${test}`),
+        skips.map(({ job, test }) => `${job}: ${test}`),
       )
     ),
     ...section("failed", [...failures.map(({ name }) => name), ...problems]),

@@ -1,10 +1,10 @@
-/** Runs one test file, or one check such as the lint, in a process of its own. */
+/** Runs tests, or one check such as the lint, in a process of its own. */
 
 import { ROOT } from "./paths.ts";
 import { type Results, resultsOf } from "./test_output.ts";
 
 export interface Job {
-  /** The path of a test file, or the name of a check. */
+  /** The path of a test file or folder, or the name of a check. */
   readonly name: string;
   /** The arguments of `deno`. */
   readonly args: readonly string[];
@@ -16,16 +16,12 @@ export interface Outcome extends Results {
   readonly output: string;
 }
 
-/** Longer than any file takes on a busy machine. A file that hangs fails, and shows its output. */
+/** Longer than any job takes on a busy machine. A job that hangs fails, and shows its output. */
 const LIMIT_MINUTES = 30;
 /** How long to wait for the end of the output, which a process that was left behind may keep open. */
 const OUTPUT_END_MS = 5_000;
 
 const running = new Map<Deno.ChildProcess, string>();
-
-export function testJob(path: string): Job {
-  return { name: path, args: ["test", "-A", "--no-check", path] };
-}
 
 export async function runJob({ name, args }: Job): Promise<Outcome> {
   const startedAt = performance.now();

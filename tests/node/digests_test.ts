@@ -7,7 +7,14 @@ import { SimCluster, type SimClusterOptions } from "../support/sim_cluster.ts";
 
 /** Small, so that few writes are enough. */
 const INTERVAL = 64;
-Object.assign(limits, { digestIntervalEntries: INTERVAL });
+
+function digestTest(name: string, run: () => Promise<void>): void {
+  Deno.test(name, async () => {
+    const { digestIntervalEntries } = limits;
+    Object.assign(limits, { digestIntervalEntries: INTERVAL });
+    await run().finally(() => Object.assign(limits, { digestIntervalEntries }));
+  });
+}
 
 async function setRecord(cluster: SimCluster, id: string, body: string): Promise<void> {
   const set = { kind: "setRecord", of: "policy", name: "rule", body: utf8(body) } as const;
@@ -43,54 +50,60 @@ async function damaged(
 }
 
 for (const role of ["leader", "follower"] as const) {
-  Deno.test(`digests: a ${role} with wrong data serves nobody until it has the right data`, async () => {
-    const { cluster, wrong, other } = await damaged({ nodes: 3 }, (cluster) => cluster[role]());
-    const node = cluster.node(wrong);
-    const outages: (string | undefined)[] = [];
-    node.outages.listen(() => outages.push(node.outage?.code));
-    await writeMuch(cluster, other);
-    await cluster.clock.until(() => outages.length === 2);
-    assert.deepEqual(outages, ["dataWrong", undefined]);
-    const { index, isReplaced } = node.status().wrongData ?? assert.fail();
-    assert.deepEqual([index % INTERVAL, isReplaced], [0, true]);
-    assert.equal(node.metrics().timesDiverged, 1);
-    await cluster.converged();
-    assert.equal(new Set(cluster.digests()).size, 1);
-    assert.equal(node.state.records("policy").length, 1);
-    const lines = (cluster.logged.get(wrong) as string[]).join("\n");
-    assert.match(lines, new RegExp(`the data of this node is wrong.*"index":${index}`));
-    assert.match(lines, /data replaced by that of the leader/);
+  digestTest(
+    `digests: a ${role} with wrong data serves nobody until it has the right data`,
+    async () => {
+      const { cluster, wrong, other } = await damaged({ nodes: 3 }, (cluster) => cluster[role]());
+      const node = cluster.node(wrong);
+      const outages: (string | undefined)[] = [];
+      node.outages.listen(() => outages.push(node.outage?.code));
+      await writeMuch(cluster, other);
+      await cluster.clock.until(() => outages.length === 2);
+      assert.deepEqual(outages, ["dataWrong", undefined]);
+      const { index, isReplaced } = node.status().wrongData ?? assert.fail();
+      assert.deepEqual([index % INTERVAL, isReplaced], [0, true]);
+      assert.equal(node.metrics().timesDiverged, 1);
+      await cluster.converged();
+      assert.equal(new Set(cluster.digests()).size, 1);
+      assert.equal(node.state.records("policy").length, 1);
+      const lines = (cluster.logged.get(wrong) as string[]).join("\n");
+      assert.match(lines, new RegExp(`the data of this node is wrong.*"index":${index}`));
+      assert.match(lines, /data replaced by that of the leader/);
 
-    // The right data is on its disk too.
-    cluster.crash(wrong);
-    assert.ok((await cluster.start(wrong)).ok);
-    assert.equal(await cluster.get(wrong, "1"), cluster.peek(other, "1"));
-    assert.equal(new Set(cluster.digests()).size, 1);
-  });
+      // The right data is on its disk too.
+      cluster.crash(wrong);
+      assert.ok((await cluster.start(wrong)).ok);
+      assert.equal(await cluster.get(wrong, "1"), cluster.peek(other, "1"));
+      assert.equal(new Set(cluster.digests()).size, 1);
+    },
+  );
 }
 
-Deno.test("digests: while its data is wrong, a node answers no request and does not lead", async () => {
-  const { cluster, wrong, other } = await damaged({ nodes: 3 }, (cluster) => cluster.leader());
-  const node = cluster.node(wrong);
-  const open = cluster.node(other);
-  // Nobody sends it a snapshot.
-  for (const id of cluster.ids) {
-    if (id !== wrong) cluster.node(id).inbox.onMessage = quiet(cluster, id);
-  }
-  await writeMuch(cluster, other);
-  await cluster.clock.until(() => node.outage !== null);
-  await cluster.clock.until(() => node.status().role !== "leader");
-  const read = await cluster.get(wrong, "1");
-  assert.ok(typeof read === "object" && read.code === "dataWrong" && read.effect === "none");
-  const written = await cluster.put(wrong, "key", "value");
-  assert.ok(!written.ok && written.error.code === "dataWrong");
-  const ready = await cluster.wait(node.drain(cluster.clock.now() + 2_000));
-  assert.ok(ready.ok, "it can be stopped");
-  const needed = await cluster.wait(open.drain(cluster.clock.now() + 2_000));
-  assert.match(needed.ok ? "" : needed.error, /is drained/);
-  for (let n = 0; n < 20; n++) assert.ok((await cluster.put(other, `more ${n}`, "value")).ok);
-  assert.equal(cluster.node(await cluster.leader()).status().wrongData, undefined);
-});
+digestTest(
+  "digests: while its data is wrong, a node answers no request and does not lead",
+  async () => {
+    const { cluster, wrong, other } = await damaged({ nodes: 3 }, (cluster) => cluster.leader());
+    const node = cluster.node(wrong);
+    const open = cluster.node(other);
+    // Nobody sends it a snapshot.
+    for (const id of cluster.ids) {
+      if (id !== wrong) cluster.node(id).inbox.onMessage = quiet(cluster, id);
+    }
+    await writeMuch(cluster, other);
+    await cluster.clock.until(() => node.outage !== null);
+    await cluster.clock.until(() => node.status().role !== "leader");
+    const read = await cluster.get(wrong, "1");
+    assert.ok(typeof read === "object" && read.code === "dataWrong" && read.effect === "none");
+    const written = await cluster.put(wrong, "key", "value");
+    assert.ok(!written.ok && written.error.code === "dataWrong");
+    const ready = await cluster.wait(node.drain(cluster.clock.now() + 2_000));
+    assert.ok(ready.ok, "it can be stopped");
+    const needed = await cluster.wait(open.drain(cluster.clock.now() + 2_000));
+    assert.match(needed.ok ? "" : needed.error, /is drained/);
+    for (let n = 0; n < 20; n++) assert.ok((await cluster.put(other, `more ${n}`, "value")).ok);
+    assert.equal(cluster.node(await cluster.leader()).status().wrongData, undefined);
+  },
+);
 
 /** Ignores requests for a snapshot. */
 function quiet(
@@ -104,7 +117,7 @@ function quiet(
   };
 }
 
-Deno.test("digests: without a majority for one state, nodes report it and go on", async () => {
+digestTest("digests: without a majority for one state, nodes report it and go on", async () => {
   const { cluster, other } = await damaged({ nodes: 2 }, (cluster) => cluster.follower());
   await writeMuch(cluster, other);
   await cluster.clock.until(() => {
@@ -117,7 +130,7 @@ Deno.test("digests: without a majority for one state, nodes report it and go on"
   }
 });
 
-Deno.test("digests: a node that was down compares what it has missed", async () => {
+digestTest("digests: a node that was down compares what it has missed", async () => {
   const { cluster, wrong, other } = await damaged(
     { nodes: 3, snapshotEntries: 20 },
     (cluster) => cluster.follower(),
@@ -136,7 +149,7 @@ Deno.test("digests: a node that was down compares what it has missed", async () 
   assert.equal(await cluster.get(wrong, "key"), "value");
 });
 
-Deno.test("digests: nodes of level 1 are not asked", async () => {
+digestTest("digests: nodes of level 1 are not asked", async () => {
   const { cluster, wrong, other } = await damaged(
     { nodes: 3, levelMax: 1 },
     (cluster) => cluster.follower(),
@@ -147,7 +160,7 @@ Deno.test("digests: nodes of level 1 are not asked", async () => {
   assert.equal((await cluster.put(wrong, "key", "value")).ok, true);
 });
 
-Deno.test("digests: a restart does not make a node forget that its data is wrong", async () => {
+digestTest("digests: a restart does not make a node forget that its data is wrong", async () => {
   const options = { nodes: 3, snapshotEntries: 10 };
   const { cluster, wrong, other } = await damaged(options, (cluster) => cluster.follower());
   const loud = cluster.ids.map((id) =>

@@ -1,12 +1,13 @@
 /** The gate must not report success for tests that failed or never ran. */
 
 import assert from "node:assert/strict";
-import { toFileUrl } from "../../tools/paths.ts";
+import { relative } from "node:path";
+import { ROOT, toFileUrl } from "../../tools/paths.ts";
 import { runInPool } from "../../tools/pool.ts";
-import { isQuick, LONG_FILES, longestFirst, testFilesUnder } from "../../tools/test_files.ts";
+import { isQuick, LONG_FILES, testFilesUnder, testJobs } from "../../tools/test_files.ts";
 import { NOT_ON_THIS_MACHINE, resultsOf } from "../../tools/test_output.ts";
 import { neverRun, summary } from "../../tools/test_report.ts";
-import { type Outcome, runJob, testJob } from "../../tools/test_run.ts";
+import { type Outcome, runJob } from "../../tools/test_run.ts";
 import { until } from "../support/wait.ts";
 
 Deno.test("resultsOf() parses the summary of the test runner, with and without colours", () => {
@@ -33,27 +34,41 @@ Deno.test("resultsOf() counts an aborted run as one failure", () => {
   assert.equal(resultsOf("ok | 1 passed | 0 failed (1s)\n", false).failed, 1);
 });
 
-async function outcomeOf(source: string): Promise<Outcome> {
-  const path = await Deno.makeTempFile({ prefix: "keva-gate-", suffix: "_test.ts" });
+/** Runs files with these texts as one job. */
+async function outcomeOf(...sources: string[]): Promise<Outcome> {
+  const folder = await Deno.makeTempDir({ prefix: "keva-gate-" });
   try {
-    await Deno.writeTextFile(path, source);
-    return await runJob(testJob(path));
+    const files = sources.map((source, number) => {
+      Deno.writeTextFileSync(`${folder}/${number}_test.ts`, source);
+      return relative(ROOT, `${folder}/${number}_test.ts`);
+    });
+    const [job, ...others] = testJobs(files);
+    assert.ok(job !== undefined && others.length === 0);
+    return await runJob(job);
   } finally {
-    await Deno.remove(path);
+    await Deno.remove(folder, { recursive: true });
   }
 }
 
-Deno.test("the summary has the output of a failed file, and its skipped tests with reasons", async () => {
-  const outcome = await outcomeOf(`
+Deno.test("the summary has the output of a failed job, and its skipped tests with reasons", async () => {
+  const outcome = await outcomeOf(
+    `
     import { need, testWith } from "${toFileUrl("tests/support/needs.ts")}";
     const [air, moon] = [need("air", () => true), need("a moon", () => false)];
     testWith("passes", [air], () => {});
-    testWith('says "hello": twice', [air, moon], () => { throw new Error("has run"); });
-    testWith("fails", [], () => { throw new Error("planted"); });`);
+    testWith('says "hello": twice', [air, moon], () => { throw new Error("has run"); });`,
+    `Deno.test("fails", () => { throw new Error("planted"); });`,
+  );
   const text = summary([outcome], ["The build failed."]);
   assert.match(text, /── output of [^]*Error: planted/);
-  assert.match(text, /── 1 skipped: needs a moon\n\S+_test.ts: says "hello": twice\n/);
+  assert.match(text, /── 1 skipped: needs a moon\n\S+: says "hello": twice\n/);
   assert.match(text, /The build failed.\n\n1 passed, 2 failed$/);
+});
+
+Deno.test("a file that cannot be loaded fails its job", async () => {
+  const outcome = await outcomeOf(`Deno.test("passes", () => {});`, `import "./missing.ts";`);
+  assert.equal(outcome.failed, 1);
+  assert.match(outcome.output, /missing\.ts/);
 });
 
 Deno.test("a test that is ignored without a reason fails", async () => {
@@ -63,10 +78,10 @@ Deno.test("a test that is ignored without a reason fails", async () => {
 });
 
 Deno.test("neverRun() finds tests that two runs skipped, unless the machine cannot run them", () => {
-  const skip = (test: string, reason = "needs curl") => ({ file: "a_test.ts", test, reason });
+  const skip = (test: string, reason = "needs curl") => ({ job: "a_test.ts", test, reason });
   const impossible = skip("mounts", `${NOT_ON_THIS_MACHINE} mounts`);
   const before = [skip("first"), skip("both", "needs git"), impossible];
-  const now = [skip("second"), skip("both"), { ...skip("first"), file: "b_test.ts" }, impossible];
+  const now = [skip("second"), skip("both"), { ...skip("first"), job: "b_test.ts" }, impossible];
   assert.deepEqual(neverRun(before, now), [skip("both")]);
 });
 
@@ -97,11 +112,13 @@ Deno.test("the pool runs its jobs in order, and more of them while processors ar
   await pool;
 });
 
-Deno.test("long files exist, start first, and are not part of the quick run", () => {
-  const files = longestFirst(testFilesUnder("./tests/"));
-  assert.deepEqual(Object.keys(LONG_FILES).filter((file) => !files.includes(file)), []);
-  assert.equal(LONG_FILES[files[0] as string], Math.max(...Object.values(LONG_FILES)));
-  const quick = files.filter(isQuick);
-  assert.deepEqual(quick, files.slice(-quick.length));
-  assert.deepEqual(quick.filter((file) => file in LONG_FILES || file.includes("/e2e/")), []);
+Deno.test("every file is in one job; long files exist, run alone and first, and are not quick", () => {
+  const files = testFilesUnder("./tests/");
+  const jobs = testJobs([...files, ...files]);
+  assert.deepEqual(jobs.flatMap(({ files }) => files).sort(), files.toSorted());
+  assert.equal(LONG_FILES[jobs[0]?.name ?? ""], Math.max(...Object.values(LONG_FILES)));
+  for (const file of [...Object.keys(LONG_FILES), "tests/e2e/reads_test.ts"]) {
+    assert.deepEqual(jobs.find(({ name }) => name === file)?.files, [file]);
+    assert.ok(!isQuick(file));
+  }
 });
