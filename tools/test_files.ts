@@ -31,6 +31,11 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/sim/fixed_seeds_test.ts": 50,
   "tests/crash/crash_test.ts": 30,
   "tests/embedding/sources_test.ts": 20,
+  "tests/raft/explore/explore_test.ts": 15,
+  "tests/storage/crash_test.ts": 10,
+  "tests/storage/full_disk_test.ts": 10,
+  "tests/node/backups/backups_test.ts": 10,
+  "tests/node/writes/large_values_test.ts": 10,
   "tests/contract/closed_connections_test.ts": 10,
   "tests/fuzz/fuzz_test.ts": 10,
 };

@@ -148,10 +148,12 @@ Deno.test("Policies.add() refuses rules if clients need not authenticate, and li
   const open = await setUp({ required: false });
   assert.equal(codeOf(await open.policies.add(nobody, "p, ann, *, read", TERMS)), "policyInvalid");
   const { replica, policies } = await setUp();
-  for (let i = 0; i < limits.policyRulesMax; i++) {
+  const rules = Array.from({ length: limits.policyRulesMax }, (_, i) => {
     const body = utf8(`p, ann, k${i}, read`);
-    replica.change({ kind: "setRecord", of: "policy", name: `r${i}`, body });
-  }
+    return { kind: "setRecord", of: "policy", name: `r${i}`, body } as const;
+  });
+  // Many at a time, because the policy is built again after each change.
+  while (rules.length > 0) replica.change(...rules.splice(0, 100));
   assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", TERMS)), "recordsFull");
 });
 
