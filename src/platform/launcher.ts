@@ -1,6 +1,7 @@
 /**
  * A launcher starts the process that does the work, and passes signals on to it. That is the command
  * of the npm package (`tools/npm/keva.js`), or this program as the first process of a container.
+ * The script that the build may write as `dist/keva` needs none of this, because it ends with `exec`.
  */
 
 /** The launcher's process id. */
