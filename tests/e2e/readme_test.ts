@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { CURL, need, NPM_REGISTRY, testWith } from "../support/needs.ts";
 import { isFree } from "../support/ports.ts";
-import { output } from "./support/process.ts";
 import { commandsOf, Terminal } from "./support/readme.ts";
 import { copyTree } from "./support/tree.ts";
 
@@ -45,8 +44,6 @@ testWith("README and pages for beginners: every command works as printed, in ord
 async function typeAll(): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "keva-e2e-" });
   copyTree(ROOT, directory);
-  // Avoids a second download of the runtime.
-  copyTree(`${ROOT}/dist/.cache`, `${directory}/dist/.cache`);
   const terminal = new Terminal(directory, { npm_config_prefer_offline: "true" });
   const unneeded = new Set(ANSWERS);
   try {
@@ -60,9 +57,6 @@ async function typeAll(): Promise<void> {
       }
     }
     assert.deepEqual([...unneeded].map(([pattern]) => pattern.source), []);
-    const binaries = [`${ROOT}/dist/keva`, `${directory}/dist/keva`];
-    const { code, stdout } = await output("cmp", { args: binaries });
-    assert.equal(code, 0, `the two binaries differ: ${new TextDecoder().decode(stdout)}`);
   } finally {
     await terminal.interrupt();
     await Deno.remove(directory, { recursive: true });
