@@ -51,6 +51,8 @@ async function round(job: JobOf<"round">, on: On, onEdge: OnEdge): Promise<Load>
   onEdge("begin");
   tally.begin();
   await pause(measureMs);
+  // Without any answer, as in a short round on a busy machine, there would be no latency to report.
+  while (tally.isEmpty) await pause(1);
   tally.end();
   onEdge("end");
   end();

@@ -23,6 +23,11 @@ export class Tally {
     return this.#operations;
   }
 
+  /** Whether no request has ended, not even with an error. */
+  get isEmpty(): boolean {
+    return this.#operations === 0 && Object.keys(this.#errors).length === 0;
+  }
+
   get isCounting(): boolean {
     return this.#isCounting;
   }
