@@ -31,8 +31,7 @@ export async function runJob({ name, args }: Job): Promise<Outcome> {
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
-    // In a session of its own, a job can be ended with the nodes that it started. Linux also shares
-    // the processors equally among sessions, so a job with many busy processes starves no other.
+    // In a process group of its own, a job can be ended with the nodes that it started.
     detached: true,
   }).spawn();
   running.set(child, name);

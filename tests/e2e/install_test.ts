@@ -11,6 +11,9 @@ import { freePorts } from "../support/ports.ts";
 import { output, RunningProcess } from "./support/process.ts";
 import { copyTree } from "./support/tree.ts";
 
+/** An installation from git builds the package, which takes minutes on a busy machine. */
+const COMMAND_MS_MAX = 600_000;
+
 async function npmSetting(name: string): Promise<string> {
   const { stdout } = await output("npm", { args: ["config", "get", name] });
   return new TextDecoder().decode(stdout).trim();
@@ -168,7 +171,7 @@ class User {
   }
 
   async #try(command: string, ...args: string[]): Promise<{ code: number; text: string }> {
-    const options = { args, cwd: this.folder, env: this.#env };
+    const options = { args, cwd: this.folder, env: this.#env, timeoutMs: COMMAND_MS_MAX };
     const { code, stdout, stderr } = await output(command, options);
     return { code, text: new TextDecoder().decode(stdout) + (code === 0 ? "" : stderr) };
   }

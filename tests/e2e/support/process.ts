@@ -116,7 +116,7 @@ async function feed(stdin: WritableStream<Uint8Array>, bytes: Uint8Array): Promi
  */
 export async function output(
   command: string,
-  options: ProcessOptions,
+  { timeoutMs = PATIENCE_MS, ...options }: ProcessOptions & { readonly timeoutMs?: number },
 ): Promise<{ code: number; stdout: Uint8Array; stderr: string }> {
   const child = new Deno.Command(command, commandOptions({ ...options, ownGroup: true })).spawn();
   if (options.stdin !== undefined) void feed(child.stdin, options.stdin);
@@ -124,13 +124,13 @@ export async function output(
   const deadline = setTimeout(() => {
     isLate = true;
     Deno.kill(-child.pid, "SIGKILL");
-  }, PATIENCE_MS);
+  }, timeoutMs);
   try {
     const { code, stdout, stderr } = await child.output();
     const errors = new TextDecoder().decode(stderr);
     if (!isLate) return { code, stdout, stderr: errors };
     const line = [command, ...options.args].join(" ");
-    throw new Error(`${line}: did not end within ${PATIENCE_MS} ms\n${errors}`);
+    throw new Error(`${line}: did not end within ${timeoutMs} ms\n${errors}`);
   } finally {
     clearTimeout(deadline);
   }
