@@ -34,7 +34,8 @@ export async function openBackup(
   const [cluster = "", clusterId = ""] = ["keva-cluster", "keva-cluster-id"].map((name) =>
     headers.get(name) ?? ""
   );
-  return { cluster, clusterId, revision, chunks };
+  const origin = headers.get("keva-origin");
+  return { cluster, clusterId, ...origin !== null && { origin }, revision, chunks };
 }
 
 async function* chunksOf(

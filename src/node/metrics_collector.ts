@@ -148,7 +148,7 @@ export class NodeMetricsCollector {
     return {
       id: node.self,
       version: node.version,
-      ...origin !== null && { clusterId: origin },
+      ...origin !== null && { origin },
       level: kv.level,
       levelMax: level.max,
       role: isVoter ? role : "learner",

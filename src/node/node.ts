@@ -82,7 +82,7 @@ export class Node implements Replica {
     if (this.#loop.isStopped) return err(failures.stopping(raft.leader));
     const backup = snapshots.backup();
     if (backup !== null) {
-      return ok({ ...backup, clusterId: members.origin ?? backup.clusterId });
+      return ok({ ...backup, origin: members.origin ?? backup.clusterId });
     }
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));

@@ -28,8 +28,10 @@ import type {
 /** The state at one moment as a snapshot file. */
 export type Backup = {
   readonly cluster: string;
-  /** The origin of the cluster, in hexadecimal. While it is being founded, the id of its name. */
+  /** Made from the name and the era, so clusters may share it. In hexadecimal. */
   readonly clusterId: string;
+  /** The identity of the cluster, which no other has. During bootstrap, `clusterId`. */
+  readonly origin: string;
   /** The last write that it contains. */
   readonly revision: number;
   /** The bytes of the file, in order. They are made as they are read, and valid until the next. */

@@ -6,7 +6,7 @@ export type NodeStatus = {
   readonly id: string;
   readonly version: string;
   /** The identity of its cluster. Absent while that is being founded, and in older versions. */
-  readonly clusterId?: string;
+  readonly origin?: string;
   /** The level of the cluster, and the highest that this node supports. Absent: both are 1. */
   readonly level?: number;
   readonly levelMax?: number;

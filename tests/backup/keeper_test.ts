@@ -6,6 +6,7 @@ import { Keeper } from "../../src/backup/mod.ts";
 import { backupName } from "../../src/backup/name.ts";
 import { concat, hex } from "../../src/base/mod.ts";
 import { storedBook } from "../../src/members/mod.ts";
+import { clusterId } from "../../src/node/startup/start.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
@@ -26,8 +27,10 @@ async function clusterOf(
   await cluster.clock.advance(1_000);
   const backup = cluster.node("n1").backup();
   assert.ok(backup.ok);
+  // Programs for 0.1.0 compare this id with one that they have stored.
+  assert.equal(backup.value.clusterId, hex(clusterId(nativeHash(), "sim")));
   const frames = Array.from(Iterator.from(backup.value.frames), (frame) => frame.slice());
-  return { origin: backup.value.clusterId, bytes: concat(frames) };
+  return { origin: backup.value.origin, bytes: concat(frames) };
 }
 
 const [own, other, levelOne] = [await clusterOf(1), await clusterOf(2), await clusterOf(3, 1)];

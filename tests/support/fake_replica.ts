@@ -116,6 +116,7 @@ export class FakeReplica implements Replica {
     return ok({
       cluster: "keva",
       clusterId: "00".repeat(16),
+      origin: "00".repeat(16),
       revision: image.applied,
       frames: snapshotFrames(nativeHash(), head, image),
       pause: () => Promise.resolve(),

@@ -28,11 +28,12 @@ async function backUp(request: Request, service: Service, caller: Caller): Promi
   const { method } = request;
   const backup = await service.admin.backup(caller);
   if (!backup.ok) return problemResponse(backup.error);
-  const { cluster, clusterId, revision } = backup.value;
+  const { cluster, clusterId, origin, revision } = backup.value;
   const headers = {
     "Content-Type": "application/octet-stream",
     "Keva-Cluster": cluster,
     "Keva-Cluster-Id": clusterId,
+    "Keva-Origin": origin,
     "Keva-Revision": String(revision),
     ...UNBUFFERED,
   };

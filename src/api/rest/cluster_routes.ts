@@ -16,7 +16,7 @@ const ms = z.number();
 const statusFields = {
   id: text,
   version: text,
-  clusterId: text.optional(),
+  origin: text.optional(),
   level: count.optional(),
   levelMax: count.optional(),
   role: z.enum(["follower", "candidate", "leader", "learner"]),

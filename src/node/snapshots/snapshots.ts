@@ -136,7 +136,7 @@ export class Snapshots {
   }
 
   /** A snapshot that is sent to a client; null while the state has no place in the log. */
-  backup(): Backup | null {
+  backup(): Omit<Backup, "origin"> | null {
     if (!this.#hasPlace()) return null;
     const { applier, directory, node, raft } = this.#options;
     const ref = raft.snapshotAt(applier.applied);
