@@ -153,7 +153,8 @@ async function save(context: Context, keva: KevaClient, { target, signal }: Targ
   const { store, name: given } = await placeFor(context, target, signal);
   const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal });
-  const { cluster, clusterId, origin: id = clusterId, revision } = backup;
+  const { cluster, revision } = backup;
+  const id = backup.origin ?? backup.clusterId;
   const name = given || backupName({ cluster, id, revision, atMs });
   const chunks = received(context, backup);
   const { size, digest, sizeBytes } = await saveStored(context, { store, name, chunks, signal });
