@@ -63,7 +63,9 @@ export class Permissions {
     const matching = this.#rows.filter((row) =>
       subjects.has(row[0]) && row[2] === action && text.startsWith(row[1])
     );
-    return this.#evaluator.explain(matching, text, action);
+    // Casbin ignores a repeated rule, so the repetition must not change which row is named.
+    const distinct = new Map(matching.map((row) => [JSON.stringify(row), row]));
+    return this.#evaluator.explain([...distinct.values()], text, action);
   }
 
   #bySubjects(subjects: readonly string[]): CallerPermissions {

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type Enforcer, newEnforcer, newModelFromString } from "casbin";
-import fc from "fast-check";
 import { compareBytes, limits } from "../../src/base/mod.ts";
 import { begins, MODEL, rowsOf } from "../../src/access/casbin.ts";
 import {
@@ -14,6 +13,7 @@ import {
   Permissions,
   type Rule,
 } from "../../src/access/mod.ts";
+import { fc } from "../support/property.ts";
 import { NAMES, ROLES, rules } from "./arbitraries.ts";
 
 const evaluator = await loadRuleEvaluator();
@@ -98,6 +98,13 @@ function ends(prefix: string): string[] {
   const last = cut.charCodeAt(cut.length - 1);
   return cut === "" ? [prefix] : [prefix, cut.slice(0, -1) + String.fromCharCode(last + 1)];
 }
+
+Deno.test("Permissions names the same rule if a rule is repeated", () => {
+  const lines = ["p, role:ann, *, admin", "p, bob, *, admin"];
+  const by = (...lines: string[]) =>
+    permissionsOf(...lines).explain({ name: "bob", roles: ["ann"] }, "admin").by;
+  assert.deepEqual(by(...lines, "p, role:ann, *, admin"), by(...lines));
+});
 
 Deno.test("Permissions keeps names and roles apart", () => {
   const permissions = permissionsOf(

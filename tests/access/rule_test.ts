@@ -1,10 +1,10 @@
 /** Rules and policies as text. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { limits } from "../../src/base/mod.ts";
 import { isName, parsePolicy, parseRule, readPolicyFiles, ruleText } from "../../src/access/mod.ts";
 import { DiskError } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 import { rules } from "./arbitraries.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 20 }).map((bytes) => String.fromCharCode(...bytes));

@@ -1,9 +1,9 @@
 /** The names of backups, and the places that users name. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { backupName, parseBackupName } from "../../src/backup/name.ts";
 import { parseBackupLocation } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 Deno.test("backupName() has cluster, id, revision and time, and can be read again", () => {
   const of = {

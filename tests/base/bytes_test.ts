@@ -1,7 +1,6 @@
 /** ByteWriter, ByteReader, and the conversions between bytes and text. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   ByteReader,
   ByteWriter,
@@ -18,6 +17,7 @@ import {
   withoutRest,
 } from "../../src/base/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 
 type Step = {
   readonly write: (writer: ByteWriter) => void;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { countOf, Histogram, quantile, RecentHistogram } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 const BOUNDS = [1, 2, 4];
 

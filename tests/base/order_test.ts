@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { compareBytes, hex, prefixEnd, successor } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 const bytes = fc.uint8Array({ maxLength: 4, max: 255 });
 

@@ -1,8 +1,8 @@
 /** Reading PEM and other text files that people have edited. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { parsePem, pemText, readableText, utf8 } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 const [first, second] = [1, 2].map((seed) => ({
   label: "CERTIFICATE",

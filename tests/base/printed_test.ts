@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   parseQuotedKey,
   printedKey,
@@ -7,6 +6,7 @@ import {
   terminalText,
   utf8,
 } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 const bytes = fc.oneof(fc.uint8Array({ minLength: 1 }), fc.string({ unit: "binary" }).map(utf8));
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { utf8 } from "../../src/base/mod.ts";
 import { keyTarget } from "../../src/client/mod.ts";
+import { fc } from "../support/property.ts";
 
 const ROUTE = "/v1/storage/key/";
 

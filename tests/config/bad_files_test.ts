@@ -1,8 +1,8 @@
 /** Invalid configurations and their exact error messages. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { loadConfig, problemText } from "../../src/config/mod.ts";
+import { fc } from "../support/property.ts";
 
 function problems(text: string, env: Record<string, string> = {}, set: string[] = []): string[] {
   const loaded = loadConfig({ file: { path: "keva.toml", text }, env, set });

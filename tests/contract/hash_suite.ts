@@ -1,8 +1,8 @@
 /** The contract of the Hash port, with the published test vectors. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concat, type Hash, hex, utf8 } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 export function hashSuite(name: string, make: () => Hash): void {
   Deno.test(`${name} crc32() is CRC-32 (IEEE)`, () => {

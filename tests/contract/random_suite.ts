@@ -1,8 +1,8 @@
 /** The contract of the Random port. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import type { Random } from "../../src/base/mod.ts";
+import { fc } from "../support/property.ts";
 
 export function randomSuite(name: string, make: () => Random): void {
   Deno.test(`${name} below() stays inside its bound`, () => {

@@ -3,7 +3,6 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { hex } from "../../src/base/mod.ts";
 import {
   fingerprint,
@@ -14,6 +13,7 @@ import {
   publicKeyLine,
 } from "../../src/keys/mod.ts";
 import { ed25519, nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 
 const OPENSSL_PUBLIC = "433fddee2f69962efe5e3ddebc4726fdac80505c1c2032a20a6b0b20056af830";
 const PRINT = "SHA256:oEnJSsro4+BJkctN7tEke8opxEOzdCIh5/uWr4Ny/2Y"; // ssh-keygen -lf plain.pub

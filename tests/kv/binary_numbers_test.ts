@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
-import fc from "fast-check";
 import { U64_TYPE, V8_TYPE } from "../../src/base/mod.ts";
 import { combine } from "../../src/kv/binary_numbers.ts";
+import { fc } from "../support/property.ts";
 
 const raw = (hex: string, contentType = V8_TYPE) => ({
   value: Uint8Array.fromHex(hex),

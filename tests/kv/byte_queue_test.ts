@@ -1,9 +1,9 @@
 /** ByteQueue returns its elements unchanged and in order, also at the borders of chunks. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concat, setU32At, u32At } from "../../src/base/mod.ts";
 import { ByteQueue, type Place } from "../../src/kv/byte_queue.ts";
+import { fc } from "../support/property.ts";
 
 const BYTES_MAX = 1_000;
 

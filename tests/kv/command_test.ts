@@ -1,7 +1,6 @@
 /** The encoding of commands and outcomes, with its limits and invalid input. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { fromUtf8, limits, type Result, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
@@ -15,6 +14,7 @@ import {
   type StampedCommand,
 } from "../../src/kv/mod.ts";
 import { golden, hexDump } from "../support/golden.ts";
+import { fc } from "../support/property.ts";
 import { command, outcome } from "./arbitraries.ts";
 import { encodeOutcome } from "./outcome_bytes.ts";
 

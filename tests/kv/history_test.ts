@@ -1,7 +1,6 @@
 /** The history of the latest changes. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concat, hex, latin1Text, limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Change,
@@ -13,6 +12,7 @@ import {
   type Mutation,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 import { command } from "./arbitraries.ts";
 
 const hash = nativeHash();

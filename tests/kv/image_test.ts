@@ -1,7 +1,6 @@
 /** Images contain the frozen state, unaffected by later changes, and damaged ones are refused. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteReader, concat, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
 import {
   checkImage,
@@ -17,6 +16,7 @@ import {
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { golden, hexDump } from "../support/golden.ts";
+import { fc } from "../support/property.ts";
 import { command } from "./arbitraries.ts";
 
 const hash = nativeHash();

@@ -1,7 +1,6 @@
 /** Items in slabs: lookup, order, valid views after changes, and bounded memory. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { compareBytes, type Hash, hex, limits, utf8 } from "../../src/base/mod.ts";
 import { Items } from "../../src/kv/items.ts";
 import { KeyIndex } from "../../src/kv/key_index.ts";
@@ -9,6 +8,7 @@ import { KeyOrder, slotsDown, slotsUp } from "../../src/kv/key_order.ts";
 import { Slabs } from "../../src/kv/slabs.ts";
 import { NO_SLOT, type Slot, Slots } from "../../src/kv/slots.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 
 const hash = nativeHash();
 /** A hash that puts all keys into a few buckets. */

@@ -1,7 +1,6 @@
 /** The state machine behaves like a plain map, and its digest detects every difference. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
@@ -12,6 +11,7 @@ import {
   stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 import { command, key, unnamedCommand } from "./arbitraries.ts";
 import { Model } from "./model.ts";
 

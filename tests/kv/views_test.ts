@@ -1,10 +1,10 @@
 /** Each view shows the items of its own moment, whichever other views are opened or closed. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { utf8 } from "../../src/base/mod.ts";
 import { encodeCommand, KvState, type Mutation, type View } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { fc } from "../support/property.ts";
 
 const hash = nativeHash();
 

@@ -1,7 +1,6 @@
 /** The encoding of messages and frames, also when they are truncated or damaged. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteWriter, limits, type Result } from "../../src/base/mod.ts";
 import { decodeMessage, encodeMessage, messageBytes } from "../../src/peers/codec.ts";
 import { type Frame, FrameReader, writeFrame } from "../../src/peers/frame.ts";
@@ -9,6 +8,7 @@ import type { PeerMessage } from "../../src/peers/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { golden, hexDump } from "../support/golden.ts";
 import { computedMs } from "../support/processor.ts";
+import { fc } from "../support/property.ts";
 import { ENDS, EXAMPLES, message } from "./arbitraries.ts";
 
 const hash = nativeHash();

@@ -1,7 +1,6 @@
 /** Handshakes: who may connect to a node, and that invalid connections cost it little. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteWriter, type Connection, hex, LEVELS, limits, utf8 } from "../../src/base/mod.ts";
 import { encodeMessage } from "../../src/peers/codec.ts";
 import { type Frame, FrameReader, writeFrame } from "../../src/peers/frame.ts";
@@ -17,6 +16,7 @@ import {
 import { PeerIdentities } from "../../src/peers/peer_identities.ts";
 import type { SelfIdentity } from "../../src/peers/mod.ts";
 import { golden, hexDump } from "../support/golden.ts";
+import { fc } from "../support/property.ts";
 import { hash, idBytes, identity, note, type Talker, World } from "./world.ts";
 
 function frameOf(bytes: Uint8Array): Frame {

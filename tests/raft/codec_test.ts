@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteWriter, decode } from "../../src/base/mod.ts";
 import {
   decodeMembership,
@@ -11,6 +10,7 @@ import {
   writePosition,
   writeSnapshotRef,
 } from "../../src/raft/mod.ts";
+import { fc } from "../support/property.ts";
 import { entryArbitrary, membershipArbitrary, positionArbitrary } from "./arbitraries.ts";
 
 function written<T>(write: (writer: ByteWriter, value: T) => void, value: T): Uint8Array {

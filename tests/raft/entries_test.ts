@@ -1,9 +1,9 @@
 /** Entries behaves like a plain array. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { Entries } from "../../src/raft/entries.ts";
 import type { Entry, EntryKind, Index } from "../../src/raft/mod.ts";
+import { fc } from "../support/property.ts";
 
 const FIRST: Index = 7;
 const KINDS: readonly EntryKind[] = ["noop", "command", "membership"];

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { EMPTY } from "../../src/base/mod.ts";
 import { Log } from "../../src/raft/log.ts";
 import { type Entry, type Index, ORIGIN, type Position, type Term } from "../../src/raft/mod.ts";
+import { fc } from "../support/property.ts";
 import { Disk } from "./explore/disk.ts";
 
 const NOBODY = { voters: [], learners: [] };

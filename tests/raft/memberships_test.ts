@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   isBootstrapping,
   memberIds,
@@ -8,6 +7,7 @@ import {
 } from "../../src/raft/membership.ts";
 import { majority } from "../../src/raft/quorum.ts";
 import type { Index, Membership } from "../../src/raft/mod.ts";
+import { fc } from "../support/property.ts";
 import { crowdedMembershipArbitrary } from "./arbitraries.ts";
 
 const stepArbitrary = fc.record({

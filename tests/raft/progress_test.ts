@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { limits } from "../../src/base/mod.ts";
 import { Progress } from "../../src/raft/progress.ts";
+import { fc } from "../support/property.ts";
 
 const stepArbitrary = fc.record({
   kind: fc.constantFrom("send", "send", "accepted", "rejected", "lost", "installing", "heartbeat"),

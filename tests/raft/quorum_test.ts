@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { majority, reachedByMajority } from "../../src/raft/quorum.ts";
+import { fc } from "../support/property.ts";
 
 const values = fc.array(fc.nat(9), { minLength: 1, maxLength: 9 });
 

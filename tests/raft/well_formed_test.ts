@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { EMPTY } from "../../src/base/mod.ts";
 import type { Append, Entry, Message } from "../../src/raft/mod.ts";
 import { isWellFormed } from "../../src/raft/well_formed.ts";
+import { fc } from "../support/property.ts";
 
 const envelope = { from: "n2", to: "n1", term: 5 } as const;
 const snapshot = {

@@ -1,12 +1,12 @@
 /** Pages of a list: their content, and that together they have every item once. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { compareBytes, EMPTY, hex, limits, ok, utf8 } from "../../src/base/mod.ts";
 import { type Access, type ListRequest, nobody, refusal, Service } from "../../src/service/mod.ts";
 import { openAccess } from "../../src/service/access.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { fc } from "../support/property.ts";
 
 const STALE = { consistency: "stale" } as const;
 const ALL: ListRequest = {

@@ -1,7 +1,6 @@
 /** The text and the record of a token. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { limits, Secret } from "../../src/base/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
@@ -15,6 +14,7 @@ import {
   tokenIdOf,
 } from "../../src/service/token_text.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
+import { fc } from "../support/property.ts";
 
 const hash = nativeHash();
 const random = new SeededRandom(1);

@@ -1,11 +1,11 @@
 /** Watches are woken for changes under their prefix, and others cost nothing. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { EMPTY, limits, utf8 } from "../../src/base/mod.ts";
 import { nobody, Service, type WatchEvent } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { fc } from "../support/property.ts";
 
 class World {
   readonly clock = new VirtualClock();

@@ -1,7 +1,6 @@
 /** Frames, records and heads can be read back, and other bytes are refused. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteWriter, err, ok } from "../../src/base/mod.ts";
 import type { Entry, LogWrite, Membership } from "../../src/raft/mod.ts";
 import {
@@ -26,6 +25,7 @@ import {
   writeSegmentHead,
 } from "../../src/storage/segment.ts";
 import { snapshotName, snapshotPosition } from "../../src/storage/snapshot_file.ts";
+import { fc } from "../support/property.ts";
 import { BOOTSTRAP, hash, write } from "./support.ts";
 
 const number = fc.maxSafeNat();

@@ -1,9 +1,9 @@
 /** Bodies in JSON: what is parsed, and what is refused before it costs anything. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { jsonBody } from "../../../src/api/http/json_body.ts";
 import { limits, utf8 } from "../../../src/base/mod.ts";
+import { fc } from "../../support/property.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MANY = `It has more than ${limits.jsonValuesMax} values.`;

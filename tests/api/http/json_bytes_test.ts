@@ -1,10 +1,10 @@
 /** JSON with bytes: the same as from `JSON.stringify`, but in ASCII and in pieces. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { asciiJson, JsonWriter } from "../../../src/api/http/json_bytes.ts";
 import { fromUtf8, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { Harness } from "../support.ts";
+import { fc } from "../../support/property.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,12 +1,12 @@
 /** Encoding of responses, and that stored data cannot add headers. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { entityTag, namesRevision, writeConditions } from "../../../src/api/rest/conditions.ts";
 import type { Request } from "../../../src/api/http/request.ts";
 import { problemResponse, type Response, textResponse } from "../../../src/api/http/response.ts";
 import { type Framing, ResponseWriter } from "../../../src/api/http1/response_writer.ts";
 import { errorCodes, explain } from "../../../src/api/http/errors.ts";
+import { fc } from "../../support/property.ts";
 
 const PLAIN: Framing = { headOnly: false, connection: null };
 

@@ -1,7 +1,6 @@
 /** Parsing of keys and parameters, with the table in `src/api/http/target.ts`. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   isKeyTarget,
   KEY_PREFIX,
@@ -13,6 +12,7 @@ import {
 import { hex, latin1Bytes, type Result } from "../../../src/base/mod.ts";
 import { keyTarget } from "../../../src/client/mod.ts";
 import type { HttpError } from "../../../src/api/http/errors.ts";
+import { fc } from "../../support/property.ts";
 
 /** The key in hexadecimal, or the error. */
 function keyOf(rest: string, known: readonly string[] = ["key64"]): string {

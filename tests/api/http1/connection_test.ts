@@ -1,10 +1,10 @@
 /** Order, deadlines and back-pressure of a connection, in virtual time. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { httpDate } from "../../../src/api/http/date_header.ts";
 import { latin1Bytes, limits } from "../../../src/base/mod.ts";
 import { gate, item, request, serverTest, statuses } from "../support.ts";
+import { fc } from "../../support/property.ts";
 
 const GET = request("GET /v1/storage/key/a");
 const LIVE = request("GET /livez");

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { Count, latin1Bytes } from "../../../src/base/mod.ts";
 import { BodyMemory } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
 import { ResponseWriter } from "../../../src/api/http1/response_writer.ts";
+import { fc } from "../../support/property.ts";
 
 const LIMITS: RequestLimits = {
   targetBytesMax: 64,

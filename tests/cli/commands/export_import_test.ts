@@ -1,7 +1,6 @@
 /** keva export and keva import, with a test cluster or prepared responses. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { bytesEqual, utf8 } from "../../../src/base/mod.ts";
 import { formatItem, parseItem } from "../../../src/cli/io/item_line.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
@@ -13,6 +12,7 @@ import { eventStream, mark, put } from "../../client/fake_events.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
 import { on, withCluster } from "../real_cluster.ts";
+import { fc } from "../../support/property.ts";
 
 const BINARY = Uint8Array.from({ length: 256 }, (_, i) => i);
 
