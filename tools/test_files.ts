@@ -1,7 +1,7 @@
 /** Finds test files, and decides which of them share a process, and in which order they run. */
 
 import { dirname } from "node:path/posix";
-import { filesUnder } from "./paths.ts";
+import { filesUnder, ROOT } from "./paths.ts";
 import type { Job } from "./test_run.ts";
 
 const END_TO_END = "tests/e2e/";
@@ -63,13 +63,19 @@ export interface TestJob extends Job {
 
 /** The longest job comes first. The quick files of a folder are one job, which has its name. */
 export function testJobs(files: readonly string[]): TestJob[] {
-  const groups = Map.groupBy(new Set(files), (file) => isQuick(file) ? dirname(file) : file);
+  const groups = Map.groupBy(new Set(files), (file) => canShare(file) ? dirname(file) : file);
   const seconds = ({ files }: TestJob) => files.reduce((sum, file) => sum + secondsOf(file), 0);
   return [...groups].map(([group, files]) => {
     const name = files.length === 1 ? files[0] as string : group;
     const modules = files.length === 1 ? [name] : ["tools/test_batch.ts", "--", ...files];
     return { name, files, args: ["test", "-A", "--no-check", ...modules] };
   }).sort((a, b) => seconds(b) - seconds(a));
+}
+
+/** What a test without sanitizers leaves open would close during another file's test, and fail it. */
+function canShare(file: string): boolean {
+  return isQuick(file) &&
+    !/sanitize(Ops|Resources): false/.test(Deno.readTextFileSync(`${ROOT}/${file}`));
 }
 
 function secondsOf(file: string): number {

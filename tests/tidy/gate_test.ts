@@ -112,6 +112,12 @@ Deno.test("the pool runs its jobs in order, and more of them while processors ar
   await pool;
 });
 
+Deno.test("a file that turns sanitizers off has a process of its own", () => {
+  const file = "tests/client/bundle_test.ts";
+  const jobs = testJobs(testFilesUnder("tests/client"));
+  assert.deepEqual(jobs.find(({ name }) => name === file)?.files, [file]);
+});
+
 Deno.test("every file is in one job; long files exist, run alone and first, and are not quick", () => {
   const files = testFilesUnder("./tests/");
   const jobs = testJobs([...files, ...files]);
