@@ -7,8 +7,7 @@
  * nor a role as a name. May import: base.
  */
 
-export { rowsOf } from "./casbin.ts";
-export { loadRuleEvaluator, type RuleEvaluator } from "./casbin.ts";
+export { loadRuleEvaluator, rowsOf, type RuleEvaluator } from "./casbin.ts";
 export { type Bound, sameBounds } from "./key_range_permissions.ts";
 export { type CallerNames, Permissions } from "./permissions.ts";
 export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_book.ts";

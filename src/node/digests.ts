@@ -42,7 +42,7 @@ const LEVEL_MIN = 2;
 /** A node that was down gets so many digests of each other node, since it may have missed them. */
 const REPEATED = 8;
 /** How long the digests of a majority may take before a difference is reported as undecided. */
-const TIMEOUT_MS = 10_000;
+const GRACE_MS = 10_000;
 /** Time for the leader to take a snapshot. The next request then makes it send that. */
 const REQUEST_INTERVAL_MS = 5_000;
 
@@ -181,7 +181,7 @@ export class Digests {
     const { clock, log } = this.#options;
     const dispute = this.#dispute;
     if (dispute === null || dispute.isReported) return;
-    if (clock.now() < dispute.since + TIMEOUT_MS) return;
+    if (clock.now() < dispute.since + GRACE_MS) return;
     dispute.isReported = true;
     const { index } = dispute;
     const digests = Object.fromEntries(this.#known.get(index) ?? []);

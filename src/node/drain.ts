@@ -2,9 +2,9 @@
  * Takes this node out of service while it runs, so that it can be stopped without failed requests
  * and without stopping the writes of the cluster.
  *
- * The node first asks the others whether enough of them are healthy and have all data. Then it refuses new requests,
- * finishes the open ones and hands leadership over. It still votes and stores entries, and leads only
- * while no other node can. A restart returns it to service.
+ * The node first asks the others whether enough of them are healthy and have all data. Then it
+ * refuses new requests, finishes the open ones and hands leadership over. It still votes and stores
+ * entries, and leads only while no other node can. A restart returns it to service.
  */
 
 import {

@@ -225,18 +225,12 @@ export class Loop implements LoopControl {
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
   }
 
+  /** Leaves a note, because a service manager starts the node again, which has forgotten the reason. */
   #haltDamaged(finding: string): void {
-    const { self } = this.#options;
-    this.#haltForGood(
-      `${finding}; with this data directory ${self} could make the cluster lose writes, so run ` +
-        `"keva member replace ${self}"`,
-    );
-  }
-
-  /** A service manager would start the node again, and it would have forgotten the reason. */
-  #haltForGood(reason: string): void {
     if (this.#stopped) return;
-    const { ports: { disk, log }, directory: path } = this.#options;
+    const { ports: { disk, log }, directory: path, self } = this.#options;
+    const reason = `${finding}; with this data directory ${self} could make the cluster lose ` +
+      `writes, so run "keva member replace ${self}"`;
     this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
       if (written.ok) return;
       const fields = { reason: written.error.reason };

@@ -1,6 +1,6 @@
 /**
- * The TlsNetwork port. The code for listening and for `faults` is loaded on demand. Commands, and nodes without TLS,
- * save the memory and the time.
+ * The TlsNetwork port. The code for listening and for `faults` is loaded on demand. Commands, and
+ * nodes without TLS, save the memory and the time.
  */
 
 import { err, type TlsNetwork } from "../base/mod.ts";

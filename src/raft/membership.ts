@@ -9,8 +9,7 @@
  * - R12 a cluster is bootstrapping until every voter is bound to its data directory. During this time
  *   all voters must agree on every decision. A majority could include a node whose disk was
  *   emptied, which looks like a new one, and could elect a leader that lacks acknowledged writes.
- *   All voters together always include one that has them. A cluster never bootstraps
- *   again.
+ *   All voters together always include one that has them. A cluster never bootstraps again.
  */
 
 import { invariant } from "../base/mod.ts";

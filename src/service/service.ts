@@ -326,8 +326,8 @@ export class Service {
   }
 
   /**
-   * Whether this node can serve linearizable reads, and its disk answers. Probes that arrive meanwhile get the same
-   * answer, so that frequent probes cause no load.
+   * Whether this node can serve linearizable reads, and its disk answers. Probes that arrive
+   * meanwhile get the same answer, so that frequent probes cause no load.
    */
   ready(): Answer<void> {
     this.#readiness ??= this.#probe().finally(() => {

@@ -38,7 +38,7 @@ function stateFamilies({ status, timesDiverged }: NodeMetrics): Family[] {
     ),
     gauge(
       "keva_in_service",
-      "0 while this node serves no clients, for example because it is drained.",
+      "0 while this node is drained, joining or leaving, or its data is wrong.",
       flag(outage === undefined),
     ),
     counter(

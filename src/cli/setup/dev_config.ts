@@ -11,7 +11,7 @@ export const DEV_DATA = "./keva-data";
 export const DEV_CONFIG_FILE = `${DEV_DATA}/${CONFIG_FILE}`;
 
 const NODES_DEFAULT = 3;
-const PORT_STANDARD = 3801;
+const PORT_DEFAULT = 3801;
 /** The difference between the port for clients and the port for other nodes. */
 const PEER_PORT_OFFSET = 10;
 
@@ -56,7 +56,7 @@ export async function prepareDevCluster(
     throw new CommandError("the added nodes of this cluster keep their ports; leave out --port");
   }
   if (isNew || options.port !== undefined) {
-    await writeTextFile(context, configFile, devConfig(nodes, options.port ?? PORT_STANDARD));
+    await writeTextFile(context, configFile, devConfig(nodes, options.port ?? PORT_DEFAULT));
   }
   const loaded = readConfig(context, { configFile });
   if (loaded.config.tls !== undefined) {

@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 import { Reconciler } from "./reconciler.ts";
 
 /** The time that other nodes have to start before their absence is logged. */
-const TIMEOUT_MS = 3_000;
+const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
 /** A removed node runs on for a moment, so that its clients can ask it for the other members. */
 const FAREWELL_MS = 2_000;
@@ -85,7 +85,7 @@ export class Members {
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
     this.#listed = book.entries.map((entry) => listed(entry, raft.membership));
-    this.#logAt = this.#compareAt = node.ports.clock.now() + TIMEOUT_MS;
+    this.#logAt = this.#compareAt = node.ports.clock.now() + GRACE_MS;
     book.onChange = () => this.#bookChanged();
     this.#refresh();
   }
@@ -238,7 +238,7 @@ export class Members {
     // At once, because with its vote the other old nodes may have a majority.
     if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
     this.#discovery.hurry();
-    this.#compareAt = node.ports.clock.now() + TIMEOUT_MS;
+    this.#compareAt = node.ports.clock.now() + GRACE_MS;
   }
 
   /** The note keeps this node from serving when the other cluster does not call for a while. */

@@ -35,7 +35,7 @@ export const SEED_FAILS = "a seed does not work";
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
 /** Nodes that start together need a moment until they listen, and until their names exist. */
-const TIMEOUT_MS = 3_000;
+const GRACE_MS = 3_000;
 const CHECK_INTERVAL_MS = 60_000;
 /** A seed that keeps failing and recovering is logged once in this time. */
 const QUIET_MS = 600_000;
@@ -117,7 +117,7 @@ export class Seeds {
       return;
     }
     state.failingSince ??= now;
-    const isLasting = now >= state.failingSince + TIMEOUT_MS;
+    const isLasting = now >= state.failingSince + GRACE_MS;
     state.checkAt = isLasting ? now + CHECK_INTERVAL_MS : now;
     if (!isLasting) return;
     state.problem = problem;
