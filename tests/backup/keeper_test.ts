@@ -9,6 +9,7 @@ import { storedBook } from "../../src/members/mod.ts";
 import { clusterId } from "../../src/node/startup/start.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { MemoryLog } from "../support/memory_log.ts";
+import { fc } from "../support/property.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 
@@ -112,4 +113,22 @@ Deno.test("a file with an own name and the data of another cluster replaces no b
   const { add, prune } = place();
   const kept = [add(own.origin, 40, own.bytes), add(own.origin, 0.5, other.bytes)];
   assert.deepEqual(await prune(), kept);
+});
+
+Deno.test("files of others are never deleted, whatever their names are", async () => {
+  const similar = ["sim2", "my-sim"].map((cluster) =>
+    backupName({ cluster, id: own.origin, revision: 1, atMs: 1_000 })
+  );
+  const names = fc.uniqueArray(fc.stringMatching(/^[-\w][-\w. ]*$/));
+  await fc.assert(
+    fc.asyncProperty(names, async (random) => {
+      const { disk, add, prune } = place();
+      const foreign = [...similar, ...random];
+      for (const name of foreign) disk.open(`b/${name}`, "create").writeAt(0, own.bytes);
+      add(own.origin, 40, own.bytes);
+      const newest = add(own.origin, 0.5, own.bytes);
+      assert.deepEqual(await prune(), [...foreign, newest].sort());
+    }),
+    { numRuns: 30 },
+  );
 });

@@ -1,6 +1,7 @@
 /** After an upload has failed, the store has nothing of it, or the error names what it has. */
 
 import assert from "node:assert/strict";
+import { CLEANUP_MS } from "../../src/backup/mod.ts";
 import { failure, ObjectStore } from "../support/object_store.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 import { bucket, content, MIB, timed } from "./places.ts";
@@ -45,7 +46,7 @@ async function upload(
     return answer;
   };
   const writing = store.write("f", content(sizeBytes));
-  // Otherwise time stands still after the interruption, so waiting for it would never end.
+  // Without `timed` the clock stands still, so an upload that waits for a timeout never ends.
   const isTimed = interruptAt === undefined || faults["abort"] === silent;
   const { error, atMs } = isTimed
     ? await timed(clock, writing)
@@ -127,5 +128,5 @@ Deno.test("after an interruption, a store that hangs gets only seconds for the a
     /interrupted; the unfinished upload of s3:\/\/shop\/f .* not answer in time/,
   );
   assert.equal(has, "0 files, 1 uploads");
-  assert.ok(atMs < 60_000, `${atMs}`);
+  assert.ok(atMs < 2 * CLEANUP_MS, `${atMs}`);
 });

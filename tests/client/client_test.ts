@@ -447,3 +447,13 @@ Deno.test("KevaClient reports effect unknown if fetch itself has repeated a writ
   const later = await failure(keva.put(KEY, VALUE, { idempotencyKey: null }));
   assert.deepEqual([later.code, later.effect], ["unreachable", "none"]);
 });
+
+Deno.test("KevaClient sends every attempt of an administrative change with its first stamp", async () => {
+  const stamped = new Response(null, { status: 412, headers: { "keva-as-of": "o.7" } });
+  const { keva, calls } = client(stamped, "reset", Response.json({ name: "n4" }));
+  await keva.removeMember("n4");
+  assert.deepEqual(
+    calls.map(({ url, headers }) => `${new URL(url).hostname} ${headers.get("keva-as-of")}`),
+    ["host1 now", "host1 o.7", "host2 o.7"],
+  );
+});

@@ -8,7 +8,7 @@ import {
   type DiskErrorCode,
   OutsideFiles,
 } from "../../src/base/mod.ts";
-import { until } from "../support/wait.ts";
+import { Stopwatch } from "../support/processor.ts";
 import { systemClock } from "../../src/platform/mod.ts";
 import { BulkWriter } from "../../src/storage/bulk_writer.ts";
 
@@ -116,18 +116,16 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     await file.close();
   });
 
-  test("OutsideFiles moves several MB in a fraction of a second", async (disk, root) => {
+  test("OutsideFiles moves several MB with little work", async (disk, root) => {
     const files = new OutsideFiles({ disk, clock: systemClock() });
-    const large = new Uint8Array(4_000_000);
-    await until("a quick round trip", async () => {
-      await files.remove(`${root}/a`);
-      const file = await files.open(`${root}/a`, "create");
-      const start = performance.now();
-      await file.append(large);
-      await file.close();
-      await files.read(`${root}/a`, large.length);
-      return performance.now() - start < 400;
-    });
+    const large = new Uint8Array(16_000_000);
+    const file = await files.open(`${root}/a`, "create");
+    const stopwatch = new Stopwatch(() => [Deno.pid]);
+    await file.append(large);
+    await file.close();
+    await files.read(`${root}/a`, large.length);
+    // Passing a typed array to a thread would take a third of a second for each MB.
+    assert.ok(stopwatch.stop() < 3_000);
   });
 
   test("truncate() cuts, and zeros what is written beyond again", (disk, root) => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../tools/paths.ts";
 import { CURL, program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { freePorts } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
 import { clusterTest } from "./support/cluster.ts";
 import { forNode } from "./support/node_program.ts";
 import { printed, RunningProcess } from "./support/process.ts";
@@ -132,7 +132,7 @@ clusterTest("HTTP/2: many long writes at once, directly and through HAProxy", {
 }, async ({ cluster }) => {
   await cluster.start();
   const [{ endpoint }, cwd] = [cluster.node("n1"), cluster.directory];
-  const front = `127.0.0.1:${freePorts(1)}`;
+  const front = `127.0.0.1:${freePort()}`;
   Deno.writeTextFileSync(
     `${cwd}/haproxy.cfg`,
     `global\n maxconn 100\nlisten keva\n mode http\n timeout connect 60s\n timeout client 60s\n` +

@@ -113,7 +113,7 @@ clusterTest("SIGTERM aborts the upload of a command, and that of a node", {
       process.signal("SIGTERM");
       const { code } = await process.end();
       // On a busy machine, the seconds for the abort may not be enough.
-      if (/not (answer|stop) in time/.test(process.text) && attempts++ < 5) {
+      if (/not (answer|stop) in time/.test(process.text) && attempts++ < 1) {
         objects.uploads.clear();
         return await stopped(line);
       }

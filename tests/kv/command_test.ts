@@ -1,7 +1,7 @@
 /** The encoding of commands and outcomes, with its limits and invalid input. */
 
 import assert from "node:assert/strict";
-import { fromUtf8, limits, type Result, utf8 } from "../../src/base/mod.ts";
+import { fromUtf8, limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
   decodeCommand,
@@ -17,6 +17,7 @@ import { golden, hexDump } from "../support/golden.ts";
 import { fc } from "../support/property.ts";
 import { command, outcome } from "./arbitraries.ts";
 import { encodeOutcome } from "./outcome_bytes.ts";
+import { valueOf } from "../support/value_of.ts";
 
 const EXAMPLE: Command = {
   checks: [
@@ -70,11 +71,6 @@ const TRANSACTION: Command = {
   ],
   elseSteps: [{ kind: "deleteRange", range: { start: utf8(""), end: null } }],
 };
-
-function valueOf<T>(result: Result<T, string>): T {
-  assert.ok(result.ok, result.ok ? "" : result.error);
-  return result.value;
-}
 
 function encodePut(
   put: { key?: Uint8Array; value?: Uint8Array; contentType?: string },

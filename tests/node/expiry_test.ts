@@ -1,9 +1,10 @@
 /** Items with a lifetime on whole nodes: they expire on time, also after failures. */
 
 import assert from "node:assert/strict";
-import { limits, type Result, utf8 } from "../../src/base/mod.ts";
+import { limits, utf8 } from "../../src/base/mod.ts";
 import type { Lifetime } from "../../src/kv/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
 
 /** The duration of a tick and of the command that removes items. */
 const LATE_MS_MAX = 250;
@@ -17,11 +18,6 @@ async function put(cluster: SimCluster, key: string, lifetime: Lifetime): Promis
     cluster.clock.now() + 5_000,
   );
   valueOf(await cluster.wait(outcome));
-}
-
-function valueOf<T>(result: Result<T, unknown>): T {
-  assert.ok(result.ok);
-  return result.value;
 }
 
 function present(cluster: SimCluster, key: string): boolean[] {

@@ -70,11 +70,7 @@ for (const isIdle of [true, false]) {
     }
     const { memberOperations } = cluster.node(leader);
     const removed = await cluster.wait(
-      memberOperations.remove(second, {
-        deadlineAt: cluster.clock.now() + 5_000,
-        asOf: Infinity,
-        author: null,
-      }),
+      memberOperations.remove(second, cluster.terms(5_000)),
     );
     assert.match(removed.ok ? "" : removed.error.reason, /has a disk that does not answer/);
 

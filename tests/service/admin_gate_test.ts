@@ -12,9 +12,15 @@ import {
   type ServiceError,
   Tokens,
 } from "../../src/service/mod.ts";
+import { type Access, openAccess } from "../../src/service/access.ts";
+import { AdminGate } from "../../src/service/admin_gate.ts";
+import { refusal } from "../../src/service/errors.ts";
+import { FakeReplica } from "../support/fake_replica.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
 
 type Answer<T = unknown> = Promise<Result<T, ServiceError>>;
 type Command = (options: { readonly asOf?: string | undefined }) => Answer;
@@ -44,11 +50,6 @@ async function setUp() {
   };
   const names = () => replica.memberList().members.map(({ id }) => id).join();
   return { cluster, log, replica, admin, members, run, codeOf, delayed, names };
-}
-
-function valueOf<T>(result: Result<T, unknown>): T {
-  assert.ok(result.ok, JSON.stringify(result));
-  return result.value;
 }
 
 const N4 = { name: "n4" };
@@ -196,4 +197,19 @@ Deno.test("every action is logged with its caller, also one that fails", async (
       .map((action) => `ann ${action}`),
   );
   assert.deepEqual(logged("administration failed"), ["ann member replace"]);
+});
+
+Deno.test("a denied action is logged, unless its caller is a stranger", () => {
+  const log = new MemoryLog();
+  const clock = new VirtualClock();
+  const access: Access = {
+    ...openAccess,
+    refuse: ({ name }) => refusal(name === null ? "unauthenticated" : "forbidden", "No."),
+  };
+  const gate = new AdminGate({ replica: new FakeReplica(), clock, log, access, deadline: () => 0 });
+  for (const caller of [nobody, { name: "eve", roles: [] }]) {
+    assert.notEqual(gate.admit(caller, { action: "backup" }), null);
+  }
+  assert.deepEqual(log.of("administration denied").map(({ fields }) => fields["by"]), ["eve"]);
+  assert.deepEqual(log.of("administration"), []);
 });

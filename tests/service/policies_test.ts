@@ -20,6 +20,7 @@ import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { valueOf } from "../support/value_of.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
 const LATER = 5_000;
@@ -62,11 +63,6 @@ async function setUp({ required = true, file }: Options = {}) {
 
 function read(text: string): Result<readonly SourcedRule[], string> {
   return parsePolicy("policy.csv", text);
-}
-
-function valueOf<T, E>(result: Result<T, E>): T {
-  assert.ok(result.ok, result.ok ? "" : JSON.stringify(result.error));
-  return result.value;
 }
 
 function codeOf(result: Result<unknown, ServiceError>): string {

@@ -1,7 +1,7 @@
 /** Creating, storing and revoking tokens, and authentication with them. */
 
 import assert from "node:assert/strict";
-import { hex, type Result, utf8 } from "../../src/base/mod.ts";
+import { hex, utf8 } from "../../src/base/mod.ts";
 import type { ClusterStatus } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
@@ -9,13 +9,13 @@ import {
   type Caller,
   makeOperatorToken,
   nobody,
-  type ServiceError,
   Tokens,
 } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
+import { valueOf } from "../support/value_of.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
 const LATER = 5_000;
@@ -31,11 +31,6 @@ function setUp({ required = true } = {}) {
   const tokens = new Tokens({ replica, clock, hash, random, log });
   const access = new Authentication({ replica, hash, required, operator });
   return { replica, clock, log, tokens, access, operator: operator.text.reveal() };
-}
-
-function valueOf<T>(result: Result<T, ServiceError>): T {
-  assert.ok(result.ok, result.ok ? "" : result.error.detail);
-  return result.value;
 }
 
 function bearer(text: string) {

@@ -265,7 +265,7 @@ serverTest(
     const pause = () => sleep(harness.clock, 50);
     harness.replica.backup = () => ok({ ...backup.value, frames: endless(), pause });
     const client = await harness.connect();
-    assert.match(await client.exchange(request("GET /v1/backup")), /200 OK/);
+    assert.match(await client.exchange(request("GET /v1/backup")), /200 OK[^]*Keva-Origin: \w/);
     await Promise.all([harness.server.drain(5000), harness.clock.advance(1000)]);
     assert.ok(client.ended);
     assert.doesNotMatch(client.take(), /0\r\n\r\n$/);

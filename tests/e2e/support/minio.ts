@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { AwsClient } from "aws4fetch";
 import { program } from "../../support/needs.ts";
 import { until } from "../../support/wait.ts";
-import { freePorts } from "../../support/ports.ts";
+import { freePort } from "../../support/ports.ts";
 import { RunningProcess } from "./process.ts";
 
 export const MINIO = program("minio (conda-forge: minio-server)", "minio", "--version");
@@ -15,7 +15,7 @@ export const MINIO_DOMAIN = "minio.test";
 export const MINIO_KEYS = { accessKeyId: "keva-test", secretAccessKey: "a/secret+of-the-test" };
 
 export class Minio {
-  readonly port = freePorts(1)[0] as number;
+  readonly port = freePort();
   readonly endpoint = `http://127.0.0.1:${this.port}`;
   readonly variables = {
     AWS_ENDPOINT_URL: this.endpoint,

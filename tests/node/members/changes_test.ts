@@ -7,6 +7,7 @@ import type { MemberAnswer, MemberOperations, MemberTerms } from "../../../src/n
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { Member } from "../../../src/raft/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
 
 class Operator {
   /** The node that is asked. */
@@ -68,11 +69,6 @@ class Operator {
     assert.equal(await this.cluster.get(id, "none", 30_000), undefined);
     valueOf(await this.cluster.put(id, "key", id));
   }
-}
-
-function valueOf<T>(result: Result<T, { reason: string }>): T {
-  assert.ok(result.ok, result.ok ? "" : result.error.reason);
-  return result.value;
 }
 
 function reasonOf(result: Result<unknown, { reason: string }>): string {

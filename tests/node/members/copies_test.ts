@@ -102,3 +102,11 @@ Deno.test("a node remembers its damage on a full disk, and a recovery does not r
   const recovery = openRecovery({ ports, paths: [`/${follower}`, `/${lagging}`] });
   assert.deepEqual(recovery.ok && recovery.value.missing.toSorted(), [leader, follower].sort());
 });
+
+Deno.test("a leader that meets another one of its term stays down", async () => {
+  const { cluster, leader: to, follower: from } = await started();
+  const { inbox, consensus: { term } } = cluster.node(to);
+  const message = { kind: "heartbeat", from, to, term, commit: 0, round: 0 } as const;
+  inbox.onMessage(from, { kind: "raft", message });
+  await assertHaltsForGood(cluster, to, /both .* lead in term/);
+});

@@ -66,8 +66,7 @@ Deno.test("seeds: one that fails again and again does not flood the log", async 
 Deno.test("seeds: a node that cannot join names those that have failed", async () => {
   const cluster = await SimCluster.started({ nodes: 1 });
   const { memberOperations } = cluster.node("n1");
-  const terms = { deadlineAt: cluster.clock.now() + 5_000, asOf: Infinity, author: null };
-  const invited = await cluster.wait(memberOperations.invite("n2", terms));
+  const invited = await cluster.wait(memberOperations.invite("n2", cluster.terms(5_000)));
   assert.ok(invited.ok);
   cluster.crash("n1");
   cluster.seeds = [TYPO, { host: "elsewhere" }];

@@ -1,0 +1,8 @@
+import assert from "node:assert/strict";
+import type { Result } from "../../src/base/mod.ts";
+
+/** The value of a result that must be one. */
+export function valueOf<T>(result: Result<T, unknown>): T {
+  assert.ok(result.ok, result.ok ? "" : JSON.stringify(result.error));
+  return result.value;
+}
