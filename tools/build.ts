@@ -3,13 +3,12 @@
  * runtime for `deno compile`, and otherwise a launcher. Equal inputs give equal results.
  */
 
-import { createHash } from "node:crypto";
 import manifest from "../package.json" with { type: "json" };
-import { bundle, MAIN_MODULE } from "./bundle.ts";
+import { bundle, BUNDLE_INPUTS, MAIN_MODULE } from "./bundle.ts";
 import { taskFlags } from "./command_line.ts";
 import { libraryOf, writeLauncher } from "./launcher.ts";
 import { FLAGS, PERMISSIONS } from "./npm/deno_options.js";
-import { filesUnder, ROOT } from "./paths.ts";
+import { fingerprint, ROOT } from "./paths.ts";
 import { describe, fileOf, findRuntime, noRuntimeError, waysToBinary } from "./runtime.ts";
 
 const USAGE = `deno task build [--official-only | --third-party-runtime] [--target TRIPLE]
@@ -30,24 +29,15 @@ export const TARGETS = [
   "x86_64-pc-windows-msvc",
 ];
 
-/** The inputs of the binary. Packages are represented by package-lock.json. */
 const INPUTS = [
-  "main.ts",
-  "src",
-  "deno.json",
-  "package.json",
-  "package-lock.json",
+  ...BUNDLE_INPUTS,
   "tools/build.ts",
-  "tools/bundle.ts",
   "tools/launcher.ts",
   "tools/npm/deno_options.js",
-  "tools/paths.ts",
   "tools/runtime.ts",
-  "tools/source_lines.ts",
 ];
 
-/** A cache of compiled code would be written at run time, and saves little time. */
-const DENO_FLAGS = [...FLAGS, "--no-code-cache", ...PERMISSIONS];
+const DENO_FLAGS = [...FLAGS, ...PERMISSIONS];
 
 /** Long enough for a slow download of the runtime. Compiling itself takes a second. */
 const COMPILE_TIMEOUT_MS = 10 * 60_000;
@@ -74,7 +64,7 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   if (runtime.kind === "none" && (options.singleBinary || suffix !== "" || isForWindows)) {
     throw noRuntimeError(runtime, { target, task: "build" });
   }
-  const wanted = await fingerprint([target, runtime.kind, Deno.env.get("DENORT_BIN") ?? ""]);
+  const wanted = fingerprint(INPUTS, [target, runtime.kind, Deno.env.get("DENORT_BIN") ?? ""]);
   if (await isCurrent(output, wanted)) return output;
 
   const startMs = performance.now();
@@ -130,7 +120,8 @@ async function compile(output: string, { files, target, denort }: Parts): Promis
     }
     const maps = files.keys().filter((name) => name.endsWith(".map"));
     const { success } = await new Deno.Command(Deno.execPath(), {
-      args: ["compile", ...DENO_FLAGS]
+      // A binary has no folder of its own, so it would cache compiled code in the shared /tmp.
+      args: ["compile", "--no-code-cache", ...DENO_FLAGS]
         .concat(...maps.map((name) => ["--include", name]))
         .concat("--target", target, "--output", output, MAIN_MODULE),
       cwd: directory,
@@ -197,16 +188,6 @@ function requirePinnedDeno(): void {
 }
 
 // --- Whether a build is needed ------------------------------------------------------------------
-
-/** A digest of `settings` and of the paths and contents of all inputs. */
-async function fingerprint(settings: string[]): Promise<string> {
-  const hash = createHash("sha256").update(JSON.stringify(settings));
-  for (const path of filesUnder(...INPUTS)) {
-    const content = await Deno.readFile(`${ROOT}/${path}`);
-    hash.update(`${path}\n${content.length}\n`).update(content);
-  }
-  return hash.digest("hex");
-}
 
 async function isCurrent(output: string, wanted: string): Promise<boolean> {
   try {

@@ -9,6 +9,7 @@
 
 import { builtinModules, isBuiltin } from "node:module";
 import { build, type Plugin, stop, transform } from "esbuild";
+import { licensesOf } from "./licenses.ts";
 import { linesOnly } from "./source_lines.ts";
 
 /** Adds the prefix `node:`, which some packages omit. */
@@ -35,6 +36,9 @@ const requiredNodeModules: Plugin = {
 const EMPTY_MAP = "data:application/json;base64," +
   btoa(JSON.stringify({ version: 3, sources: [""], mappings: "AAAA" }));
 
+/** The files of packages by path, for further bundles of this process. */
+const minified = new Map<string, string>();
+
 /**
  * Shortens the names inside of packages, and leaves packages out of the source maps, where they would
  * be the largest part. The program reads all embedded files at each start.
@@ -43,14 +47,30 @@ const smallPackages: Plugin = {
   name: "small packages",
   setup: ({ onLoad }) =>
     onLoad({ filter: /[\\/]node_modules[\\/].*\.[cm]?js$/ }, async ({ path }) => {
-      const original = await Deno.readTextFile(path);
-      const { code } = await transform(original, { minify: true, target: "esnext" });
-      return { contents: `${code}\n//# sourceMappingURL=${EMPTY_MAP}`, loader: "js" };
+      if (!minified.has(path)) {
+        const original = await Deno.readTextFile(path);
+        minified.set(path, (await transform(original, { minify: true, target: "esnext" })).code);
+      }
+      return { contents: `${minified.get(path)}\n//# sourceMappingURL=${EMPTY_MAP}`, loader: "js" };
     }),
 };
 
+/** What a bundle depends on. Packages are represented by package-lock.json. */
+export const BUNDLE_INPUTS = [
+  "main.ts",
+  "src",
+  "deno.json",
+  "package.json",
+  "package-lock.json",
+  "tools/bundle.ts",
+  "tools/licenses.ts",
+  "tools/paths.ts",
+  "tools/source_lines.ts",
+];
+
 /** The name of the module that imports the others. */
 export const MAIN_MODULE = "main.js";
+export const LICENSES = "THIRD-PARTY-LICENSES.txt";
 
 export type BundleOptions = {
   /**
@@ -60,7 +80,7 @@ export type BundleOptions = {
   readonly shortNames?: boolean;
 };
 
-/** The modules and their source maps by name. They do not depend on the location of `root`. */
+/** Modules, source maps and licences by name. They do not depend on the location of `root`. */
 export async function bundle(
   root: string,
   entry: string,
@@ -72,6 +92,7 @@ export async function bundle(
       entryPoints: [{ in: entry, out: MAIN_MODULE.replace(".js", "") }],
       outdir: ".", // Not written: it makes the paths in the source map relative to `root`.
       write: false,
+      metafile: true,
       bundle: true,
       splitting: true,
       format: "esm",
@@ -90,12 +111,13 @@ export async function bundle(
       plugins: [requiredNodeModules, smallPackages],
       logLevel: "warning",
     });
+    const licenses = licensesOf(root, Object.keys(result.metafile.inputs));
     return new Map(
       result.outputFiles.map(({ path, text, contents }) => [
         path.slice(path.lastIndexOf("/") + 1),
         path.endsWith(".map") ? thinMap(text) : contents,
       ]),
-    );
+    ).set(LICENSES, new TextEncoder().encode(licenses));
   } finally {
     await stop();
   }

@@ -1,5 +1,6 @@
 /** The root of this project, and paths relative to it. */
 
+import { createHash } from "node:crypto";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 /** The root of the project, without a slash at the end. */
@@ -37,4 +38,14 @@ function statusOf(path: string): Deno.FileInfo | undefined {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
+}
+
+/** A digest of `settings`, and of the paths and contents of all files under `inputs`. */
+export function fingerprint(inputs: readonly string[], settings: readonly string[] = []): string {
+  const hash = createHash("sha256").update(JSON.stringify(settings));
+  for (const path of filesUnder(...inputs)) {
+    const content = Deno.readFileSync(`${ROOT}/${path}`);
+    hash.update(`${path}\n${content.length}\n`).update(content);
+  }
+  return hash.digest("hex");
 }

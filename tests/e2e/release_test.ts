@@ -44,7 +44,8 @@ testWith("archives and packages are reproducible, and name their runtime", [
   try {
     const binary = `${directory}/binary`;
     await Deno.writeTextFile(binary, "#!/bin/sh\necho runs; exit\n\0GLIBC_2.27\0GLIBC_2.4\0");
-    const platform = { binary, runtime: { kind: "third-party" } } as const;
+    const licenses = new Uint8Array();
+    const platform = { binary, licenses, runtime: { kind: "third-party" } } as const;
     for (const folder of [`${directory}/a`, `${directory}/b`]) {
       await Deno.mkdir(folder);
       await writeArchive({ ...platform, target: "x86_64-pc-windows-msvc" }, folder);
@@ -88,6 +89,8 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
     await asRoot("dpkg --install project/dist/release/*.deb");
     await asRoot("keva check-config -c /etc/keva/keva.toml.example");
     assert.equal(await asRoot("stat -c '%U:%G %a' /var/lib/keva"), "keva:keva 700\n");
+    const licenses = await asRoot("cat /usr/share/doc/keva/THIRD-PARTY-LICENSES.txt");
+    assert.match(licenses, /^===== commander [^]*?^Copyright [^]*^===== deno /m);
     await asRoot("install -m 0644 keva.toml /etc/keva");
 
     const unit = await asRoot("cat /usr/lib/systemd/system/keva.service");

@@ -4,10 +4,11 @@
  */
 
 import { build, stop } from "esbuild";
-import { bundle } from "../bundle.ts";
-import { ROOT } from "../paths.ts";
+import { bundle, BUNDLE_INPUTS } from "../bundle.ts";
+import { fingerprint, ROOT } from "../paths.ts";
 
 const OUTPUT = `${ROOT}/dist/npm`;
+const STAMP = `${ROOT}/dist/.npm.stamp`;
 
 /** Writes the command line and the library with the node, both for Deno. */
 async function writePrograms(): Promise<void> {
@@ -45,10 +46,19 @@ async function writeTypes(): Promise<void> {
   if (code !== 0) throw new Error(`Cannot write types: ${new TextDecoder().decode(stdout)}`);
 }
 
-// `npm ci` in a clone also runs this script, but only packing needs the files.
-if (Deno.env.get("npm_command") !== "ci") {
+/** Covers the output too, to notice files that were changed or deleted. */
+function stamp(): string {
+  return fingerprint([...BUNDLE_INPUTS, "tools/npm", "dist/npm"]);
+}
+
+// `npm ci` in a clone also runs this script, but only packing needs the files. An installation from
+// git runs it twice.
+const isNeeded = Deno.env.get("npm_command") !== "ci" &&
+  await Deno.readTextFile(STAMP).catch(() => "") !== stamp();
+if (isNeeded) {
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await writePrograms();
   await writeLibrary();
   await writeTypes();
+  await Deno.writeTextFile(STAMP, stamp());
 }

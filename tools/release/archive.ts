@@ -1,6 +1,7 @@
 /** The archive for a platform: one folder with the binary, the manual and an example configuration. */
 
 import manifest from "../../package.json" with { type: "json" };
+import { LICENSES } from "../bundle.ts";
 import { run } from "./programs.ts";
 import {
   exampleConfiguration,
@@ -18,6 +19,7 @@ export async function writeArchive(platform: Platform, output: string): Promise<
   const files = [
     { path: isForWindows ? "keva.exe" : "keva", content: binary, isProgram: true },
     { path: "BUILD.txt", content: originOf(platform) },
+    { path: LICENSES, content: platform.licenses },
     { path: "keva.toml.example", content: exampleConfiguration() },
     ...projectFiles("README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs"),
   ].map((file) => ({ ...file, path: `${name}/${file.path}` }));

@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
+import { LICENSES } from "../bundle.ts";
 import { ROOT } from "../paths.ts";
 import { run } from "./programs.ts";
 import {
@@ -68,6 +69,7 @@ function installedFiles(platform: Platform, binary: Uint8Array): File[] {
     { path: EXAMPLE, content: exampleConfiguration() },
     { path: `${DOCUMENTS}/BUILD.txt`, content: originOf(platform) },
     { path: `${DOCUMENTS}/copyright`, content: Deno.readFileSync(`${ROOT}/LICENSE`) },
+    { path: `${DOCUMENTS}/${LICENSES}`, content: platform.licenses },
     ...projectFiles("CHANGELOG.md", "SECURITY.md", "docs").map(({ path, content }) => ({
       path: `${DOCUMENTS}/${path.replace(/^docs\//, "")}`,
       content,

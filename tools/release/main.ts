@@ -2,6 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { buildBinary, checkTarget, TARGETS } from "../build.ts";
+import { bundle, LICENSES } from "../bundle.ts";
 import { taskFlags } from "../command_line.ts";
 import { filesUnder, ROOT } from "../paths.ts";
 import { findRuntime, noRuntimeError } from "../runtime.ts";
@@ -41,10 +42,12 @@ async function release(request: Request): Promise<void> {
 async function buildPlatforms({ target: only, thirdParty }: Request): Promise<Platform[]> {
   const platforms: Platform[] = [];
   const targets = only === undefined ? await possibleTargets(thirdParty) : [only];
+  const licenses = (await bundle(ROOT, "main.ts")).get(LICENSES) as Uint8Array;
   for (const target of targets) {
     const runtime = await findRuntime({ target, thirdParty });
     if (runtime.kind === "none") throw noRuntimeError(runtime, { target, task: "release" });
-    platforms.push({ target, runtime, binary: await buildBinary({ target, thirdParty }) });
+    const binary = await buildBinary({ target, thirdParty });
+    platforms.push({ target, runtime, binary, licenses });
   }
   return platforms;
 }

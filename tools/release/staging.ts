@@ -11,6 +11,8 @@ export type Platform = {
   /** The path of the single binary. */
   readonly binary: string;
   readonly runtime: Runtime;
+  /** Of the packages in the binary. */
+  readonly licenses: Uint8Array;
 };
 
 export type File = {
