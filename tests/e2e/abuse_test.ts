@@ -15,7 +15,6 @@ import { knock, NOISE, SMUGGLING, talk } from "./support/noise.ts";
 import { areMet, LINUX } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
 
-/** Other systems have only one loopback address and no /proc. */
 const OPEN_FILES = 2_048;
 /** More connections than the nodes may open files, so that they have to lower the limit. */
 const SETTINGS = `${KEYED}[limits]\nconnections_max = 4096\nrequest_timeout_ms = 60000\n`;

@@ -106,7 +106,7 @@ class Writer {
   async run(): Promise<void> {
     while (!this.#ended) {
       await this.write((this.count * 7) % KEYS);
-      await pause(10);
+      await pause(25);
     }
   }
 

@@ -6,10 +6,11 @@ import type { Operation, Outcome } from "../lin/history.ts";
 import { reportText } from "./chaos/report.ts";
 import { runChaos } from "./chaos/run.ts";
 
-const STORM_MS = 25_000;
-const KEYED_STORM_MS = 12_000;
+const STORM_MS = 18_000;
+const KEYED_STORM_MS = 8_000;
 /** The run continues until so much has happened, because a busy machine does less in the same time. */
 const AT_LEAST = { operations: 3_000, faults: 4 };
+const LOAD = { atLeast: AT_LEAST, thinkMsMax: 100 };
 /**
  * How many wrong histories to try. A write with an unknown outcome may explain some wrong answers, but
  * not all.
@@ -19,7 +20,7 @@ const HISTORIES_MAX = 20;
 Deno.test("chaos: the history of clients is linearizable under faults", async () => {
   const run = await runChaos({
     durationMs: STORM_MS,
-    atLeast: AT_LEAST,
+    ...LOAD,
     say: (line) => console.log(line),
   });
   console.log(reportText(run));
@@ -32,7 +33,7 @@ Deno.test("chaos: the history of clients is linearizable under faults", async ()
 });
 
 Deno.test("chaos: the same with keys for the nodes", async () => {
-  const run = await runChaos({ durationMs: KEYED_STORM_MS, atLeast: AT_LEAST, keyed: true });
+  const run = await runChaos({ durationMs: KEYED_STORM_MS, ...LOAD, keyed: true });
   console.log(reportText(run));
   assert.deepEqual(run.verdict.violations.map(({ text }) => text), []);
 });

@@ -17,7 +17,7 @@ const RUN = ["run", "-A", "--no-check", "--unstable-kv"];
 const CLIENT = `${ROOT}/tests/e2e/deno_kv/client.ts`;
 const env = { DENO_KV_ACCESS_TOKEN: "none", NO_COLOR: "1" };
 const KILLS = Number(Deno.env.get("E2E_LEADER_KILLS") ?? 4);
-const KILL_INTERVAL_MS = 5_000;
+const KILL_INTERVAL_MS = 2_500;
 
 function script(url: string, code: string): string[] {
   return ["eval", "--unstable-kv", `const kv = await Deno.openKv("${url}"); ${code}`];

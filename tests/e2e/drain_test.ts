@@ -13,7 +13,7 @@ clusterTest(
   async ({ cluster, random }) => {
     await cluster.start();
     const ledger = new Ledger();
-    const load = new Load({ nodes: cluster.nodes, ledger, random, perSecond: 100 });
+    const load = new Load({ nodes: cluster.nodes, ledger, random });
     for (const node of [await cluster.leader(), ...cluster.nodes]) {
       await cluster.settledOnLeader();
       const others = cluster.nodes.filter((other) => other !== node).map(({ name }) => name);

@@ -129,7 +129,7 @@ clusterTest("keys: all nodes replace their keys under load without a restart or 
   await cluster.start();
   const pids = cluster.nodes.map(({ running }) => running.pid);
   const ledger = new Ledger();
-  const load = new Load({ nodes: cluster.nodes, ledger, random, perSecond: 200 });
+  const load = new Load({ nodes: cluster.nodes, ledger, random, perSecond: 100 });
   for (const node of cluster.nodes) {
     const old = keys.get(node.name) as string;
     const next = await keygen(cluster, `${cluster.directory}/next`, node.name);

@@ -80,7 +80,7 @@ clusterTest(
   async ({ cluster, random }) => {
     await cluster.start();
     const ledger = new Ledger();
-    const load = new Load({ nodes: cluster.nodes, ledger, random, perSecond: 100 });
+    const load = new Load({ nodes: cluster.nodes, ledger, random });
     const startedAt = performance.now();
     const stalls: number[] = [];
     for (let round = 0; round < 2; round++) {

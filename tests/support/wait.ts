@@ -1,7 +1,7 @@
 /** Waits for a state, not for a time, so that tests pass on a slow machine. */
 
 /** The pauses grow with the wait, because each look may cost three nodes a request. */
-const POLL_MS = { min: 20, max: 100, shareOfWait: 0.1 };
+const POLL_MS = { min: 35, max: 100, shareOfWait: 0.1 };
 
 /**
  * How long tests wait for a state. It is generous, because everything may take fifty times as long

@@ -15,6 +15,8 @@ export type ClientsOptions = {
   readonly nodes: readonly Node[];
   readonly random: SeededRandom;
   readonly perNode: number;
+  /** The longest pause between two operations of a client. */
+  readonly thinkMsMax: number;
 };
 
 const TIMEOUT_SECONDS = 1.5;
@@ -94,7 +96,8 @@ export class Clients {
     while (this.#active) {
       const key = this.#key(random);
       const outcome = await this.#operate({ http, client, key, call: this.#call(key, random) });
-      if (outcome.kind === "none") await pause(1 + random.below(REFUSED_MS_MAX));
+      const pauseMsMax = this.#options.thinkMsMax + (outcome.kind === "none" ? REFUSED_MS_MAX : 0);
+      if (pauseMsMax > 0) await pause(1 + random.below(pauseMsMax));
     }
     http.close();
   }

@@ -22,6 +22,8 @@ export type ChaosOptions = {
   readonly durationMs: number;
   /** Continues after `durationMs` until so many operations and faults have happened. */
   readonly atLeast?: { readonly operations: number; readonly faults: number };
+  /** The longest pause between two operations of a client. Absent: they use all processors. */
+  readonly thinkMsMax?: number;
   /** Nodes know each other by keys, and links are encrypted. */
   readonly keyed?: boolean;
   readonly seed?: number;
@@ -101,7 +103,8 @@ async function storm(
   });
   const visitor = new Visitor(cluster, random.fork());
   const nodes = [...cluster.nodes, visitor.node];
-  const clients = new Clients({ nodes, random, perNode: CLIENTS_PER_NODE });
+  const { thinkMsMax = 0 } = options;
+  const clients = new Clients({ nodes, random, perNode: CLIENTS_PER_NODE, thinkMsMax });
   const startedAt = performance.now();
   const { operations, faults } = options.atLeast ?? { operations: 0, faults: 0 };
   const isOver = (): boolean =>

@@ -8,7 +8,7 @@ import { HttpClient } from "./http.ts";
 import { bytesOf, get, put, textOf } from "./kv.ts";
 import { pause } from "../../support/wait.ts";
 
-const INTERVAL_MS = 100;
+const INTERVAL_MS = 200;
 
 export type Latencies = { readonly count: number; readonly p50Ms: number; readonly p99Ms: number };
 

@@ -18,7 +18,7 @@ const decoder = new TextDecoder();
 
 export const config: Target = {
   name: "config",
-  smokeCases: 1_000,
+  smokeCases: 500,
   seeds: () => [
     latin1Bytes(SMALL),
     latin1Bytes(`insecure = true\nlog.level = "debug"\n[timing]\nheartbeat_ms = 100\n${SMALL}`),

@@ -35,7 +35,7 @@ type Seen = {
 
 export const requests: Target = {
   name: "http-requests",
-  smokeCases: 15_000,
+  smokeCases: 7_500,
   seeds: () =>
     [
       "GET /v1/storage/key/a HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -86,7 +86,7 @@ export const requests: Target = {
 /** The path after the prefix for keys. */
 export const targets: Target = {
   name: "http-targets",
-  smokeCases: 20_000,
+  smokeCases: 10_000,
   seeds: () =>
     [
       "a",

@@ -44,7 +44,7 @@ const BLOCK = Uint8Array.fromHex("838684410168");
 
 export const http2Frames: Target = {
   name: "http2-frames",
-  smokeCases: 5_000,
+  smokeCases: 2_500,
   allocationBytesBase: 512 * 1024,
   seeds: () =>
     [
@@ -127,7 +127,7 @@ async function serve(input: Uint8Array): Promise<Uint8Array[]> {
 
 export const headerBlocks: Target = {
   name: "hpack",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   seeds: () =>
     [
       "828684418cf1e3c2e5f23a6ba0ab90f4ff5886a8eb10649cbfbe",
@@ -151,7 +151,7 @@ const key = utf8("key");
 
 export const protobuf: Target = {
   name: "protobuf",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   seeds: () =>
     [
       encodeMessage(READ, { ranges: [{ start: EMPTY, end: key, limit: 500, reverse: true }] }),

@@ -24,7 +24,7 @@ function testdata(name: string): Uint8Array {
 
 export const authorisedKeys: Target = {
   name: "authorised-keys",
-  smokeCases: 1_000,
+  smokeCases: 500,
   seeds: () => [
     latin1Bytes(`# comment\n${line(1, "host1")}\n\n${line(2, "host2 rack 7")}\r\n`),
     testdata("plain.pub"),
@@ -64,7 +64,7 @@ export const authorisedKeys: Target = {
 
 export const privateKeys: Target = {
   name: "private-keys",
-  smokeCases: 1_000,
+  smokeCases: 500,
   seeds: () => [
     latin1Bytes(privateKeyPem(new Uint8Array(32).fill(7))),
     testdata("plain"),

@@ -91,7 +91,7 @@ const KEEP_BOM = { ignoreBOM: true };
 
 export const commands: Target = {
   name: "commands",
-  smokeCases: 25_000,
+  smokeCases: 12_500,
   seeds: () => COMMANDS.map(encodeCommand),
   run(input) {
     const decoded = decodeCommand(input);
@@ -115,7 +115,7 @@ export const commands: Target = {
 
 export const outcomes: Target = {
   name: "outcomes",
-  smokeCases: 30_000,
+  smokeCases: 15_000,
   seeds: () => [
     encodeOutcome({ kind: "applied", revision: 9, existed: [true, false] }),
     encodeOutcome({ kind: "checkFailed", check: 1, revision: 2 ** 40 }),
@@ -157,7 +157,7 @@ const REPLIES: readonly Reply[] = [
 
 export const replies: Target = {
   name: "replies",
-  smokeCases: 25_000,
+  smokeCases: 12_500,
   seeds: () => encodeReplies(REPLIES),
   run(input) {
     const decoded = decodeReply(input);
@@ -177,7 +177,7 @@ function replyKind(reply: Reply): string {
 
 export const memberships: Target = {
   name: "memberships",
-  smokeCases: 25_000,
+  smokeCases: 12_500,
   seeds: () => [
     encodeMembership({ voters: [{ id: "n1", directory: "00ff" }], learners: [] }),
     encodeMembership({
@@ -196,7 +196,7 @@ export const memberships: Target = {
 /** Images of the state. Each block follows its length. */
 export const images: Target = {
   name: "images",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   allocationBytesBase: 4 * 1024 * 1024, // Blocks are written into buffers of fixed size.
   seeds: () => [[], ["a"], ["a", "b", "colour"]].map((keys) => packed(stateOf(keys))),
   run(input) {

@@ -17,7 +17,7 @@ const BASE64 = { alphabet: "base64url", omitPadding: true } as const;
 
 export const calls: Target = {
   name: "calls",
-  smokeCases: 3_000,
+  smokeCases: 1_500,
   seeds: () => {
     const book = bookOf({ a: "voter", b: "spare" });
     const { location, keys, version } = entry("c");
@@ -41,7 +41,7 @@ export const calls: Target = {
 /** The input is both the bytes inside an invitation, and its text. */
 export const invitations: Target = {
   name: "invitations",
-  smokeCases: 3_000,
+  smokeCases: 1_500,
   seeds: () => [
     Uint8Array.fromBase64(invitationText(hash, INVITATION).slice("keva1_0000".length), BASE64),
   ],

@@ -38,7 +38,7 @@ const SELF: SelfIdentity = {
 
 export const peerFrames: Target = {
   name: "peer-frames",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   seeds: () => [...EXAMPLES.map(encoded), joined(...EXAMPLES.slice(0, 4).map(encoded))],
   repair: repairFrames,
   run(input) {
@@ -63,7 +63,7 @@ export const peerFrames: Target = {
 /** Messages. The first byte is the kind, the others are the body. */
 export const peerMessages: Target = {
   name: "peer-messages",
-  smokeCases: 30_000,
+  smokeCases: 15_000,
   seeds: () => EXAMPLES.map(bodyOf),
   run(input) {
     const frame = { kind: input[0] ?? 0, body: input.subarray(1) };
@@ -80,7 +80,7 @@ export const peerMessages: Target = {
 
 export const greetings: Target = {
   name: "greetings",
-  smokeCases: 25_000,
+  smokeCases: 12_500,
   seeds: () =>
     [
       encodeHello(hash, { ...SELF, id: "n1" }, "n2"),

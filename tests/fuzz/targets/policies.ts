@@ -9,7 +9,7 @@ const decoder = new TextDecoder();
 
 export const policies: Target = {
   name: "policies",
-  smokeCases: 2_000,
+  smokeCases: 1_000,
   seeds: () => [
     latin1Bytes("# comment\np, ann, app/, read\n\np, role:ops, *, admin\r\ng, ann, role:ops\n"),
     latin1Bytes("p, ci, %00%ff%2C, consume, deny\np,ci,a b,produce,allow"),

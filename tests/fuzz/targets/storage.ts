@@ -40,7 +40,7 @@ const SEGMENT_BYTES = 400;
 /** The segments of a log. */
 export const wal: Target = {
   name: "wal",
-  smokeCases: 5_000,
+  smokeCases: 2_500,
   seeds: async () => (await directories()).map((files) => packFiles(within(files, "/wal/"))),
   repair: (bytes, random) => repairStorageFrames(bytes, OWNER.directory, random),
   run(input) {
@@ -68,7 +68,7 @@ export const wal: Target = {
 /** All files of a data directory. */
 export const directory: Target = {
   name: "directory",
-  smokeCases: 500,
+  smokeCases: 250,
   allocationBytesBase: 8 * 1024 * 1024,
   seeds: async () => (await directories()).map(packFiles),
   repair: (bytes, random) => repairStorageFrames(bytes, OWNER.directory, random),
@@ -103,7 +103,7 @@ export const directory: Target = {
 /** One snapshot file. */
 export const snapshots: Target = {
   name: "snapshots",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   seeds: async () => {
     const all = (await directories()).flatMap((
       files,

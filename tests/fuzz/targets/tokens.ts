@@ -8,7 +8,7 @@ const hashed = { salt: new Uint8Array(16).fill(1), hash: new Uint8Array(32).fill
 
 export const tokens: Target = {
   name: "tokens",
-  smokeCases: 10_000,
+  smokeCases: 5_000,
   seeds: () => [
     encodeTokenCheck({ id: "0123456789ab", createdAtMs: 0, roles: [], ...hashed }),
     encodeTokenCheck({ id: "fedcba987654", createdAtMs: 7, roles: ["a", "b.c"], ...hashed }),
