@@ -26,7 +26,12 @@ const unreachable: Fault = () => Promise.reject(new TypeError("client error (Con
 const silent: Fault = ({ signal }) =>
   new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
 
-type Outcome = { readonly error: string | undefined; readonly has: string; readonly atMs: number };
+type Outcome = {
+  readonly error: string | undefined;
+  readonly has: string;
+  /** The longest time after which a request to abort was given up. */
+  readonly abortMs: number;
+};
 
 /** The first request of the step `interruptAt` interrupts the store. */
 async function upload(
@@ -37,22 +42,24 @@ async function upload(
   const objects = new ObjectStore("shop");
   const clock = new VirtualClock();
   const store = bucket(objects, { where: "s3://shop", clock });
-  let startedAt = 0;
+  let abortMs = 0;
   objects.fault = (request) => {
+    const sentAt = clock.now();
+    if (step(request) === "abort") {
+      request.signal.onabort = () => abortMs = Math.max(abortMs, clock.now() - sentAt);
+    }
     const answer = faults[step(request)]?.(request, objects);
-    if (step(request) !== interruptAt) return answer;
-    startedAt = clock.now();
-    store.interrupt?.();
+    if (step(request) === interruptAt) store.interrupt?.();
     return answer;
   };
   const writing = store.write("f", content(sizeBytes));
   // Without `timed` the clock stands still, so an upload that waits for a timeout never ends.
   const isTimed = interruptAt === undefined || faults["abort"] === silent;
-  const { error, atMs } = isTimed
-    ? await timed(clock, writing)
-    : { error: await writing.then(() => undefined, ({ message }) => message), atMs: 0 };
+  const error = isTimed
+    ? (await timed(clock, writing)).error
+    : await writing.then(() => undefined, ({ message }) => message);
   const files = objects.buckets.get("shop")?.size;
-  return { error, has: `${files} files, ${objects.uploads.size} uploads`, atMs: atMs - startedAt };
+  return { error, has: `${files} files, ${objects.uploads.size} uploads`, abortMs };
 }
 
 const NOTHING = "0 files, 0 uploads";
@@ -122,11 +129,15 @@ Deno.test("an interrupted upload is aborted without waiting for its request", as
 });
 
 Deno.test("after an interruption, a store that hangs gets only seconds for the abort", async () => {
-  const { error, has, atMs } = await upload(LARGE, { "part 2": silent, abort: silent }, "part 2");
+  const { error, has, abortMs } = await upload(
+    LARGE,
+    { "part 2": silent, abort: silent },
+    "part 2",
+  );
   assert.match(
     error ?? "",
     /interrupted; the unfinished upload of s3:\/\/shop\/f .* not answer in time/,
   );
   assert.equal(has, "0 files, 1 uploads");
-  assert.ok(atMs < 2 * CLEANUP_MS, `${atMs}`);
+  assert.ok(abortMs <= CLEANUP_MS, `${abortMs}`);
 });
