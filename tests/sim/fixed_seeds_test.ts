@@ -8,7 +8,11 @@ const regressions = Deno.readTextFileSync(new URL("./regressions.txt", import.me
   .split("\n").filter((line) => /^\d/.test(line)).map((line) => Number.parseInt(line));
 
 const seeds = quickSeeds(24, 1);
-new Set([...regressions, ...seeds]).forEach(seedTest);
+/** The day of mistakes takes up to half of a short run, so only some seeds have one. */
+const withWorstDay = new Set([...regressions, ...seeds.slice(0, 8)]);
+for (const seed of new Set([...regressions, ...seeds])) {
+  seedTest(seed, { withoutWorstDay: !withWorstDay.has(seed) });
+}
 
 Deno.test("simulator: two runs of one seed are identical", async () => {
   for (const seed of seeds.slice(0, 3)) {

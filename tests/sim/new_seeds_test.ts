@@ -6,4 +6,5 @@
 import { fingerprint } from "../../tools/paths.ts";
 import { quickSeeds, seedTest } from "./seed_tests.ts";
 
-quickSeeds(3, Number.parseInt(fingerprint(["src"]).slice(0, 7), 16)).forEach(seedTest);
+const first = Number.parseInt(fingerprint(["src"]).slice(0, 7), 16);
+for (const seed of quickSeeds(3, first)) seedTest(seed);

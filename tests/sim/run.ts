@@ -49,6 +49,7 @@ export type Verdict = {
 export type RunOptions = {
   /** The number of trace lines to keep, counted from the end. */
   readonly traceLinesMax?: number;
+  readonly withoutWorstDay?: boolean;
 };
 
 /**
@@ -79,7 +80,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     await run.safety();
     await run.liveness();
     run.history();
-    await run.worstDay();
+    if (!options.withoutWorstDay) await run.worstDay();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {

@@ -1,7 +1,7 @@
 /** Runs seeds of the simulator as tests. */
 
 import assert from "node:assert/strict";
-import { runSeed, type Verdict } from "./run.ts";
+import { type RunOptions, runSeed, type Verdict } from "./run.ts";
 import { drawSwarm } from "./swarm.ts";
 
 /** Seeds with short runs. */
@@ -17,14 +17,14 @@ export function quickSeeds(count: number, from: number): number[] {
 const verdicts = new Map<number, Verdict>();
 
 /** Runs the seed, unless a test of this process has done so. */
-export async function verdictOf(seed: number): Promise<Verdict> {
-  if (!verdicts.has(seed)) verdicts.set(seed, await runSeed(seed));
+export async function verdictOf(seed: number, options?: RunOptions): Promise<Verdict> {
+  if (!verdicts.has(seed)) verdicts.set(seed, await runSeed(seed, options));
   return verdicts.get(seed) as Verdict;
 }
 
-export function seedTest(seed: number): void {
+export function seedTest(seed: number, options?: RunOptions): void {
   Deno.test(`simulator: seed ${seed} holds every invariant`, async () => {
-    const { failure, trace } = await verdictOf(seed);
+    const { failure, trace } = await verdictOf(seed, options);
     assert.equal(failure, null, `${trace}\n\n${failure}\n  deno task sim --seed ${seed}`);
   });
 }
