@@ -7,6 +7,7 @@ import {
   utf8,
 } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
+import { BASH, testWith } from "../support/needs.ts";
 
 const bytes = fc.oneof(fc.uint8Array({ minLength: 1 }), fc.string({ unit: "binary" }).map(utf8));
 
@@ -52,7 +53,7 @@ Deno.test("printedKey() quotes what is not one plain word", () => {
   }
 });
 
-Deno.test("a printed key can be pasted into a command", async () => {
+testWith("a printed key can be pasted into a command", [BASH], async () => {
   const texts = [
     "two words",
     "it's",

@@ -9,6 +9,7 @@ import { Operator, Page } from "./support/page.ts";
 import { makeReadOnly, MOUNTS, withTmpfs } from "./support/tmpfs.ts";
 import { ObjectStore } from "../support/object_store.ts";
 import { until } from "../support/wait.ts";
+import { program } from "../support/needs.ts";
 
 const page = new Page("docs/backup.md");
 const KEYS = 400;
@@ -56,7 +57,9 @@ function linesAt(written: readonly Written[], revision: number): string {
   ).join("");
 }
 
-clusterTest("a backup under writes is restored to three new nodes, byte for byte", {}, async ({
+clusterTest("a backup under writes is restored to three new nodes, byte for byte", {
+  needs: [program("gzip", "gzip", "--version")],
+}, async ({
   cluster,
 }) => {
   await cluster.start();

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import manifest from "../../package.json" with { type: "json" };
 import { isSingleBinary } from "../../tools/build.ts";
 import { ROOT } from "../../tools/paths.ts";
-import { LINUX, need, ROOT_USER, testWith } from "../support/needs.ts";
+import { LINUX, need, program, ROOT_USER, testWith } from "../support/needs.ts";
 import { BINARY, clusterTest, SINGLE_BINARY } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { output, printed } from "./support/process.ts";
@@ -162,22 +162,26 @@ testWith(
 );
 
 // CI runs this file twice, because other tests in it need a single binary. So both kinds are compared.
-Deno.test("equal sources give equal programs", () =>
-  withProject(async (root) => {
-    // Through a link, the packages would have other paths in the source maps.
-    await Deno.remove(`${root}/node_modules`);
-    await printed("cp", { args: ["-RP", `${ROOT}/node_modules/`, `${root}/node_modules`] });
-    await Deno.mkdir(`${root}/dist`);
-    await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
-    await Deno.symlink(`${ROOT}/dist/.cache`, `${root}/dist/.cache`); // Saves a download.
-    const env = { KEVA_THIRD_PARTY_RUNTIME: Deno.env.get("KEVA_THIRD_PARTY_RUNTIME") ?? "" };
-    await printed(Deno.execPath(), { args: ["run", "-A", "tools/build.ts"], cwd: root, env });
-    for (const name of isSingleBinary() ? ["keva"] : ["keva", "keva.lib"]) {
-      const args = ["-rq", "-x", "cache", `${ROOT}/dist/${name}`, `${root}/dist/${name}`];
-      const { code, stdout, stderr } = await output("diff", { args });
-      assert.equal(code, 0, textOf(stdout) + stderr);
-    }
-  }));
+testWith(
+  "equal sources give equal programs",
+  [program("diff", "diff", "--version")],
+  () =>
+    withProject(async (root) => {
+      // Through a link, the packages would have other paths in the source maps.
+      await Deno.remove(`${root}/node_modules`);
+      await printed("cp", { args: ["-RP", `${ROOT}/node_modules/`, `${root}/node_modules`] });
+      await Deno.mkdir(`${root}/dist`);
+      await Deno.mkdir(`${ROOT}/dist/.cache`, { recursive: true });
+      await Deno.symlink(`${ROOT}/dist/.cache`, `${root}/dist/.cache`); // Saves a download.
+      const env = { KEVA_THIRD_PARTY_RUNTIME: Deno.env.get("KEVA_THIRD_PARTY_RUNTIME") ?? "" };
+      await printed(Deno.execPath(), { args: ["run", "-A", "tools/build.ts"], cwd: root, env });
+      for (const name of isSingleBinary() ? ["keva"] : ["keva", "keva.lib"]) {
+        const args = ["-rq", "-x", "cache", `${ROOT}/dist/${name}`, `${root}/dist/${name}`];
+        const { code, stdout, stderr } = await output("diff", { args });
+        assert.equal(code, 0, textOf(stdout) + stderr);
+      }
+    }),
+);
 
 clusterTest("the program runs as a user without a name, a home directory or variables", {
   needs: [ROOT_USER],

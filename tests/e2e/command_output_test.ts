@@ -1,7 +1,7 @@
 /** A command that cannot write its output fails and names the cause, unless the reader had enough. */
 
 import assert from "node:assert/strict";
-import { LINUX, testWith } from "../support/needs.ts";
+import { BASH, LINUX, testWith } from "../support/needs.ts";
 import { BINARY, clusterTest } from "./support/cluster.ts";
 import { output } from "./support/process.ts";
 
@@ -15,17 +15,21 @@ async function shell(script: string, cwd?: string): Promise<{ code: number; stde
 const FULL = "keva: standard output cannot be written: No space left on device (os error 28)\n";
 const UNREAD = "keva: nobody reads standard output any more\n";
 
-Deno.test("commands fail and name the cause when standard output is a full disk", async () => {
-  for (const command of ["--version", "get --help"]) {
-    assert.deepEqual(await shell(`keva ${command} > /dev/full`), { code: 1, stderr: FULL });
-  }
-});
+testWith(
+  "commands fail and name the cause when standard output is a full disk",
+  [BASH],
+  async () => {
+    for (const command of ["--version", "get --help"]) {
+      assert.deepEqual(await shell(`keva ${command} > /dev/full`), { code: 1, stderr: FULL });
+    }
+  },
+);
 
-Deno.test("commands work when standard error is a full disk", async () => {
+testWith("commands work when standard error is a full disk", [BASH], async () => {
   assert.deepEqual(await shell("keva nonsense 2> /dev/full"), { code: 2, stderr: "" });
 });
 
-testWith("commands say that files among devices cannot be used", [LINUX], async () => {
+testWith("commands say that files among devices cannot be used", [LINUX, BASH], async () => {
   const stderr = "keva: cannot write /dev/shm/node.key: files in /dev, /proc and /sys cannot be " +
     "used; choose another directory\n";
   assert.deepEqual(await shell("keva keygen --out /dev/shm"), { code: 1, stderr });
@@ -33,7 +37,7 @@ testWith("commands say that files among devices cannot be used", [LINUX], async 
 
 clusterTest(
   "only exports and backups fail if their output is not read",
-  { nodes: 1 },
+  { needs: [BASH], nodes: 1 },
   async (test) => {
     const { cluster } = test;
     await cluster.start();
@@ -62,13 +66,17 @@ clusterTest(
   },
 );
 
-clusterTest("keva watch ends if its output is not read", { nodes: 1 }, async (test) => {
-  const { cluster } = test;
-  await cluster.start();
-  await cluster.keva(["put", "first", "1"]);
-  let ended = false;
-  const watch = shell("keva watch --initial | head -n 1 > taken", cluster.directory)
-    .finally(() => ended = true);
-  for (let count = 0; !ended; count++) await cluster.keva(["put", "next", String(count)]);
-  assert.deepEqual(await watch, { code: 0, stderr: "" });
-});
+clusterTest(
+  "keva watch ends if its output is not read",
+  { needs: [BASH], nodes: 1 },
+  async (test) => {
+    const { cluster } = test;
+    await cluster.start();
+    await cluster.keva(["put", "first", "1"]);
+    let ended = false;
+    const watch = shell("keva watch --initial | head -n 1 > taken", cluster.directory)
+      .finally(() => ended = true);
+    for (let count = 0; !ended; count++) await cluster.keva(["put", "next", String(count)]);
+    assert.deepEqual(await watch, { code: 0, stderr: "" });
+  },
+);

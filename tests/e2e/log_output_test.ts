@@ -7,9 +7,10 @@ import assert from "node:assert/strict";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
-import { SCRIPT } from "../support/needs.ts";
+import { BASH, SCRIPT } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
+const IN_BASH = { needs: [BASH], nodes: 1 };
 const SERVE = '"$0" serve -c keva.toml -i n1 -w n1';
 
 /** Starts n1 with a bash script, in which `$0` is the binary. */
@@ -30,7 +31,7 @@ async function stops(process: RunningProcess): Promise<void> {
   assert.deepEqual(await process.end(), { code: 0, signal: null });
 }
 
-clusterTest("a node serves when both of its outputs are full disks", { nodes: 1 }, async (test) => {
+clusterTest("a node serves when both of its outputs are full disks", IN_BASH, async (test) => {
   const process = startBy(`exec ${SERVE} > /dev/full 2> /dev/full`, test.cluster);
   await test.cluster.ready();
   await stores(test.cluster, "x");
@@ -43,7 +44,7 @@ const STUCK = `
   timeout 1 head --bytes 100000 /dev/zero >&9
   exec ${SERVE} > pipe 2> pipe`;
 
-clusterTest("a node serves and stops if its outputs are not read", { nodes: 1 }, async (test) => {
+clusterTest("a node serves and stops if its outputs are not read", IN_BASH, async (test) => {
   const process = startBy(STUCK, test.cluster);
   await test.cluster.ready();
   await stores(test.cluster, "x");
@@ -54,7 +55,7 @@ const json = { nodes: 1, settings: '[log]\nformat = "json"\n' };
 
 clusterTest(
   "buffered log lines arrive as valid JSON once the output is read",
-  json,
+  { ...json, ...IN_BASH },
   async ({ cluster }) => {
     const process = startBy(STUCK, cluster);
     await cluster.ready();
@@ -85,7 +86,7 @@ clusterTest("a node that cannot start logs the reason as JSON", json, async ({ c
 
 clusterTest(
   "a node serves when its terminal is closed",
-  { needs: [SCRIPT], nodes: 1 },
+  { needs: [BASH, SCRIPT], nodes: 1 },
   async ({ cluster }) => {
     const session =
       `trap "" HUP; ${SERVE} & echo $! > pid; disown; until grep -q . ready; do sleep 0.1; done`;

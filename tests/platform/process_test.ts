@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { thisProcess } from "../../src/platform/mod.ts";
+import { BASH, program, testWith } from "../support/needs.ts";
 
 function writeMuch(method = "write"): Deno.ChildProcess {
   const script = fileURLToPath(new URL("./write_much.ts", import.meta.url));
@@ -57,7 +58,10 @@ Deno.test("after giveUpChildren() a process cannot start another one", async () 
   assert.equal(new TextDecoder().decode(stdout), "NotCapable\n");
 });
 
-Deno.test("thisProcess() stdout writes everything to a non-blocking pipe", async () => {
+testWith("thisProcess() stdout writes everything to a non-blocking pipe", [
+  BASH,
+  program("perl", "perl", "-v"),
+], async () => {
   const script = fileURLToPath(new URL("./write_much.ts", import.meta.url));
   const unblock = "use Fcntl; fcntl(STDOUT, F_SETFL, O_WRONLY | O_NONBLOCK) or die; exec @ARGV";
   const pipeline = `perl -e '${unblock}' "$0" run -A --no-check "$1" | (sleep 1; wc --bytes)`;

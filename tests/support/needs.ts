@@ -56,6 +56,7 @@ function checkedOnce(reason: string, isMet: () => boolean): Need {
 
 export const LINUX = need("Linux", () => Deno.build.os === "linux");
 export const ROOT_USER = need("root", () => Deno.build.os !== "windows" && Deno.uid() === 0);
+export const BASH = program("bash", "bash", "--version");
 export const CURL = program("curl", "curl", "--version");
 export const GIT = program("git", "git", "--version");
 export const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
