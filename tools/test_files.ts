@@ -43,6 +43,9 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
 /** What other files take. */
 const END_TO_END_SECONDS = 25;
 const UNIT_SECONDS = 1;
+/** The only long file that `quick` runs. */
+const NEW_SEEDS = "tests/sim/new_seeds_test.ts";
+const NEW_SEEDS_SECONDS = 20;
 
 /** The test files in a folder, or the file itself. */
 export function testFilesUnder(path: string): string[] {
@@ -79,5 +82,6 @@ function canShare(file: string): boolean {
 }
 
 function secondsOf(file: string): number {
+  if (file === NEW_SEEDS) return NEW_SEEDS_SECONDS;
   return LONG_FILES[file] ?? (needsBuild(file) ? END_TO_END_SECONDS : UNIT_SECONDS);
 }

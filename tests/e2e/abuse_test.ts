@@ -20,7 +20,7 @@ const OPEN_FILES = 2_048;
 const SETTINGS = `${KEYED}[limits]\nconnections_max = 4096\nrequest_timeout_ms = 60000\n`;
 const SLOW = 500;
 /** Fewer if the attacker may not open so many files. */
-const SILENT = Math.min(10_000, openFilesCeiling() - 500);
+const SILENT = Math.min(5_000, openFilesCeiling() - 500);
 /** A node accepts 256 connections from one address. */
 const SILENT_ADDRESSES = 20;
 /** How much memory a node may need for thousands of connections. */

@@ -66,7 +66,8 @@ clusterTest("expiry: many items that expire together do not block writes", {
   waitTime: 5,
 }, async ({ cluster }) => {
   await cluster.start();
-  const { client } = await cluster.leader();
+  const leader = await cluster.leader();
+  const { client } = leader;
   const storeBatch = async (from: number, ttl: number): Promise<void> => {
     const steps = Array.from({ length: BATCH }, (_, at) => (
       { op: "put", key: `many/${from + at}`, value: "1", ttl }
@@ -75,14 +76,18 @@ clusterTest("expiry: many items that expire together do not block writes", {
     const { status } = await client.request("POST", "/v1/storage/txn", { body });
     assert.equal(status, 200);
   };
+  const tryOut = async (): Promise<void> => {
+    for (let trial = 0; trial < TRIALS; trial++) await storeBatch(0, 3_600);
+  };
+  await tryOut(); // The first requests are many times slower than the later ones.
   const startedMs = performance.now();
-  for (let trial = 0; trial < TRIALS; trial++) await storeBatch(0, 3_600);
+  await tryOut();
   const secondsEach = (performance.now() - startedMs) / 1_000 / TRIALS;
   // Long enough to store all items before the first one expires, also on a busy machine.
   const lifetime = 5 + Math.ceil(3 * secondsEach * MANY / BATCH);
   for (let from = 0; from < MANY; from += BATCH) await storeBatch(from, lifetime);
   let [slowestMs, writes] = [0, 0];
-  const itemsLeft = async () => (await (await cluster.leader()).status())?.items ?? MANY;
+  const itemsLeft = async () => (await leader.status())?.items ?? MANY;
   assert.ok(await itemsLeft() > MANY / 2, "the items expired before all were stored");
   await until("all items to expire", async () => {
     const startedMs = performance.now();

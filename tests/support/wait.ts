@@ -1,7 +1,10 @@
 /** Waits for a state, not for a time, so that tests pass on a slow machine. */
 
-/** The pauses grow with the wait, because each look may cost three nodes a request. */
-const POLL_MS = { min: 35, max: 100, shareOfWait: 0.1 };
+/**
+ * The pauses grow with the wait and with the duration of a look, which may start a process or cost
+ * three nodes a request.
+ */
+const POLL_MS = { min: 35, max: 250, shareOfWait: 0.05, timesLook: 3 };
 
 /**
  * How long tests wait for a state. It is generous, because everything may take fifty times as long
@@ -17,11 +20,13 @@ export async function until<T>(
 ): Promise<T> {
   const startedAt = performance.now();
   while (true) {
+    const lookedAt = performance.now();
     const found = await look();
     if (found !== undefined && found !== false) return found;
-    const waitedMs = performance.now() - startedAt;
+    const [waitedMs, lookMs] = [performance.now() - startedAt, performance.now() - lookedAt];
     if (waitedMs > timeoutMs) throw new Error(`${what}: not within ${timeoutMs} ms`);
-    await pause(Math.min(Math.max(waitedMs * POLL_MS.shareOfWait, POLL_MS.min), POLL_MS.max));
+    const { min, max, shareOfWait, timesLook } = POLL_MS;
+    await pause(Math.min(Math.max(min, waitedMs * shareOfWait, lookMs * timesLook), max));
   }
 }
 
