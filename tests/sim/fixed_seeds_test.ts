@@ -11,7 +11,7 @@ const seeds = quickSeeds(24, 1);
 /** The day of mistakes takes up to half of a short run, so only some seeds have one. */
 const withWorstDay = new Set([...regressions, ...seeds.slice(0, 8)]);
 for (const seed of new Set([...regressions, ...seeds])) {
-  seedTest(seed, { withoutWorstDay: !withWorstDay.has(seed) });
+  seedTest(seed, withWorstDay.has(seed) ? {} : { withoutWorstDay: true });
 }
 
 Deno.test("simulator: two runs of one seed are identical", async () => {

@@ -49,6 +49,7 @@ export type Verdict = {
 export type RunOptions = {
   /** The number of trace lines to keep, counted from the end. */
   readonly traceLinesMax?: number;
+  /** Leaves out the last phase, in which an operator makes mistakes. */
   readonly withoutWorstDay?: boolean;
 };
 

@@ -14,12 +14,13 @@ export function quickSeeds(count: number, from: number): number[] {
   return seeds;
 }
 
-const verdicts = new Map<number, Verdict>();
+const verdicts = new Map<string, Verdict>();
 
-/** Runs the seed, unless a test of this process has done so. */
-export async function verdictOf(seed: number, options?: RunOptions): Promise<Verdict> {
-  if (!verdicts.has(seed)) verdicts.set(seed, await runSeed(seed, options));
-  return verdicts.get(seed) as Verdict;
+/** Runs the seed, unless a test of this process has run it with the same options. */
+export async function verdictOf(seed: number, options: RunOptions = {}): Promise<Verdict> {
+  const key = JSON.stringify([seed, options]);
+  if (!verdicts.has(key)) verdicts.set(key, await runSeed(seed, options));
+  return verdicts.get(key) as Verdict;
 }
 
 export function seedTest(seed: number, options?: RunOptions): void {
