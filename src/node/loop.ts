@@ -225,7 +225,7 @@ export class Loop implements LoopControl {
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
   }
 
-  /** Leaves a note, because a service manager starts the node again, which has forgotten the reason. */
+  /** Writes the reason to disk, so that a restart by a service manager is refused. */
   #haltDamaged(finding: string): void {
     if (this.#stopped) return;
     const { ports: { disk, log }, directory: path, self } = this.#options;

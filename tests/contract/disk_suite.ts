@@ -116,7 +116,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     await file.close();
   });
 
-  test("OutsideFiles moves several MB with little work", async (disk, root) => {
+  test("OutsideFiles writes and reads 16 MB within seconds", async (disk, root) => {
     const files = new OutsideFiles({ disk, clock: systemClock() });
     const large = new Uint8Array(16_000_000);
     const file = await files.open(`${root}/a`, "create");

@@ -1,8 +1,8 @@
 /** Waits for a state, not for a time, so that tests pass on a slow machine. */
 
 /**
- * The pauses grow with the wait and with the duration of a look, which may start a process or cost
- * three nodes a request.
+ * Polling can be expensive: it may start a process, or send a request to every node. So the pauses
+ * grow with the time waited, and with the duration of the last poll.
  */
 const POLL_MS = { min: 35, max: 250, shareOfWait: 0.05, timesLook: 3 };
 
