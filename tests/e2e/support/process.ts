@@ -24,8 +24,6 @@ export class RunningProcess {
   /** Lines of standard output and standard error, in order of arrival. */
   readonly lines: string[] = [];
   #ending: Ending | null = null;
-  /** It counts as running a little longer, until all its output is read. */
-  #hasExited = false;
   readonly #child: Deno.ChildProcess;
 
   constructor(command: string, options: ProcessOptions) {
@@ -45,7 +43,12 @@ export class RunningProcess {
 
   /** Sends a signal, unless the process has ended. */
   signal(name: Deno.Signal): void {
-    if (!this.#hasExited) this.#child.kill(name);
+    try {
+      this.#child.kill(name);
+    } catch (error) {
+      // Checking first would not help: the process can be gone before its status arrives.
+      if (!/already terminated/.test(String(error))) throw error;
+    }
   }
 
   /** Sends a signal to all processes of the group, as Ctrl-C in a terminal does. */
@@ -80,7 +83,7 @@ export class RunningProcess {
 
   async #run(): Promise<Ending> {
     const [status] = await Promise.all([
-      this.#child.status.finally(() => this.#hasExited = true),
+      this.#child.status,
       this.#keep(this.#child.stdout),
       this.#keep(this.#child.stderr),
     ]);
