@@ -16,8 +16,13 @@ const LOAD = { atLeast: AT_LEAST, thinkMsMax: 100 };
  * not all.
  */
 const HISTORIES_MAX = 20;
+/**
+ * If a request is aborted just as its response arrives, Deno's `fetch` rejects and leaves the body
+ * open. The caller never gets the response, so it cannot close it.
+ */
+const OPTIONS = { sanitizeResources: false };
 
-Deno.test("chaos: the history of clients is linearizable under faults", async () => {
+Deno.test("chaos: the history of clients is linearizable under faults", OPTIONS, async () => {
   const run = await runChaos({
     durationMs: STORM_MS,
     ...LOAD,
@@ -32,7 +37,7 @@ Deno.test("chaos: the history of clients is linearizable under faults", async ()
   }
 });
 
-Deno.test("chaos: the same with keys for the nodes", async () => {
+Deno.test("chaos: the same with keys for the nodes", OPTIONS, async () => {
   const run = await runChaos({ durationMs: KEYED_STORM_MS, ...LOAD, keyed: true });
   console.log(reportText(run));
   assert.deepEqual(run.verdict.violations.map(({ text }) => text), []);
