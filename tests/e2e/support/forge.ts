@@ -7,12 +7,19 @@ import { nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
 import { snapshotFrames } from "../../../src/storage/mod.ts";
 import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
 
-/** Replaces the text `from` in the newest snapshot of the data directory by `to`. */
+/**
+ * Replaces the text `from` by `to` in the snapshots of the data directory. In all of them, because a
+ * node that stops may finish one that its log never names, and then starts from the one before.
+ */
 export function forgeSnapshot(data: string, from: string, to: string): void {
   assert.equal(from.length, to.length);
+  for (const { name } of Deno.readDirSync(`${data}/snapshots`)) {
+    forgeFile(`${data}/snapshots/${name}`, from, to);
+  }
+}
+
+function forgeFile(path: string, from: string, to: string): void {
   const hash = nativeHash();
-  const names = [...Deno.readDirSync(`${data}/snapshots`)].map(({ name }) => name).sort();
-  const path = `${data}/snapshots/${names.at(-1)}`;
   const file = nativeDisk().open(path, "read");
   const opened = SnapshotFileReader.open(file, { hash, closed: () => {} });
   assert.ok(opened.ok);
