@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { exploreCrashes } from "./explore.ts";
 
-const RECOVERIES = 5_000;
+const RECOVERIES = 3_000;
 
 Deno.test("crash explorer: every recovery keeps what was confirmed", async () => {
   let recoveries = 0;

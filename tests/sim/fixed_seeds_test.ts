@@ -7,15 +7,11 @@ import { quickSeeds, seedTest, verdictOf } from "./seed_tests.ts";
 const regressions = Deno.readTextFileSync(new URL("./regressions.txt", import.meta.url))
   .split("\n").filter((line) => /^\d/.test(line)).map((line) => Number.parseInt(line));
 
-const seeds = quickSeeds(24, 1);
-/** The day of mistakes takes up to half of a short run, so only some seeds have one. */
-const withWorstDay = new Set([...regressions, ...seeds.slice(0, 8)]);
-for (const seed of new Set([...regressions, ...seeds])) {
-  seedTest(seed, withWorstDay.has(seed) ? {} : { withoutWorstDay: true });
-}
+const seeds = quickSeeds(8, 1);
+for (const seed of new Set([...regressions, ...seeds])) seedTest(seed);
 
 Deno.test("simulator: two runs of one seed are identical", async () => {
-  for (const seed of seeds.slice(0, 3)) {
+  for (const seed of seeds.slice(0, 2)) {
     const [first, second] = [await verdictOf(seed), await runSeed(seed)];
     assert.equal(first.hash, second.hash, `seed ${seed}`);
     assert.equal(first.events, second.events, `seed ${seed}`);

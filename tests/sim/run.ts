@@ -49,8 +49,6 @@ export type Verdict = {
 export type RunOptions = {
   /** The number of trace lines to keep, counted from the end. */
   readonly traceLinesMax?: number;
-  /** Leaves out the last phase, in which an operator makes mistakes. */
-  readonly withoutWorstDay?: boolean;
 };
 
 /**
@@ -81,7 +79,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     await run.safety();
     await run.liveness();
     run.history();
-    if (!options.withoutWorstDay) await run.worstDay();
+    await run.worstDay();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {

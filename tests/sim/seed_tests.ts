@@ -1,7 +1,7 @@
 /** Runs seeds of the simulator as tests. */
 
 import assert from "node:assert/strict";
-import { type RunOptions, runSeed, type Verdict } from "./run.ts";
+import { runSeed, type Verdict } from "./run.ts";
 import { drawSwarm } from "./swarm.ts";
 
 /** Seeds with short runs. */
@@ -14,18 +14,17 @@ export function quickSeeds(count: number, from: number): number[] {
   return seeds;
 }
 
-const verdicts = new Map<string, Verdict>();
+const verdicts = new Map<number, Verdict>();
 
-/** Runs the seed, unless a test of this process has run it with the same options. */
-export async function verdictOf(seed: number, options: RunOptions = {}): Promise<Verdict> {
-  const key = JSON.stringify([seed, options]);
-  if (!verdicts.has(key)) verdicts.set(key, await runSeed(seed, options));
-  return verdicts.get(key) as Verdict;
+/** Runs the seed, unless a test of this process has run it. */
+export async function verdictOf(seed: number): Promise<Verdict> {
+  if (!verdicts.has(seed)) verdicts.set(seed, await runSeed(seed));
+  return verdicts.get(seed) as Verdict;
 }
 
-export function seedTest(seed: number, options?: RunOptions): void {
+export function seedTest(seed: number): void {
   Deno.test(`simulator: seed ${seed} holds every invariant`, async () => {
-    const { failure, trace } = await verdictOf(seed, options);
+    const { failure, trace } = await verdictOf(seed);
     assert.equal(failure, null, `${trace}\n\n${failure}\n  deno task sim --seed ${seed}`);
   });
 }
