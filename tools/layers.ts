@@ -32,8 +32,8 @@ export const LAYERS: Layer[] = [
   },
   {
     folder: "service",
-    imports: ["base", "keys", "access", "members", "node"],
-    types: ["kv", "wire"],
+    imports: ["base", "kv", "keys", "access", "members", "node"],
+    types: ["wire"],
   },
   { folder: "api", imports: ["base", "service"], types: ["wire"] },
   { folder: "client", imports: ["base"], types: ["wire"] },
@@ -89,7 +89,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["http2"],
     // A connection begins as HTTP/1.1, and is handed over if the client speaks HTTP/2.
     ["http1", "grpc", "metrics"],
-    ["rest", "dkv", "distkv", "mokv", "deno_kv"],
+    ["rest", "dkv", "distkv", "mokv", "deno_kv", "etcd"],
     ["server"],
     ["threads"],
   ],

@@ -1,6 +1,6 @@
 /** The HTTP/2 frames (RFC 9113) that a gRPC client sends. */
 
-import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/method.ts";
+import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/frames.ts";
 import {
   Flag,
   FRAME_HEAD_BYTES,

@@ -3,7 +3,7 @@
  * frames, all calls of a turn are sent in one write, and answers are checked in the receive buffer.
  */
 
-import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/method.ts";
+import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/frames.ts";
 import {
   Flag,
   FRAME_HEAD_BYTES,

@@ -10,8 +10,8 @@ const MIB = 1024 * KIB;
 export const limits = {
   /** Keys are 1 to this many bytes. Longer: 400, effect none. */
   keyBytesMax: 4 * KIB,
-  /** Default for `limits.value_bytes_max`. Larger: 413, effect none. */
-  valueBytesMax: 1 * MIB,
+  /** Default for `limits.value_bytes_max`, and what Kubernetes expects. Larger: 413, effect none. */
+  valueBytesMax: 1.5 * MIB,
   valueBytesCeiling: 8 * MIB,
   /** Content type stored with a value. Longer: 400, effect none. */
   contentTypeBytesMax: 255,
@@ -127,9 +127,40 @@ export const limits = {
   /** The longest lifetime of an item: ten years. Longer: 400, effect none. */
   ttlMsMax: 10 * 365 * 24 * 60 * 60 * 1000,
 
-  /** Changes kept for watches. A watch that needs older ones is reset. */
-  historyChangesMax: 65_536,
-  historyBytesMax: 16 * MIB,
+  /** Leases of the cluster, and items of one lease, which are deleted at once. More: 507, effect none. */
+  leasesMax: 100_000,
+  leaseItemsMax: 10_000,
+  /** Leases that one command renews or ends. Further ones go into the next command. */
+  leasesPerCommandMax: 1_000,
+  /** The longest time to live of a lease, as in etcd. Longer: 400, effect none. */
+  leaseTtlMsMax: 9e12,
+  /** A new leader lets no lease expire for so long, or for half its time to live if that is less. */
+  leaseGraceMs: 10_000,
+
+  /**
+   * Memory for the latest changes. More: the oldest are dropped; a watch that needs them is reset, and
+   * a read is refused. The second value applies once etcd's API is used. `storage.history_bytes`
+   * replaces both.
+   */
+  historyBytes: 32 * MIB,
+  extendedHistoryBytes: 256 * MIB,
+  /** Each change counts as at least so much, which bounds their number. */
+  changeBytesMin: 512,
+  /** Items that a read of a range examines in one turn, and changes that it indexes or counts. */
+  rangeItemsPerTurnMax: 1_000,
+  rangeChangesPerTurnMax: 4_096,
+  /** The items of a range that is not sorted by key, which are all in memory. More: 400. */
+  sortedItemsMax: 10_000,
+  sortedBytesMax: 16 * MIB,
+  /** Watches on the streams of etcd's API, on one stream and on all. More: the watch is refused. */
+  watchesPerStreamMax: 20_000,
+  rangeWatchesMax: 100_000,
+  /** Such a watch gets its position this often, if it asks for that and has no changes. */
+  rangeWatchProgressMs: 5_000,
+  /** A stream that wants a leader ends when its node has had none for so long. */
+  leaderlessMsMax: 3_000,
+  /** What one stream of such watches examines in one turn. */
+  streamChangesPerTurnMax: 16_384,
   /** What one watch reads in one turn. A single larger value is sent nevertheless. */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,
@@ -221,13 +252,12 @@ export const limits = {
   /** HTTP request target (414), header section (431) and connections (503). */
   targetBytesMax: 16 * KIB,
   headerBytesMax: 16 * KIB,
-  connectionsMax: 1_024,
+  connectionsMax: 4_096,
   /**
-   * A quarter of all connections, so that one address cannot lock out the others. A lower limit
-   * would affect normal programs, because HTTP/1.1 clients open one connection per concurrent
-   * request.
+   * Half of all connections, so that one address cannot lock out the others. An API server of
+   * Kubernetes opens 60, and one more for each custom resource type; several may share an address.
    */
-  connectionsPerAddressMax: 256,
+  connectionsPerAddressMax: 2_048,
   /**
    * File descriptors that are not available to client connections: two links per peer, unfinished
    * handshakes between nodes, refused and just accepted connections, log, snapshots and the runtime itself.

@@ -89,3 +89,8 @@ function hex(byte: number): string {
 function isInsideCharacter(byte: number): boolean {
   return (byte & 0xc0) === 0x80;
 }
+
+/** The id of a lease as 16 hexadecimal digits, as etcdctl prints it. */
+export function leaseText(id: bigint): string {
+  return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
+}

@@ -304,6 +304,7 @@ function clusterConfig(raw: RawConfig): ClusterConfig {
       segmentBytes: raw.storage.segment_bytes,
       snapshotBytes: raw.storage.snapshot_bytes,
       snapshotEntries: raw.storage.snapshot_entries,
+      ...raw.storage.history_bytes !== undefined && { historyBytes: raw.storage.history_bytes },
     },
     backup: backupConfig(raw),
     limits: {

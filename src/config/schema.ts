@@ -107,6 +107,11 @@ const tables = {
       min: 100,
       max: 100_000_000,
     }),
+    history_bytes: optionalSetting(
+      wholeNumber("a whole number of bytes", { min: MIB, max: 4 * GIB }),
+      "32 MiB, and 256 MiB once etcd's API is used",
+      { unit: "bytes", allowed: `${MIB} to ${4 * GIB}` },
+    ),
   }),
   backup: table({
     to: locationSetting("none, so that there are no scheduled backups"),

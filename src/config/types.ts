@@ -58,6 +58,8 @@ export type ClusterConfig = {
     /** A snapshot is taken when the log since the last one has this many bytes or entries. */
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
+    /** Memory for the latest changes. Absent: it depends on whether etcd's API is used. */
+    readonly historyBytes?: number;
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupConfig;

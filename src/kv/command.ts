@@ -4,7 +4,8 @@
  *
  * ```
  * command   plain, or kind u8 (16), time u64, name of the request, plain with a time of 0
- * plain     kind u8 (1 write, 3 transaction), time u64 (ms since 1970; 0 until the leader sets it),
+ * plain     kind u8 (1 write, 3 transaction, 4 action), time u64 (ms since 1970; 0 until the leader
+ *           sets it), then an action (level 3, see `action_codec.ts`), or
  *           checks: count u16, then kind u8 and
  *             1 revision       key, revision u64
  *             2 exists         key
@@ -16,11 +17,12 @@
  *             16 put for       lifetime u64 (ms, not 0), key, content type, value
  *             17 put until     time u64 (ms since 1970, not 0), key, content type, value
  *             18 expire        count u32
+ *             19 put in lease  lease i64 (not 0), key, content type, value (level 3)
  *             32 set record    of u8, name, body
  *             33 delete record of u8, name
  *           of a transaction, steps and else-steps: each count u16, then steps
  * step      kind u8 and
- *             1, 2, 16, 17     as in a write
+ *             1, 2, 16, 17, 19 as in a write
  *             3 get            key
  *             4 delete range   start, has end u8 (0 or 1), end
  *             5 sum            key, operand i64
@@ -35,6 +37,8 @@
  *             results: count u16, then results
  *           kind u8 (4 step failed), else u8 (0 or 1), step u16, reason u8 (position in
  *             STEP_FAILURES, from 1)
+ *           kind u8 (5 done), revision u64, result of the action (level 3)
+ *           kind u8 (6 refused), reason u8 (position in REFUSALS, from 1) (level 3)
  *           kind u8 (16 repeated), outcome of the first request
  *           kind u8 (17 request reused)
  *           kind u8 (32 records full)
@@ -65,6 +69,26 @@ import {
   setU32At,
   STAMP_BYTES,
 } from "../base/mod.ts";
+import {
+  actionBytes,
+  readAction,
+  readActionResult,
+  resultBytesMax,
+  writeAction,
+  writeActionResult,
+} from "./action_codec.ts";
+import {
+  readBoolean,
+  readContentType,
+  readKey,
+  readMany,
+  readRange,
+  readValue,
+  writeBoolean,
+  writeMany,
+  writeRange,
+} from "./item_codec.ts";
+import { readLeaseId } from "./leases.ts";
 import { readRecordBody, readRecordName, writeRecordName } from "./records.ts";
 import { readRequestName, writeRequestName } from "./requests.ts";
 import type {
@@ -73,18 +97,23 @@ import type {
   FirstOutcome,
   Item,
   KeyMutation,
-  KeyRange,
   Lifetime,
   Mutation,
   Outcome,
+  Refusal,
   Step,
   StepFailure,
   StepResult,
+  Transaction,
+  Write,
 } from "./types.ts";
 
-const WRITE = 1;
+export const WRITE = 1;
 const TRANSACTION = 3;
+const ACTION = 4;
+const PLAIN_COMMANDS = [WRITE, TRANSACTION, ACTION];
 const NAMED = 16;
+const COMMANDS = [...PLAIN_COMMANDS, NAMED];
 
 /** Kinds of mutations and steps. */
 const PUT = 1;
@@ -92,7 +121,8 @@ const DELETE = 2;
 const PUT_FOR = 16;
 const PUT_UNTIL = 17;
 const EXPIRE = 18;
-const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL];
+const PUT_IN_LEASE = 19;
+const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
 const MUTATIONS = [...KEY_MUTATIONS, EXPIRE, 32, 33];
 /** Where the time is in an encoded command. */
 const TIME_OFFSET = 1;
@@ -107,8 +137,23 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "otherType",
 ];
 const STEP_FAILURE_TAGS = STEP_FAILURES.map((_, at) => at + 1);
+const REFUSALS: readonly Refusal[] = [
+  "tooManyItems",
+  "tooManyBytes",
+  "resultsTooLong",
+  "levelTooLow",
+  "itemMissing",
+  "leaseMissing",
+  "leaseExists",
+  "leaseFull",
+  "leasesFull",
+  "leaseChanged",
+  "compacted",
+  "futureRevision",
+];
+const REFUSAL_TAGS = REFUSALS.map((_, at) => at + 1);
 /** Kinds of outcomes that are not about a repeated request. */
-const FIRST_OUTCOMES = [1, 2, 3, 4, 32];
+const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
 
 /** In the order of their kinds, from 5. */
 const NUMBERS = ["sum", "min", "max"] as const;
@@ -122,7 +167,6 @@ const PRESENT = 1;
 const EXPIRING = 2;
 /** More than all results of a transaction without gets. */
 const PLAIN_RESULTS_BYTES_MAX = 4 * 1024;
-const TEXT_LENGTH_BYTES = 2;
 /** In a long command, values from this length on are copied after everything else. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
@@ -178,10 +222,13 @@ function besideValue(
 
 /** About the length of the encoded command. */
 export function commandBytes(command: Command): number {
+  if ("action" in command) return actionBytes(command.action);
   return partsOfCommand(command).reduce((sum, part) => sum + sizeOf(part), 0);
 }
 
-function partsOfCommand(command: Command): readonly (readonly (Check | Mutation | Step)[])[] {
+function partsOfCommand(
+  command: Write | Transaction,
+): readonly (readonly (Check | Mutation | Step)[])[] {
   const { checks } = command;
   return "mutations" in command
     ? [checks, command.mutations]
@@ -189,26 +236,32 @@ function partsOfCommand(command: Command): readonly (readonly (Check | Mutation 
 }
 
 function writeCommand(writer: ByteWriter, command: Command): void {
-  const { checks, request } = command;
+  const { request } = command;
+  if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
+  if ("action" in command) writeAction(writer.u8(ACTION).u64(0), command.action);
+  else writeChecked(writer, command);
+  assert(writer.length <= limits.commandBytesMax, "a command fits into a frame");
+}
+
+function writeChecked(writer: ByteWriter, command: Write | Transaction): void {
   const operations = partsOfCommand(command).reduce((sum, { length }) => sum + length, 0);
   assert(
     operations <= limits.operationsPerLargeCommandMax,
     "a command has a bounded number of operations",
   );
-  if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
   writer.u8("mutations" in command ? WRITE : TRANSACTION).u64(0);
-  writeMany(writer, checks, writeCheck);
+  writeMany(writer, command.checks, writeCheck);
   if ("mutations" in command) writeMany(writer, command.mutations, writeMutation);
   else {
     writeMany(writer, command.steps, writeStep);
     writeMany(writer, command.elseSteps, writeStep);
   }
-  assert(writer.length <= limits.commandBytesMax, "a command fits into a frame");
 }
 
 /** The largest possible outcome of `command`; 0 when it is only a few bytes. */
 export function outcomeBytesMax(command: Command): number {
   if ("mutations" in command) return 0;
+  if ("action" in command) return resultBytesMax(command.action);
   const gets = [...command.steps, ...command.elseSteps].some(({ kind }) => kind === "get");
   return PLAIN_RESULTS_BYTES_MAX + (gets ? limits.transactionResultBytesMax : 0);
 }
@@ -268,6 +321,11 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): ByteWriter {
     case "stepFailed":
       writeBoolean(writer.u8(4), outcome.isElse);
       return writer.u16(outcome.step).u8(STEP_FAILURES.indexOf(outcome.reason) + 1);
+    case "done":
+      writeActionResult(writer.u8(5).u64(outcome.revision), outcome.result);
+      return writer;
+    case "refused":
+      return writer.u8(6).u8(REFUSALS.indexOf(outcome.reason) + 1);
     case "repeated":
       return writeOutcome(writer.u8(16), outcome.first);
     case "requestReused":
@@ -317,18 +375,25 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
       const reason = STEP_FAILURES[reader.tag(STEP_FAILURE_TAGS, "reason") - 1] as StepFailure;
       return { kind: "stepFailed", isElse, step, reason };
     }
+    case 5:
+      return { kind: "done", revision: reader.u64(), result: readActionResult(reader) };
+    case 6:
+      return {
+        kind: "refused",
+        reason: REFUSALS[reader.tag(REFUSAL_TAGS, "reason") - 1] as Refusal,
+      };
     default:
       return { kind: "recordsFull" };
   }
 }
 
 function readCommand(reader: ByteReader): StampedCommand {
-  const kind = reader.tag([WRITE, TRANSACTION, NAMED], "command");
+  const kind = reader.tag(COMMANDS, "command");
   const timeMs = reader.u64();
   if (kind !== NAMED) return readPlain(reader, kind, timeMs);
   const name = readRequestName(reader);
   const plain = reader.rest;
-  const named = reader.tag([WRITE, TRANSACTION], "named command");
+  const named = reader.tag(PLAIN_COMMANDS, "named command");
   if (reader.u64() !== 0) throw new DecodeError("the inner command has a time");
   return { ...readPlain(reader, named, timeMs), named: { name, plain } };
 }
@@ -337,12 +402,12 @@ function readCommand(reader: ByteReader): StampedCommand {
  * Reads a command after its kind and time. Takes the time, to avoid copying the result to add it.
  */
 function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
+  if (kind === ACTION) return { timeMs, action: readAction(reader) };
   const checks = readMany(reader, readCheck);
-  if (kind === WRITE) {
-    return { timeMs, checks, mutations: readMany(reader, readMutation, checks.length) };
-  }
-  const steps = readMany(reader, readStep, checks.length);
-  const elseSteps = readMany(reader, readStep, checks.length + steps.length);
+  const left = limits.operationsPerLargeCommandMax - checks.length;
+  if (kind === WRITE) return { timeMs, checks, mutations: readMany(reader, readMutation, left) };
+  const steps = readMany(reader, readStep, left);
+  const elseSteps = readMany(reader, readStep, left - steps.length);
   return { timeMs, checks, steps, elseSteps };
 }
 
@@ -362,35 +427,6 @@ function readMutation(reader: ByteReader): Mutation {
     return { kind: "setRecord", ...readRecordName(reader), body: readRecordBody(reader) };
   }
   return readKeyMutation(reader, kind);
-}
-
-function writeBoolean(writer: ByteWriter, value: boolean): void {
-  writer.u8(value ? 1 : 0);
-}
-
-function readBoolean(reader: ByteReader): boolean {
-  return reader.tag([0, 1], "boolean") === 1;
-}
-
-/** `already` is the number of earlier operations of the command, which count towards the limit. */
-function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T, already = 0): T[] {
-  const count = reader.u16();
-  if (already + count > limits.operationsPerLargeCommandMax) {
-    throw new DecodeError("too many operations");
-  }
-  const many = new Array<T>(count); // a growing array would start with space for 17
-  for (let at = 0; at < count; at++) many[at] = read(reader);
-  return many;
-}
-
-function writeMany<T>(
-  writer: ByteWriter,
-  many: readonly T[],
-  write: (writer: ByteWriter, one: T) => void,
-): ByteWriter {
-  writer.u16(many.length);
-  for (const one of many) write(writer, one);
-  return writer;
 }
 
 function sizeOf(parts: readonly (Check | Mutation | Step)[]): number {
@@ -413,11 +449,8 @@ function writeStep(writer: ByteWriter, step: Step): void {
       return writeKeyMutation(writer, step);
     case "get":
       return void writer.u8(3).bytes(step.key);
-    case "deleteRange": {
-      const { start, end } = step.range;
-      writer.u8(4).bytes(start).u8(end === null ? 0 : 1);
-      return void (end === null || writer.bytes(end));
-    }
+    case "deleteRange":
+      return writeRange(writer.u8(4), step.range);
     case "combine":
       writer.u8(COMBINE).bytes(step.key).u8(NUMBERS.indexOf(step.how));
       return void writer.text(step.contentType).bytes(step.value);
@@ -433,7 +466,7 @@ function writeStep(writer: ByteWriter, step: Step): void {
 function readStep(reader: ByteReader): Step {
   const kind = reader.tag(STEPS, "step kind");
   if (KEY_MUTATIONS.includes(kind)) return readKeyMutation(reader, kind);
-  if (kind === 4) return { kind: "deleteRange", range: readRange(reader) };
+  if (kind === 4) return { kind: "deleteRange", range: readRange(reader, limits.keyBytesMax) };
   if (kind === PUT_STAMPED) return readStamped(reader);
   const key = readKey(reader);
   if (kind === 3) return { kind: "get", key };
@@ -455,19 +488,6 @@ function readStamped(reader: ByteReader): Step {
   if (put.kind !== "put") throw new DecodeError("a versionstamp for a delete");
   if (put.key.length + STAMP_BYTES > limits.keyBytesMax) throw new DecodeError("key too long");
   return { ...put, kind: "putStamped" };
-}
-
-function readRange(reader: ByteReader): KeyRange {
-  const start = readBound(reader);
-  const end = readBoolean(reader) ? readBound(reader) : null;
-  return { start, end };
-}
-
-/** Unlike a key, a bound may be empty. */
-function readBound(reader: ByteReader): Uint8Array {
-  const bound = reader.bytes();
-  if (bound.length > limits.keyBytesMax) throw new DecodeError(`bound of ${bound.length} bytes`);
-  return bound;
 }
 
 function writeResult(writer: ByteWriter, result: StepResult): void {
@@ -525,6 +545,7 @@ function writeKeyMutation(writer: ByteWriter, mutation: KeyMutation): void {
 /** Writes the kind of a put, which depends on its lifetime, and the lifetime. */
 function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void {
   if (lifetime === undefined) return void writer.u8(PUT);
+  if ("lease" in lifetime) return void writer.u8(PUT_IN_LEASE).i64(lifetime.lease);
   const [kind, ms] = "afterMs" in lifetime
     ? [PUT_FOR, lifetime.afterMs]
     : [PUT_UNTIL, lifetime.atMs];
@@ -542,30 +563,8 @@ function readKeyMutation(reader: ByteReader, kind: number): KeyMutation {
 }
 
 function readLifetime(reader: ByteReader, kind: number): Lifetime {
+  if (kind === PUT_IN_LEASE) return { lease: readLeaseId(reader) };
   const ms = reader.u64();
   if (ms === 0) throw new DecodeError("a lifetime of 0");
   return kind === PUT_FOR ? { afterMs: ms } : { atMs: ms };
-}
-
-function readKey(reader: ByteReader): Uint8Array {
-  const key = reader.bytes();
-  if (key.length === 0 || key.length > limits.keyBytesMax) {
-    throw new DecodeError(`key of ${key.length} bytes`);
-  }
-  return key;
-}
-
-function readContentType(reader: ByteReader): string {
-  const before = reader.offset;
-  const contentType = reader.text();
-  if (reader.offset - before > TEXT_LENGTH_BYTES + limits.contentTypeBytesMax) {
-    throw new DecodeError("content type too long");
-  }
-  return contentType;
-}
-
-function readValue(reader: ByteReader): Uint8Array {
-  const value = reader.bytes();
-  if (value.length > limits.valueBytesCeiling) throw new DecodeError("value too long");
-  return value;
 }

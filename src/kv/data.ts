@@ -1,6 +1,6 @@
 /**
- * The replicated data: items with their expiry times, records, and remembered requests. `store.ts`
- * changes it by applying commands, and `image_loader.ts` fills it from an image.
+ * The replicated data: items with their expiry times, leases, records, and remembered requests.
+ * `store.ts` changes it by applying commands, and `image_loader.ts` fills it from an image.
  */
 
 import { type Hash, invariant, latin1Bytes, latin1Text, limits } from "../base/mod.ts";
@@ -8,6 +8,7 @@ import { ItemsDigest } from "./digest.ts";
 import { Expiries } from "./expiries.ts";
 import { HEAD_BYTES, Image } from "./image.ts";
 import { Items, type StoredItem } from "./items.ts";
+import { Leases } from "./leases.ts";
 import { levelOf } from "./level.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
@@ -17,17 +18,30 @@ import { type View, Views } from "./views.ts";
 
 /** The digest of all data, of which parts may be known only by their own digests. */
 export function digestOf(
-  data: Pick<ReplicatedData, "applied" | "timeMs" | "size" | "records" | "requests">,
+  data: Pick<
+    ReplicatedData,
+    "applied" | "timeMs" | "compacted" | "size" | "records" | "requests" | "leases"
+  >,
   items: ItemsDigest,
   expiries: Pick<Expiries, "size" | "digest">,
 ): string {
-  const { applied, timeMs, size, records, requests } = data;
+  const { applied, timeMs, compacted, size, records, requests, leases } = data;
   return items.text(
     ...[applied, timeMs, size],
     ...records.size === 0 ? [] : records.digest(),
     ...requests.isUsed ? requests.digest() : [],
     ...expiries.size === 0 ? [] : expiries.digest(),
+    ...leases.size === 0 ? [] : leases.digest(),
+    ...compacted === 0 ? [] : [compacted],
   );
+}
+
+/** The counts of an item that replaces `previous`. Several writes in one entry count as one. */
+export function countsAfter(
+  { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
+  revision: number,
+): { readonly created: number; readonly version: number } {
+  return { created, version: last === revision ? version : version + 1 };
 }
 
 export class ReplicatedData {
@@ -35,10 +49,17 @@ export class ReplicatedData {
   applied = 0;
   /** The cluster time: the highest time that a leader has written into a command. */
   timeMs = 0;
+  /** Clients of etcd's API cannot read or watch revisions before this one. */
+  compacted = 0;
+  /** Whether `put` counts the writes of an item. Otherwise it stores the counts that it is given. */
+  isCounting = false;
   readonly records: Records;
   readonly requests: Requests;
-  /** Called when an item was stored or deleted, with the new or the deleted item. */
-  onChange: (item: StoredItem, isDeleted: boolean) => void = () => {};
+  readonly leases: Leases;
+  /** Called when an item was stored or deleted. */
+  onChange: (item: StoredItem | null, previous: StoredItem | null) => void = () => {};
+  /** The number of items that only an image of level 3 can contain. */
+  #countedItems = 0;
   readonly #hash: Hash;
   readonly #items: Items;
   readonly #views: Views;
@@ -52,6 +73,7 @@ export class ReplicatedData {
     this.#digest = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
+    this.leases = new Leases(hash);
     this.#expiries = new Expiries(hash);
   }
 
@@ -82,6 +104,10 @@ export class ReplicatedData {
     return this.#items.range(range, reverse);
   }
 
+  count(range: KeyRange): number {
+    return this.#items.count(range);
+  }
+
   /** The items as they are now. Later changes do not affect the view. */
   view(): View {
     return this.#views.open(this.applied);
@@ -89,22 +115,21 @@ export class ReplicatedData {
 
   /** Returns whether the key had an item. The value must not change any more. */
   put(key: Uint8Array, item: Item): boolean {
-    const { value, contentType, revision } = item;
+    const { value, contentType, revision, lease } = item;
     const keyCheck = this.#hash.crc32(key);
     let slot = this.#items.find(key);
-    const existed = slot !== NO_SLOT;
-    if (existed) {
-      this.#leave(slot, keyCheck);
-      this.#items.rewrite(slot, key, value, contentType);
-    } else {
-      slot = this.#items.add(key, value, contentType);
-    }
-    this.#items.setRevision(slot, revision);
+    const previous = slot === NO_SLOT ? null : this.#leave(slot, keyCheck);
+    if (previous === null) slot = this.#items.add(key, value, contentType);
+    else this.#items.rewrite(slot, key, value, contentType);
+    const counts = previous !== null && this.isCounting ? countsAfter(previous, revision) : item;
+    this.#items.stamp(slot, revision, counts, lease);
     this.#setExpiry(slot, key, item.expiresMs ?? 0);
+    this.leases.move(key, previous?.lease, lease);
     const stored = this.#items.at(slot);
     this.#digest.add(keyCheck, key.length, stored);
-    this.onChange(stored, false);
-    return existed;
+    if (stored.isCounted) this.#countedItems++;
+    this.onChange(stored, previous);
+    return previous !== null;
   }
 
   /** Returns whether the key had an item. */
@@ -113,8 +138,9 @@ export class ReplicatedData {
     if (slot === NO_SLOT) return false;
     const stored = this.#leave(slot, this.#hash.crc32(key));
     this.#setExpiry(slot, key, 0);
+    this.leases.move(key, stored.lease, undefined);
     this.#items.delete(slot, key);
-    this.onChange(stored, true);
+    this.onChange(null, stored);
     return true;
   }
 
@@ -136,7 +162,10 @@ export class ReplicatedData {
       size: this.#items.size,
       digest: this.digest(),
       level: levelOf(this.records),
+      compacted: this.compacted,
+      leases: this.leases.frozen(),
       items: this.view(),
+      hasCounts: this.#countedItems > 0,
       expiries: this.#expiries.frozen(),
       records: this.records.all(),
       requests: this.requests.frozen(limits.imageBlockBytes - HEAD_BYTES),
@@ -164,6 +193,7 @@ export class ReplicatedData {
   #leave(slot: Slot, keyCheck: number): StoredItem {
     const stored = this.#items.at(slot);
     this.#digest.remove(keyCheck, stored.keyBytes, stored);
+    if (stored.isCounted) this.#countedItems--;
     this.#views.keep(slot, stored);
     return stored;
   }

@@ -2,15 +2,16 @@
  * Commands as text for `keva inspect`: keys, names of records and sizes, but no values.
  */
 
-import { printableText, printedKey } from "../base/mod.ts";
+import { leaseText, printableText, printedKey } from "../base/mod.ts";
 import { decodeCommand } from "./command.ts";
-import type { Check, Lifetime, Mutation, Step } from "./types.ts";
+import type { Action, Check, Keys, Lifetime, Mutation, Step } from "./types.ts";
 
 export function describeCommand(bytes: Uint8Array): string {
   const command = decodeCommand(bytes);
   if (!command.ok) return `unreadable command (${command.error})`;
   const { named } = command.value;
   const once = named === undefined ? [] : [`once as ${printedKey(named.name)}`];
+  if ("action" in command.value) return [...once, describeAction(command.value.action)].join(", ");
   const checks = [...once, ...command.value.checks.map(describeCheck)];
   if ("mutations" in command.value) {
     return [...checks, ...command.value.mutations.map(describeMutation)].join(", ") || "nothing";
@@ -53,6 +54,7 @@ function describeMutation(mutation: Mutation): string {
 
 function describeLifetime(lifetime: Lifetime | undefined): string {
   if (lifetime === undefined) return "";
+  if ("lease" in lifetime) return ` in lease ${leaseText(lifetime.lease)}`;
   return "afterMs" in lifetime ? ` for ${lifetime.afterMs} ms` : ` until ${lifetime.atMs}`;
 }
 
@@ -61,10 +63,8 @@ function describeStep(step: Step): string {
     case "put":
     case "delete":
       return describeMutation(step);
-    case "deleteRange": {
-      const { start, end } = step.range;
-      return `delete from ${printedKey(start)} ${end === null ? "on" : `to ${printedKey(end)}`}`;
-    }
+    case "deleteRange":
+      return `delete ${describeKeys(step.range)}`;
     case "combine":
       return `binary ${step.how} ${printedKey(step.key)}`;
     case "putStamped":
@@ -73,5 +73,46 @@ function describeStep(step: Step): string {
       return `append to ${printedKey(step.key)} (${step.value.length} bytes)`;
     default:
       return `${step.kind} ${printedKey(step.key)}`;
+  }
+}
+
+function describeKeys(keys: Keys): string {
+  if (keys instanceof Uint8Array) return printedKey(keys);
+  const { start, end } = keys;
+  return `from ${printedKey(start)} ${end === null ? "on" : `to ${printedKey(end)}`}`;
+}
+
+function describeAction(action: Action): string {
+  switch (action.kind) {
+    case "range":
+      return `get ${describeKeys(action.keys)}`;
+    case "set": {
+      const { key, value, lease } = action;
+      return `put ${printedKey(key)} (${value === null ? "same value" : `${value.length} bytes`})` +
+        (lease ? describeLifetime({ lease }) : "");
+    }
+    case "remove":
+      return `delete ${describeKeys(action.keys)}`;
+    case "if": {
+      const list = (parts: readonly string[]) => `(${parts.join(", ")})`;
+      const compares = action.compares.map(({ keys, target, relation, operand }) =>
+        `${target} of ${describeKeys(keys)} ${relation} ` +
+        (target === "value" ? `${operand.length} bytes` : operand)
+      );
+      return `if ${list(compares)} then ${list(action.success.map(describeAction))} ` +
+        `else ${list(action.failure.map(describeAction))}`;
+    }
+    case "grant":
+      return `grant ${
+        action.id ? `lease ${leaseText(action.id)}` : "a lease"
+      } for ${action.ttlMs} ms`;
+    case "renew":
+      return `renew leases ${action.ids.map(leaseText).join(" ")}`;
+    case "revoke":
+      return `revoke lease ${leaseText(action.id)}`;
+    case "expireLeases":
+      return `expire leases ${action.ids.map(leaseText).join(" ")}`;
+    case "compact":
+      return `compact to ${action.revision}`;
   }
 }

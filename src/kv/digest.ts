@@ -14,6 +14,10 @@ export type Digestible = {
   readonly contentType: string;
   readonly length: number;
   readonly revision: number;
+  /** These count only if they differ from those of an item of level 2. */
+  readonly created?: number | undefined;
+  readonly version?: number | undefined;
+  readonly lease?: bigint | undefined;
 };
 
 /** Different seeds, so that the two sums are independent. */
@@ -62,8 +66,9 @@ export class ItemsDigest {
     const type = this.#checkOfType(contentType);
     const lengths = Math.imul(keyBytes, 0x9e3779b1) ^ length;
     const revisionHigh = Math.floor(revision / 2 ** 32);
+    const counts = checkOfCounts(cell);
     const lane = (seed: number) => {
-      let x = mix(seed ^ keyCheck);
+      let x = mix(seed ^ keyCheck ^ counts);
       x = mix(x ^ check);
       x = mix(x ^ type);
       x = mix(x ^ lengths);
@@ -81,6 +86,16 @@ export class ItemsDigest {
     }
     return this.#typeCheck;
   }
+}
+
+function checkOfCounts({ created = 0, version = 1, lease }: Digestible): number {
+  const check = version === 1 ? 0 : mixLong(mixLong(0, created), version);
+  if (lease === undefined) return check;
+  return mix(mix(check ^ Number(BigInt.asIntN(32, lease))) ^ Number(lease >> 32n));
+}
+
+function mixLong(check: number, number: number): number {
+  return mix(mix(check ^ (number >>> 0)) ^ Math.floor(number / 2 ** 32));
 }
 
 /** The finaliser of MurmurHash3. */

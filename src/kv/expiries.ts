@@ -17,7 +17,7 @@ const TIME_DIGITS = 14;
 
 /** The expiry time of an item that is stored at `timeMs`; 0 when it does not expire. */
 export function expiryOf(lifetime: Lifetime | undefined, timeMs: number): number {
-  if (lifetime === undefined) return 0;
+  if (lifetime === undefined || "lease" in lifetime) return 0;
   if ("atMs" in lifetime) return lifetime.atMs;
   return Math.min(timeMs + lifetime.afterMs, Number.MAX_SAFE_INTEGER);
 }
@@ -98,7 +98,8 @@ function* parsed(entries: Iterable<string>): Generator<[string, number]> {
   for (const entry of entries) yield [keyTextOf(entry), timeOf(entry)];
 }
 
-function entryOf(keyText: string, expiresMs: number): string {
+/** A text that sorts by the time first. */
+export function entryOf(keyText: string, expiresMs: number): string {
   return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + keyText;
 }
 

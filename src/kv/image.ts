@@ -10,9 +10,15 @@
  * requests kind u8 (4), count u32, then name (u16 length), time u64 (ms), proof u32, outcome
  * forgotten kind u8 (5), time u64 (ms) of the last request that was forgotten
  * expiries kind u8 (6), count u32, then key, time u64 (ms) at which the item expires
+ *
+ * level 3:
+ * counted  kind u8 (7), count u32, then an item as above and its counts; in place of kind 2
+ * leases   kind u8 (8), count u32, then id i64, time to live u64 (ms), expiry time u64 (ms)
+ * compacted kind u8 (9), revision u64
+ * counts   flags u8; with flag 1 creation revision u64 and version u64; with flag 2 lease i64
  * ```
  *
- * The items come first, then the other kinds in any order. Empty kinds are left out. Keys, values,
+ * Leases come first, then items, then the other kinds in any order. Empty kinds are left out. Keys, values,
  * bodies and outcomes are preceded by their length (u32).
  *
  * Invariant S5: an image can be loaded only if the result has the digest of the original state.
@@ -21,8 +27,10 @@
 import { ByteWriter, limits } from "../base/mod.ts";
 import type { Run } from "./byte_queue.ts";
 import type { StoredItem } from "./items.ts";
+import { COUNTS_BYTES_MAX, writeCounts } from "./item_codec.ts";
+import { LEASE_BYTES, writeLease } from "./leases.ts";
 import { writeRecordName } from "./records.ts";
-import type { StateRecord } from "./types.ts";
+import type { Lease, StateRecord } from "./types.ts";
 import type { View } from "./views.ts";
 
 export const HEADER = 1;
@@ -31,10 +39,30 @@ export const RECORDS = 3;
 export const REQUESTS = 4;
 export const FORGOTTEN = 5;
 export const EXPIRIES = 6;
+export const COUNTED_ITEMS = 7;
+export const LEASES = 8;
+export const COMPACTED = 9;
 export const FORMAT = 1;
 
 /** The kind of a block, and the number of its elements. */
 export const HEAD_BYTES = 5;
+
+type Frozen = {
+  readonly applied: number;
+  readonly timeMs: number;
+  readonly size: number;
+  readonly digest: string;
+  readonly level: number;
+  readonly compacted: number;
+  readonly leases: Iterable<Lease>;
+  readonly items: View;
+  /** Whether any item has a lease, or counts of its writes. */
+  readonly hasCounts: boolean;
+  readonly expiries: Iterable<[keyText: string, expiresMs: number]>;
+  readonly records: readonly StateRecord[];
+  readonly requests: Iterable<Run>;
+  readonly requestsForgottenMs: number;
+};
 
 /**
  * A frozen state. Its blocks can be read once, while the state continues to change. Close it
@@ -45,40 +73,17 @@ export class Image {
   readonly digest: string;
   /** The level of the cluster, and so of this image. */
   readonly level: number;
-  readonly #timeMs: number;
-  readonly #size: number;
-  readonly #items: View;
-  readonly #expiries: Iterable<[keyText: string, expiresMs: number]>;
-  readonly #records: readonly StateRecord[];
-  readonly #requests: Iterable<Run>;
-  readonly #requestsForgottenMs: number;
+  readonly #frozen: Frozen;
 
-  constructor(frozen: {
-    applied: number;
-    timeMs: number;
-    size: number;
-    digest: string;
-    level: number;
-    items: View;
-    expiries: Iterable<[keyText: string, expiresMs: number]>;
-    records: readonly StateRecord[];
-    requests: Iterable<Run>;
-    requestsForgottenMs: number;
-  }) {
+  constructor(frozen: Frozen) {
     this.applied = frozen.applied;
     this.digest = frozen.digest;
     this.level = frozen.level;
-    this.#timeMs = frozen.timeMs;
-    this.#size = frozen.size;
-    this.#items = frozen.items;
-    this.#expiries = frozen.expiries;
-    this.#records = frozen.records;
-    this.#requests = frozen.requests;
-    this.#requestsForgottenMs = frozen.requestsForgottenMs;
+    this.#frozen = frozen;
   }
 
   close(): void {
-    this.#items.close();
+    this.#frozen.items.close();
   }
 
   /**
@@ -86,18 +91,23 @@ export class Image {
    * pieces, because long values are not copied. They are valid until the next block.
    */
   *blocks(): Generator<readonly Uint8Array[], void, undefined> {
-    yield new ByteWriter().u8(HEADER).u8(FORMAT).u64(this.applied).u64(this.#timeMs)
-      .u64(this.#size).pieces();
-    yield* section(ITEMS, this.#items.entries(), itemBytes, writeItem);
-    yield* section(RECORDS, this.#records, recordBytes, writeRecord);
-    for (const { count, parts } of this.#requests) {
+    const { timeMs, size, compacted, leases, items, hasCounts, records, expiries } = this.#frozen;
+    const { requests, requestsForgottenMs } = this.#frozen;
+    yield new ByteWriter().u8(HEADER).u8(FORMAT).u64(this.applied).u64(timeMs).u64(size).pieces();
+    yield* section(LEASES, leases, () => LEASE_BYTES, writeLease);
+    yield* hasCounts
+      ? section(COUNTED_ITEMS, items.entries(), countedItemBytes, writeCountedItem)
+      : section(ITEMS, items.entries(), itemBytes, writeItem);
+    yield* section(RECORDS, records, recordBytes, writeRecord);
+    for (const { count, parts } of requests) {
       const block = new ByteWriter(limits.imageBlockBytes).u8(REQUESTS).u32(count);
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
-    yield* section(EXPIRIES, this.#expiries, expiryBytes, writeExpiry);
-    if (this.#requestsForgottenMs === 0) return;
-    yield new ByteWriter().u8(FORGOTTEN).u64(this.#requestsForgottenMs).pieces();
+    yield* section(EXPIRIES, expiries, expiryBytes, writeExpiry);
+    if (compacted > 0) yield new ByteWriter().u8(COMPACTED).u64(compacted).pieces();
+    if (requestsForgottenMs === 0) return;
+    yield new ByteWriter().u8(FORGOTTEN).u64(requestsForgottenMs).pieces();
   }
 }
 
@@ -138,6 +148,15 @@ function writeItem(block: ByteWriter, stored: StoredItem): void {
   block.u32(keyBytes).part(bytes, offset, keyBytes);
   block.u16(typeBytes).part(bytes, offset + keyBytes, typeBytes);
   block.u64(stored.revision).bytes(stored.value);
+}
+
+function countedItemBytes(stored: StoredItem): number {
+  return itemBytes(stored) + COUNTS_BYTES_MAX;
+}
+
+function writeCountedItem(block: ByteWriter, stored: StoredItem): void {
+  writeItem(block, stored);
+  writeCounts(block, stored);
 }
 
 function expiryBytes([text]: [string, number]): number {

@@ -13,15 +13,20 @@ import {
 import { decodeFirstOutcome } from "./command.ts";
 import { ReplicatedData } from "./data.ts";
 import {
+  COMPACTED,
+  COUNTED_ITEMS,
   EXPIRIES,
   FORGOTTEN,
   FORMAT,
   HEADER,
   headerWith,
   ITEMS,
+  LEASES,
   RECORDS,
   REQUESTS,
 } from "./image.ts";
+import { readCounts } from "./item_codec.ts";
+import { readLease } from "./leases.ts";
 import { readRecordBody, readRecordName } from "./records.ts";
 import { readRequestName } from "./requests.ts";
 import { ImageSummary } from "./image_summary.ts";
@@ -31,7 +36,7 @@ import type { Item, RecordSource } from "./types.ts";
 /** Takes the content of an image. */
 type ImageTarget =
   & Pick<ReplicatedData, "applied" | "size" | "records" | "requests" | "digest">
-  & Pick<ReplicatedData, "restoreCounters" | "restoreExpiry">
+  & Pick<ReplicatedData, "compacted" | "leases" | "restoreCounters" | "restoreExpiry">
   & { put(key: Uint8Array, item: Item): void };
 
 /** Decodes the blocks of an image for `data`. */
@@ -48,7 +53,7 @@ class ImageReader<T extends ImageTarget> {
   block(bytes: Uint8Array): Result<void, string> {
     return decode(bytes, (reader) => {
       const kind = reader.tag(
-        [HEADER, ITEMS, RECORDS, REQUESTS, FORGOTTEN, EXPIRIES],
+        [HEADER, ITEMS, RECORDS, REQUESTS, FORGOTTEN, EXPIRIES, COUNTED_ITEMS, LEASES, COMPACTED],
         "image block",
       );
       if (kind !== HEADER && this.#itemsLeft === null) {
@@ -60,7 +65,10 @@ class ImageReader<T extends ImageTarget> {
 
   readonly #read: Readonly<Record<number, (reader: ByteReader) => void>> = {
     [HEADER]: (reader) => this.#readHeader(reader),
-    [ITEMS]: (reader) => this.#readItems(reader),
+    [ITEMS]: (reader) => this.#readItems(reader, false),
+    [COUNTED_ITEMS]: (reader) => this.#readItems(reader, true),
+    [LEASES]: (reader) => this.#readLeases(reader),
+    [COMPACTED]: (reader) => this.#data.compacted = reader.u64(),
     [RECORDS]: (reader) => this.#readRecords(reader),
     [REQUESTS]: (reader) => this.#readRequests(reader),
     [FORGOTTEN]: (reader) => this.#data.requests.restoreForgotten(reader.u64()),
@@ -85,7 +93,7 @@ class ImageReader<T extends ImageTarget> {
     this.#itemsLeft = reader.u64();
   }
 
-  #readItems(reader: ByteReader): void {
+  #readItems(reader: ByteReader, hasCounts: boolean): void {
     const count = reader.u32();
     const left = this.#itemsLeft ?? 0;
     if (count > left) throw new DecodeError(`${count} items where ${left} are expected`);
@@ -96,9 +104,22 @@ class ImageReader<T extends ImageTarget> {
       if (revision > this.#data.applied) {
         throw new DecodeError(`an item of ${revision} in an image at ${this.#data.applied}`);
       }
-      this.#data.put(key, { contentType, revision, value: reader.bytes() });
+      const plain = { contentType, revision, value: reader.bytes() };
+      const item = hasCounts ? readCounts(reader, plain) : plain as Item;
+      if (item.lease !== undefined && this.#data.leases.get(item.lease) === undefined) {
+        throw new DecodeError("an item whose lease is missing");
+      }
+      this.#data.put(key, item);
     }
     this.#itemsLeft = left - count;
+  }
+
+  #readLeases(reader: ByteReader): void {
+    const count = reader.u32();
+    if (this.#data.leases.size + count > limits.leasesMax) {
+      throw new DecodeError(`${count} leases are too many`);
+    }
+    for (let read = 0; read < count; read++) this.#data.leases.set(readLease(reader));
   }
 
   #readRecords(reader: ByteReader): void {

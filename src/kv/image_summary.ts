@@ -7,6 +7,7 @@ import type { Hash } from "../base/mod.ts";
 import { digestOf } from "./data.ts";
 import { ItemsDigest } from "./digest.ts";
 import { digestedExpiry } from "./expiries.ts";
+import { Leases } from "./leases.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
 import type { Item, RecordSource } from "./types.ts";
@@ -14,10 +15,12 @@ import type { Item, RecordSource } from "./types.ts";
 export class ImageSummary {
   applied = 0;
   timeMs = 0;
+  compacted = 0;
   /** The number of items. */
   size = 0;
   readonly records: Records;
   readonly requests: Requests;
+  readonly leases: Leases;
   readonly #hash: Hash;
   readonly #items: ItemsDigest;
   readonly #expiries: ItemsDigest;
@@ -29,6 +32,7 @@ export class ImageSummary {
     this.#expiries = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
+    this.leases = new Leases(hash);
   }
 
   get recordSource(): RecordSource {
@@ -41,8 +45,9 @@ export class ImageSummary {
     this.timeMs = timeMs;
   }
 
-  put(key: Uint8Array, { value, contentType, revision }: Item): void {
-    const item = { check: this.#hash.crc32(value), contentType, length: value.length, revision };
+  put(key: Uint8Array, { value, contentType, revision, created, version, lease }: Item): void {
+    const [check, { length }] = [this.#hash.crc32(value), value];
+    const item = { check, contentType, length, revision, created, version, lease };
     this.#items.add(this.#hash.crc32(key), key.length, item);
     this.size++;
   }

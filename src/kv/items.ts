@@ -6,10 +6,10 @@
 import { fromUtf8, type Hash, utf8 } from "../base/mod.ts";
 import type { Digestible } from "./digest.ts";
 import { KeyIndex } from "./key_index.ts";
-import { KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
+import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
 import { type Slab, Slabs } from "./slabs.ts";
 import { type Slot, Slots } from "./slots.ts";
-import type { Item, KeyRange } from "./types.ts";
+import type { Item, KeyRange, LeaseId, Listed } from "./types.ts";
 
 export class Items {
   readonly #hash: Hash;
@@ -64,15 +64,20 @@ export class Items {
     this.order.remove(this.comparison(key));
     this.#index.remove(this.#hash.keyed(key), slot);
     this.#slabs.release(slot);
+    this.#slots.setLease(slot, undefined);
     this.#slots.giveBack(slot);
   }
 
-  revision(slot: Slot): number {
-    return this.#slots.revision(slot);
-  }
-
-  setRevision(slot: Slot, revision: number): void {
+  /** Sets what a write has changed besides the bytes and the expiry time. */
+  stamp(
+    slot: Slot,
+    revision: number,
+    { created = revision, version = 1 }: Pick<Item, "created" | "version">,
+    lease: LeaseId | undefined,
+  ): void {
     this.#slots.setRevision(slot, revision);
+    this.#slots.setCounts(slot, created, version);
+    this.#slots.setLease(slot, lease);
   }
 
   /** 0: the item does not expire. */
@@ -110,6 +115,11 @@ export class Items {
     }
   }
 
+  count({ start, end }: KeyRange): number {
+    const high = end === null ? undefined : this.comparison(end);
+    return countBetween(this.order.runs, this.comparison(start), high);
+  }
+
   /** A function that compares `key` with the key in a slot. */
   comparison(key: Uint8Array): (slot: Slot) => number {
     return (slot) => this.#compare(key, slot);
@@ -129,14 +139,7 @@ export class Items {
   }
 
   #compare(key: Uint8Array, slot: Slot): number {
-    const { bytes } = this.#slabs.of(slot);
-    const start = this.#slots.offset(slot);
-    const length = this.#slots.keyBytes(slot);
-    for (let i = 0; i < key.length && i < length; i++) {
-      const difference = (key[i] as number) - (bytes[start + i] as number);
-      if (difference !== 0) return difference;
-    }
-    return key.length - length;
+    return this.#slabs.of(slot).compare(key, this.#slots.offset(slot), this.#slots.keyBytes(slot));
   }
 }
 
@@ -153,6 +156,9 @@ export class StoredItem implements Digestible {
   readonly revision: number;
   /** 0: the item does not expire. */
   readonly expiresMs: number;
+  readonly created: number;
+  readonly version: number;
+  readonly lease: LeaseId | undefined;
   readonly #types: ContentTypes;
 
   constructor(slots: Slots, slab: Slab, slot: Slot, types: ContentTypes) {
@@ -164,7 +170,15 @@ export class StoredItem implements Digestible {
     this.check = slots.check(slot);
     this.revision = slots.revision(slot);
     this.expiresMs = slots.expiresMs(slot);
+    this.created = slots.created(slot);
+    this.version = slots.version(slot);
+    this.lease = slots.lease(slot);
     this.#types = types;
+  }
+
+  /** Whether it has properties that are new in level 3. */
+  get isCounted(): boolean {
+    return this.version > 1 || this.lease !== undefined;
   }
 
   get key(): Uint8Array {
@@ -181,9 +195,19 @@ export class StoredItem implements Digestible {
   }
 
   get item(): Item {
-    const { value, contentType, revision, expiresMs } = this;
-    const item = { value, contentType, revision };
-    return expiresMs === 0 ? item : { ...item, expiresMs };
+    const { value, contentType, revision, expiresMs, version, lease } = this;
+    const item: { -readonly [Name in keyof Item]: Item[Name] } = { value, contentType, revision };
+    if (version > 1) {
+      item.created = this.created;
+      item.version = version;
+    }
+    if (expiresMs !== 0) item.expiresMs = expiresMs;
+    if (lease !== undefined) item.lease = lease;
+    return item;
+  }
+
+  get listed(): Listed {
+    return { key: this.key, item: this.item };
   }
 }
 

@@ -146,6 +146,16 @@ export function* slotsDown(runs: Runs, below?: Comparison): Generator<Slot> {
   }
 }
 
+/** The number of keys from the first searched one up to the second, or to the end. */
+export function countBetween(runs: Runs, from: Comparison, below?: Comparison): number {
+  const start = placeOf(runs, from);
+  const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);
+  if (end.run < start.run) return 0;
+  let count = end.position - start.position;
+  for (let at = start.run; at < end.run; at++) count += (runs[at] as Run).length;
+  return Math.max(0, count);
+}
+
 /** The place of the first key that is not below the searched one. */
 function placeOf(runs: Runs, compare: Comparison): Place {
   // The last run whose first key is not above the searched one, or else the first run.

@@ -4,9 +4,12 @@
  */
 
 import { LEVELS } from "../base/mod.ts";
-import { decodeCommand } from "./command.ts";
+import { decodeCommand, WRITE } from "./command.ts";
 import type { RecordName } from "./records.ts";
 import type { StateRecord, Write } from "./types.ts";
+
+/** From this level on there are actions and leases, and the writes of each item are counted. */
+export const ACTIONS_LEVEL = 3;
 
 const LEVEL: RecordName = { of: "setting", name: "level" };
 /** Where the kind of the first check is in an encoded command without an idempotency key. */
@@ -30,7 +33,8 @@ export function raiseLevelCommand(settings: readonly StateRecord[], level: numbe
 
 /** The level that an encoded command sets with {@link raiseLevelCommand}; 0 when it sets none. */
 export function levelSetBy(command: Uint8Array): number {
-  if (command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0; // decoding all commands is slow
+  // Decoding all commands is slow.
+  if (command[0] !== WRITE || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
   const decoded = decodeCommand(command);
   if (!decoded.ok || !("mutations" in decoded.value)) return 0;
   for (const mutation of decoded.value.mutations) {

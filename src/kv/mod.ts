@@ -2,11 +2,13 @@
  * Layer 1: the replicated state machine.
  *
  * Duty: apply commands (writes and transactions) to an ordered map of items and to records. Items
- * can expire, and requests with an idempotency key are applied once. Also images for snapshots, and
- * the history of changes for watches. Invariants: pure and deterministic; numbered S1… in the files
+ * can expire, alone or with a lease, and requests with an idempotency key are applied once. Also
+ * images for snapshots, and the history of changes for watches and for reads of the past.
+ * Invariants: pure and deterministic; numbered S1… in the files
  * that maintain them. May import: base.
  */
 
+export { actionBytes, eachOperation } from "./action_codec.ts";
 export {
   commandBytes,
   decodeCommand,
@@ -23,6 +25,9 @@ export type { Change, Cursor } from "./history.ts";
 export type { Image } from "./image.ts";
 export { checkImage, ImageCopy, ImageLoader, loadImage } from "./image_loader.ts";
 export { KvState } from "./store.ts";
-export { levelSetBy, raiseLevelCommand } from "./level.ts";
+export { ACTIONS_LEVEL, levelSetBy, raiseLevelCommand } from "./level.ts";
+export { leaseOf } from "./leases.ts";
+export type { Past } from "./past.ts";
+export { holds, matches, numberOf, rangeOfKeys, sort, withoutValue } from "./query.ts";
 export type * from "./types.ts";
 export type { View } from "./views.ts";

@@ -33,10 +33,15 @@ export class Slab {
   /** Views are made faster from it than by `subarray`. */
   readonly #memory: ArrayBuffer;
   readonly #longValue: Uint8Array | undefined;
+  /** False: it has a single large item. */
+  readonly isShared: boolean;
   used = 0;
   liveBytes = 0;
 
-  constructor(sizeBytes: number, longValue?: Uint8Array) {
+  /** Without a size, it is for many items. */
+  constructor(ownBytes?: number, longValue?: Uint8Array) {
+    const sizeBytes = ownBytes ?? SLAB_BYTES;
+    this.isShared = ownBytes === undefined;
     this.#memory = new ArrayBuffer(sizeBytes);
     this.bytes = new Uint8Array(this.#memory);
     this.#longValue = longValue;
@@ -50,6 +55,16 @@ export class Slab {
   /** The value of an item, which is at `start` unless it is long. */
   value(start: number, lengthBytes: number): Uint8Array {
     return this.#longValue ?? new Uint8Array(this.#memory, start, lengthBytes);
+  }
+
+  /** Like `compareBytes`, with a part of this slab as its second argument. */
+  compare(key: Uint8Array, start: number, lengthBytes: number): number {
+    const { bytes } = this;
+    for (let i = 0; i < key.length && i < lengthBytes; i++) {
+      const difference = (key[i] as number) - (bytes[start + i] as number);
+      if (difference !== 0) return difference;
+    }
+    return key.length - lengthBytes;
   }
 
   hasRoomFor(lengthBytes: number): boolean {
@@ -71,7 +86,7 @@ export class Slabs {
 
   constructor(slots: Slots) {
     this.#slots = slots;
-    this.#open = this.#add(new Slab(SLAB_BYTES));
+    this.#open = this.#add(new Slab());
   }
 
   /** The size of all slabs, including unused bytes. */
@@ -159,7 +174,7 @@ export class Slabs {
     if (lengthBytes > SHARED_BYTES_MAX) return this.#add(new Slab(lengthBytes));
     while (!this.#slab(this.#open).hasRoomFor(lengthBytes)) {
       const full = this.#open;
-      this.#open = this.#add(new Slab(SLAB_BYTES));
+      this.#open = this.#add(new Slab());
       this.#tidy(full); // moves at most half a slab, so there is still room in the new one
     }
     return this.#open;

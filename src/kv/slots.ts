@@ -1,11 +1,14 @@
 /**
  * The table of items. The number of an item in it is called its slot. It has 40 bytes per item,
  * which say where the item's bytes are, its revision and its expiry time. Objects would take five
- * times as much memory and make garbage collection slower.
+ * times as much memory and make garbage collection slower. Counts of writes and leases take memory
+ * only where items have them.
  */
 
+import type { LeaseId } from "./types.ts";
+
 const WORDS = 10;
-const PAGE_SLOTS = 4096;
+export const PAGE_SLOTS = 4096;
 const PAGE_SHIFT = 12;
 const HIGH = 2 ** 32;
 
@@ -29,6 +32,9 @@ const EXPIRES = 8;
 export class Slots {
   /** The table grows by pages, because copying a large table would block the node for a while. */
   readonly #pages: Uint32Array[] = [];
+  /** For each page: the creation revision and version of its items, or 0 if they were written once. */
+  readonly #counts: (Float64Array | null)[] = [];
+  readonly #leases = new Map<Slot, LeaseId>();
   #end: Slot = 0;
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
   #free: Slot = NO_SLOT;
@@ -42,6 +48,7 @@ export class Slots {
     }
     if (this.#end === this.#pages.length * PAGE_SLOTS) {
       this.#pages.push(new Uint32Array(PAGE_SLOTS * WORDS));
+      this.#counts.push(null);
     }
     return this.#end++;
   }
@@ -115,6 +122,31 @@ export class Slots {
 
   setExpiresMs(slot: Slot, expiresMs: number): void {
     this.#setLong(slot, EXPIRES, expiresMs);
+  }
+
+  created(slot: Slot): number {
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS)] || this.revision(slot);
+  }
+
+  version(slot: Slot): number {
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS) + 1] || 1;
+  }
+
+  setCounts(slot: Slot, created: number, version: number): void {
+    const page = slot >>> PAGE_SHIFT;
+    if (version === 1 && this.#counts[page] === null) return;
+    const counts = this.#counts[page] ??= new Float64Array(2 * PAGE_SLOTS);
+    counts[2 * (slot % PAGE_SLOTS)] = version === 1 ? 0 : created;
+    counts[2 * (slot % PAGE_SLOTS) + 1] = version;
+  }
+
+  lease(slot: Slot): LeaseId | undefined {
+    return this.#leases.size === 0 ? undefined : this.#leases.get(slot);
+  }
+
+  setLease(slot: Slot, lease: LeaseId | undefined): void {
+    if (lease !== undefined) this.#leases.set(slot, lease);
+    else if (this.#leases.size > 0) this.#leases.delete(slot);
   }
 
   #get(slot: Slot, word: number): number {

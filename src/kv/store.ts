@@ -9,7 +9,19 @@
  * - S4 `timeMs` never decreases, even when the leaders' clocks differ.
  */
 
-import { assert, bytesEqual, ByteWriter, type Hash, invariant, utf8 } from "../base/mod.ts";
+import {
+  assert,
+  bytesEqual,
+  ByteWriter,
+  err,
+  type Hash,
+  invariant,
+  limits,
+  ok,
+  type Result,
+  utf8,
+} from "../base/mod.ts";
+import { isOperation } from "./action_codec.ts";
 import {
   decodeCommand,
   decodeFirstOutcome,
@@ -18,21 +30,32 @@ import {
   writeOutcome,
 } from "./command.ts";
 import { ReplicatedData } from "./data.ts";
+import { Draft } from "./draft.ts";
 import { expiryOf } from "./expiries.ts";
 import { type Cursor, History } from "./history.ts";
 import type { Image } from "./image.ts";
-import { levelOf } from "./level.ts";
+import { leaseOf, type Leases } from "./leases.ts";
+import { ACTIONS_LEVEL, levelOf } from "./level.ts";
+import { planOperation } from "./operation.ts";
+import { type Past, Pasts } from "./past.ts";
 import type { KeptRequest } from "./requests.ts";
 import { planSteps } from "./transaction.ts";
 import type {
+  Action,
+  ActionResult,
   Check,
   Command,
   FirstOutcome,
   Item,
   KeyRange,
+  Lease,
+  LeaseId,
   Mutation,
+  Operation,
   Outcome,
   RecordKind,
+  Refusal,
+  Revision,
   StateRecord,
   Transaction,
   Write,
@@ -41,12 +64,14 @@ import type { View } from "./views.ts";
 
 /** Reading or writing this many bytes counts as much as accessing one item. */
 const BYTES_PER_WORK = 4096;
+const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
 export class KvState {
   readonly #data: ReplicatedData;
   /** Reused, because its content is copied immediately. */
   readonly #outcomeWriter = new ByteWriter();
   readonly #history: History;
+  readonly #pasts: Pasts;
   #work = 0;
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
@@ -55,8 +80,13 @@ export class KvState {
   constructor(hash: Hash, data = new ReplicatedData(hash)) {
     this.#data = data;
     this.#history = new History(data.applied);
-    data.onChange = (item, isDeleted) =>
-      this.#history.add(data.applied, this.#changesOfEntry++, item, isDeleted);
+    this.#pasts = new Pasts(data, this.#history);
+    data.isCounting = this.level >= ACTIONS_LEVEL;
+    data.onChange = (item, previous) => {
+      const at = { revision: data.applied, position: this.#changesOfEntry++ };
+      this.#history.add(at, item, previous);
+      this.#pasts.review();
+    };
   }
 
   // --- Reading ----------------------------------------------------------------------------------
@@ -106,6 +136,21 @@ export class KvState {
 
   get(key: Uint8Array): Item | undefined {
     return this.#data.get(key)?.item;
+  }
+
+  /** The items as of `revision`, which must have been applied; see {@link Pasts.at}. */
+  at(revision: Revision): Past | "forgotten" | "indexing" {
+    assert(revision <= this.applied, "a revision of the past");
+    return this.#pasts.at(revision);
+  }
+
+  /** Clients of etcd's API cannot read or watch revisions before this one. */
+  get compacted(): Revision {
+    return this.#data.compacted;
+  }
+
+  get leases(): Pick<Leases, "size" | "get" | "keys" | "span" | "itemCount" | "due" | "frozen"> {
+    return this.#data.leases;
   }
 
   /** When the next item expires, in cluster time; Infinity when none does. */
@@ -213,7 +258,12 @@ export class KvState {
   }
 
   #execute(command: Command): FirstOutcome {
-    return "mutations" in command ? this.#write(command) : this.#transact(command);
+    if ("mutations" in command) return this.#write(command);
+    if (!("action" in command)) return this.#transact(command);
+    const result = this.#data.isCounting ? this.#act(command.action) : err("levelTooLow" as const);
+    return result.ok
+      ? { kind: "done", revision: this.applied, result: result.value }
+      : { kind: "refused", reason: result.error };
   }
 
   #write({ checks, mutations }: Write): FirstOutcome {
@@ -222,7 +272,10 @@ export class KvState {
       return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };
     }
     if (!this.#data.records.hasRoomFor(mutations)) return { kind: "recordsFull" };
+    const reason = this.#data.leases.refuse(mutations);
+    if (reason !== null) return { kind: "refused", reason };
     const existed = mutations.map((one) => this.#mutate(one));
+    if (this.recordsVersion === this.applied) this.#followLevel();
     return { kind: "applied", revision: this.applied, existed };
   }
 
@@ -231,13 +284,93 @@ export class KvState {
     const check = this.#firstFailed(checks);
     const isElse = check >= 0;
     const taken = isElse ? elseSteps : steps;
-    const { plan, cost } = planSteps(taken, this, this.applied);
-    this.#work += cost.items + cost.bytes / BYTES_PER_WORK;
-    if (!plan.ok) return { kind: "stepFailed", isElse, ...plan.error };
-    const { mutations, results } = plan.value;
-    for (const mutation of mutations) this.#mutate(mutation);
+    const draft = new Draft(this, this.applied);
+    const results = planSteps(taken, draft);
+    this.#countPlanning(draft);
+    if (!results.ok) return { kind: "stepFailed", isElse, ...results.error };
+    const reason = this.#commit(draft);
+    if (reason !== null) return { kind: "refused", reason };
     const failedCheck = isElse ? check : null;
-    return { kind: "transacted", revision: this.applied, failedCheck, results };
+    return { kind: "transacted", revision: this.applied, failedCheck, results: results.value };
+  }
+
+  #countPlanning({ cost }: Draft): void {
+    this.#work += cost.items + cost.bytes / BYTES_PER_WORK;
+  }
+
+  /** Makes the planned changes, or none of them. */
+  #commit({ mutations }: Draft): Refusal | null {
+    const reason = this.#data.leases.refuse(mutations);
+    if (reason === null) { for (const mutation of mutations) this.#mutate(mutation); }
+    return reason;
+  }
+
+  #act(action: Action): Result<ActionResult, Refusal> {
+    if (isOperation(action)) return this.#operate(action);
+    const { leases } = this.#data;
+    this.#work += "ids" in action ? action.ids.length : 1;
+    switch (action.kind) {
+      case "grant": {
+        if (leases.get(action.id) !== undefined) return err("leaseExists");
+        if (leases.size >= limits.leasesMax) return err("leasesFull");
+        const id = action.id || leases.unusedId(this.applied);
+        return ok({ kind: "leases", leases: [this.#startLease({ id, ttlMs: action.ttlMs })] });
+      }
+      case "renew": {
+        const found = action.ids.flatMap((id) => leases.get(id) ?? []);
+        return ok({ kind: "leases", leases: found.map((lease) => this.#startLease(lease)) });
+      }
+      case "revoke": {
+        if (leases.get(action.id) === undefined) return err("leaseMissing");
+        const isNewer = (key: Uint8Array) => (this.#data.get(key)?.revision ?? 0) > action.asOf;
+        const isChecked = action.asOf < this.applied;
+        if (isChecked && leases.keys(action.id).some(isNewer)) return err("leaseChanged");
+        this.#endLease(action.id);
+        return NO_LEASES;
+      }
+      case "expireLeases":
+        for (const id of action.ids) {
+          if ((leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs) this.#endLease(id);
+        }
+        return NO_LEASES;
+      case "compact":
+        if (action.revision <= this.compacted) return err("compacted");
+        if (action.revision >= this.applied) return err("futureRevision");
+        this.#data.compacted = action.revision;
+        this.#history.release(action.revision);
+        this.#pasts.review();
+        return NO_LEASES;
+    }
+  }
+
+  #operate(operation: Operation): Result<ActionResult, Refusal> {
+    this.#history.extend();
+    const draft = new Draft(this, this.applied);
+    const result = planOperation(operation, draft);
+    this.#countPlanning(draft);
+    const reason = result.ok ? this.#commit(draft) : null;
+    return reason === null ? result : err(reason);
+  }
+
+  #startLease({ id, ttlMs }: Pick<Lease, "id" | "ttlMs">): Lease {
+    const lease = { id, ttlMs, expiresMs: expiryOf({ afterMs: ttlMs }, this.timeMs) };
+    this.#data.leases.set(lease);
+    return lease;
+  }
+
+  #endLease(id: LeaseId): void {
+    for (const key of this.#data.leases.keys(id)) this.#mutate({ kind: "delete", key });
+    this.#data.leases.delete(id);
+  }
+
+  /**
+   * All nodes begin to count writes with the entry that raises the level. Earlier revisions would show
+   * wrong counts, so they are compacted, unless the cluster is still empty.
+   */
+  #followLevel(): void {
+    const isCounting = this.level >= ACTIONS_LEVEL;
+    if (isCounting && !this.#data.isCounting && this.size > 0) this.#data.compacted = this.applied;
+    this.#data.isCounting = isCounting;
   }
 
   /** The position of the first check that fails, or -1. */
@@ -270,7 +403,8 @@ export class KvState {
         const { key, value, contentType, lifetime } = mutation;
         this.#work += 1 + value.length / BYTES_PER_WORK;
         const expiresMs = expiryOf(lifetime, this.timeMs);
-        return this.#data.put(key, { value, contentType, revision: this.applied, expiresMs });
+        const [revision, lease] = [this.applied, leaseOf(lifetime)];
+        return this.#data.put(key, { value, contentType, revision, expiresMs, lease });
       }
       case "delete":
         this.#work++;

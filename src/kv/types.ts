@@ -13,13 +13,38 @@ export type Item = {
   readonly revision: Revision;
   /** When the item expires, in milliseconds of cluster time. Absent: it does not expire. */
   readonly expiresMs?: number | undefined;
+  /**
+   * The revision of its first write, and the number of its writes. Both are absent if it was written
+   * once. Writes are counted from level 3 on.
+   */
+  readonly created?: Revision | undefined;
+  readonly version?: number | undefined;
+  /** The item is deleted when this lease ends. */
+  readonly lease?: LeaseId | undefined;
 };
 
-/** When an item expires: some time after its write, or at a fixed time. At least 1, below 2^53. */
-export type Lifetime = { readonly afterMs: number } | { readonly atMs: number };
+export type Listed = { readonly key: Uint8Array; readonly item: Item };
+
+/** A signed 64-bit number, which clients of etcd may choose. 0 is no lease. */
+export type LeaseId = bigint;
+
+/** Ends at `expiresMs` in cluster time, unless it is renewed for another `ttlMs`. */
+export type Lease = { readonly id: LeaseId; readonly ttlMs: number; readonly expiresMs: number };
+
+/**
+ * When an item expires: some time after its write, at a fixed time, or with a lease (level 3). Times
+ * are at least 1, and below 2^53.
+ */
+export type Lifetime =
+  | { readonly afterMs: number }
+  | { readonly atMs: number }
+  | { readonly lease: LeaseId };
 
 /** The keys from `start` up to, but without, `end`. `end` null: up to the last key. */
 export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
+
+/** One key, or a range of them. */
+export type Keys = Uint8Array | KeyRange;
 
 /** The kind of a record. Level 1 has only access tokens and policy rules. */
 export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation";
@@ -127,7 +152,98 @@ export type Transaction = {
   readonly elseSteps: readonly Step[];
 };
 
-export type Command = (Write | Transaction) & {
+/** Holds if it does for each item in `keys`. Without items all numbers are 0, and there is no value. */
+export type Compare =
+  & { readonly keys: Keys; readonly relation: "equal" | "greater" | "less" | "notEqual" }
+  & (
+    | { readonly target: "version" | "created" | "revision" | "lease"; readonly operand: bigint }
+    | { readonly target: "value"; readonly operand: Uint8Array }
+  );
+
+/** Both bounds are included. */
+export type Bounds = readonly [min: number, max: number];
+
+export type RangeQuery = {
+  readonly keys: Keys;
+  /** 0: all items. */
+  readonly limit: number;
+  readonly sortBy: "key" | "version" | "created" | "revision" | "value";
+  readonly descending: boolean;
+  readonly returns: "items" | "keys" | "count";
+  /** Other items are counted, but not returned. */
+  readonly revisions: Bounds;
+  readonly created: Bounds;
+};
+
+/**
+ * A part of a transaction as etcd has them. It sees the changes of the operations before it, but all
+ * compares see the state before the whole transaction.
+ */
+export type Operation =
+  | { readonly kind: "range" } & RangeQuery
+  | {
+    readonly kind: "set";
+    readonly key: Uint8Array;
+    /** Null, here and for the lease: that of the present item, which must exist. */
+    readonly value: Uint8Array | null;
+    readonly lease: LeaseId | null;
+    readonly returnsPrevious: boolean;
+  }
+  | { readonly kind: "remove"; readonly keys: Keys; readonly returnsPrevious: boolean }
+  | {
+    readonly kind: "if";
+    readonly compares: readonly Compare[];
+    readonly success: readonly Operation[];
+    readonly failure: readonly Operation[];
+  };
+
+/** The commands of level 3. */
+export type Action =
+  | Operation
+  /** With the id 0, the state machine chooses one. */
+  | { readonly kind: "grant"; readonly id: LeaseId; readonly ttlMs: number }
+  | { readonly kind: "renew"; readonly ids: readonly LeaseId[] }
+  /** Refused if one of its items was written after `asOf`. */
+  | { readonly kind: "revoke"; readonly id: LeaseId; readonly asOf: Revision }
+  /** Ends those of the leases that have expired. */
+  | { readonly kind: "expireLeases"; readonly ids: readonly LeaseId[] }
+  /** Clients of etcd's API can no longer read or watch revisions before this one. */
+  | { readonly kind: "compact"; readonly revision: Revision };
+
+export type OperationResult<Items = readonly Listed[]> =
+  /** For range; for set and remove, the previous items. `more`: the limit has left some out. */
+  | {
+    readonly kind: "items";
+    readonly items: Items;
+    readonly count: number;
+    readonly more: boolean;
+  }
+  | {
+    readonly kind: "branch";
+    readonly succeeded: boolean;
+    readonly results: readonly OperationResult<Items>[];
+  };
+
+export type ActionResult =
+  | OperationResult
+  /** The leases that were granted or renewed; none for the other actions. */
+  | { readonly kind: "leases"; readonly leases: readonly Lease[] };
+
+export type Refusal =
+  | Extract<StepFailure, "tooManyItems" | "tooManyBytes" | "resultsTooLong">
+  | "levelTooLow"
+  | "itemMissing"
+  | "leaseMissing"
+  | "leaseExists"
+  /** It would have more than `limits.leaseItemsMax` items. */
+  | "leaseFull"
+  /** There would be more than `limits.leasesMax`. */
+  | "leasesFull"
+  | "leaseChanged"
+  | "compacted"
+  | "futureRevision";
+
+export type Command = (Write | Transaction | { readonly action: Action }) & {
   /** A name (idempotency key) with which a repeated command is applied only once. */
   readonly request?: string;
 };
@@ -189,6 +305,9 @@ export type Outcome =
     readonly step: number;
     readonly reason: StepFailure;
   }
+  | { readonly kind: "done"; readonly revision: Revision; readonly result: ActionResult }
+  /** Nothing was changed by an action, or by a command that names a lease. */
+  | { readonly kind: "refused"; readonly reason: Refusal }
   /** Nothing was changed, because there would be more than `limits.recordsMax` records. */
   | { readonly kind: "recordsFull" }
   /** Nothing was changed, because the same request was applied before, with this outcome. */

@@ -29,6 +29,7 @@ export type ApplierOptions = {
   readonly isDiverged: () => boolean;
   /** The highest level that this node supports. */
   readonly levelMax: number;
+  readonly historyBytes?: number | undefined;
   readonly hooks: ApplierHooks;
 };
 
@@ -48,6 +49,7 @@ export class Applier {
   constructor(options: ApplierOptions, kv: KvState) {
     this.#options = options;
     this.#kv = kv;
+    kv.history.bytesMax = options.historyBytes;
   }
 
   get kv(): KvState {
@@ -164,6 +166,7 @@ export class Applier {
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
       this.#kv = loaded.value;
+      this.#kv.history.bytesMax = this.#options.historyBytes;
       this.#checkLevel();
       this.snapshotStarted();
     }

@@ -65,6 +65,18 @@ export class Node implements Replica {
     return this.parts.applier.kv;
   }
 
+  get leader(): NodeId | null {
+    return this.parts.raft.leader;
+  }
+
+  get term(): number {
+    return this.parts.raft.term;
+  }
+
+  get clusterTimeMs(): number {
+    return this.parts.time.status.clusterTimeMs ?? this.state.timeMs;
+  }
+
   get outage(): Failure | null {
     return this.parts.outage.failure;
   }

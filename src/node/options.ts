@@ -69,6 +69,8 @@ export type NodeOptions = {
     readonly segmentBytes: number;
     readonly snapshotBytes: number;
     readonly snapshotEntries: number;
+    /** Memory for the latest changes. Absent: the defaults in `base/limits.ts`. */
+    readonly historyBytes?: number | undefined;
   };
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupPlan;

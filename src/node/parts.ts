@@ -113,6 +113,7 @@ export class Parts {
         onFailure: (reason) => loop.halt(reason),
       },
       levelMax: level.max,
+      historyBytes: options.storage.historyBytes,
       isDiverged: () => this.digests.divergedAt !== null,
     }, kv);
     this.digests = new Digests({

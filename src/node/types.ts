@@ -94,6 +94,11 @@ export interface Replica {
   linearize(deadlineAt: number): Promise<Result<void, Failure>>;
   /** The replicated state after the last applied entry. */
   readonly state: KvState;
+  /** The leader that this node knows, and its own term. */
+  readonly leader: NodeId | null;
+  readonly term: number;
+  /** The time by which items and leases expire, as far as this node knows it. */
+  readonly clusterTimeMs: number;
   /** The highest level that each member supports; null while it cannot be reached. */
   levels(): ReadonlyMap<NodeId, number | null>;
   /** Raises the level of the cluster, which all its members must support. */

@@ -341,6 +341,10 @@ export class Raft {
     return this.#core.log.unwrittenBytes;
   }
 
+  get term(): Term {
+    return this.#core.term;
+  }
+
   get leader(): NodeId | null {
     return this.#core.leader;
   }

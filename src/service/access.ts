@@ -65,7 +65,7 @@ export interface Access {
    * that they exist. An error here means that the token was revoked or that the policy is not
    * loaded yet.
    */
-  readable(caller: Caller, action: "read" | "watch"): Result<VisibleKeys, ServiceError>;
+  readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError>;
   /** Increases when `readable` may return something else for any caller; `changes` then notifies its listeners. */
   readonly version: number;
   readonly changes: ChangeNotifier;

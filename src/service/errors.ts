@@ -6,9 +6,9 @@
  * write again while it does not know whether the first one happened.
  */
 
-import type { Result } from "../base/mod.ts";
+import { limits, type Result } from "../base/mod.ts";
 import type { Failure, MemberError } from "../node/mod.ts";
-import type { Revision } from "../kv/mod.ts";
+import type { Refusal, Revision } from "../kv/mod.ts";
 import type { Action } from "../access/mod.ts";
 
 /**
@@ -43,6 +43,11 @@ export const retryAfterSeconds = {
   memberUnknown: null,
   memberRefused: null,
   outdated: null,
+  leaseMissing: null,
+  leaseExists: null,
+  itemMissing: null,
+  revisionCompacted: null,
+  revisionFuture: null,
 
   // The request is valid, but this node or the cluster could not serve it.
   policyLoading: 1,
@@ -55,6 +60,7 @@ export const retryAfterSeconds = {
   dataWrong: 1,
   diskFull: 10,
   recordsFull: null,
+  leaseLimit: null,
   nodeNeeded: 10,
 } as const satisfies Record<string, number | null>;
 
@@ -85,6 +91,31 @@ export type Answer<T> = Promise<Result<T, ServiceError>>;
 /** An error of a request that has had no effect. */
 export function refusal(code: ErrorCode, detail: string): ServiceError {
   return { code, effect: "none", detail };
+}
+
+export const UPGRADE_INCOMPLETE = refusal(
+  "upgradeIncomplete",
+  'Nodes of the older version cannot apply this write; run "keva upgrade finish".',
+);
+
+/** The reasons for which the state machine refuses a command. */
+export const REFUSALS: Readonly<Record<Refusal, ServiceError>> = {
+  tooManyItems: tooLarge(`accesses more than ${limits.transactionItemsMax} items`),
+  tooManyBytes: tooLarge(`writes more than ${limits.transactionBytesMax} bytes`),
+  resultsTooLong: tooLarge(`returns more than ${limits.transactionResultBytesMax} bytes`),
+  levelTooLow: UPGRADE_INCOMPLETE,
+  itemMissing: refusal("itemMissing", "There is no item whose value or lease could be kept."),
+  leaseMissing: refusal("leaseMissing", "The lease has expired, was revoked, or never existed."),
+  leaseExists: refusal("leaseExists", "A lease with this id exists already."),
+  leaseFull: refusal("leaseLimit", `A lease has at most ${limits.leaseItemsMax} items.`),
+  leasesFull: refusal("leaseLimit", `A cluster has at most ${limits.leasesMax} leases.`),
+  leaseChanged: refusal("overloaded", "Items were added to the lease while it was being revoked."),
+  compacted: refusal("revisionCompacted", "The changes since this revision are no longer kept."),
+  futureRevision: refusal("revisionFuture", "The cluster has not reached this revision."),
+};
+
+function tooLarge(what: string): ServiceError {
+  return refusal("stepFailed", `The write ${what}; divide it into several.`);
 }
 
 /** A read has no effect, even if the node reports that the effect is unknown. */

@@ -55,7 +55,7 @@ export class GuardedAccess implements Access {
     return forbidden(caller, action, ` for every key from ${shown(start)}${until}`);
   }
 
-  readable(caller: Caller, action: "read" | "watch"): Result<VisibleKeys, ServiceError> {
+  readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError> {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok) return permissions;
     if (permissions.value === null) return ok(EVERY_KEY);

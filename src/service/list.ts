@@ -1,7 +1,8 @@
 /** One page of the items in a range of keys. */
 
 import { compareBytes, limits, prefixEnd, successor } from "../base/mod.ts";
-import type { Item, KeyRange, KvState, Revision } from "../kv/mod.ts";
+import type { Item, KeyRange, KvState, Listed, Revision } from "../kv/mod.ts";
+import type { Reading } from "./reading.ts";
 import type { Consistency } from "./types.ts";
 
 export type ListRequest = {
@@ -20,8 +21,6 @@ export type ListRequest = {
   readonly values: boolean;
 };
 
-export type Listed = { readonly key: Uint8Array; readonly item: Item };
-
 /** `next` is the `after` for the next page; null: this is the last one. */
 export type Page = { readonly items: readonly Listed[]; readonly next: Uint8Array | null };
 
@@ -37,9 +36,30 @@ export function pageOf(
   request: ListRequest,
   ranges: readonly KeyRange[],
 ): Page {
+  return firstPage(itemsIn(state, request, ranges), request);
+}
+
+/** The same at an earlier revision; null if that is no longer kept. */
+export async function pageAt(
+  reading: Reading,
+  request: ListRequest,
+  ranges: readonly KeyRange[],
+): Promise<Page | null> {
+  const { reverse, limit } = request;
+  const found: [Uint8Array, Item][] = [];
+  const visible = intersection(rangeOf(request), ranges);
+  for await (const page of reading.pages(visible, { reverse, wanted: limit + 1 })) {
+    if (page === null) return null;
+    for (const { key, item } of page) found.push([key, item]);
+    if (found.length > limit) break;
+  }
+  return firstPage(found, request);
+}
+
+function firstPage(all: Iterable<[key: Uint8Array, item: Item]>, request: ListRequest): Page {
   const items: Listed[] = [];
   let bytes = 0;
-  for (const [key, item] of itemsIn(state, request, ranges)) {
+  for (const [key, item] of all) {
     const size = key.length + (request.values ? item.value.length : 0);
     const last = items.at(-1);
     const isFull = items.length === request.limit || bytes + size > limits.listBytesMax;
@@ -78,6 +98,10 @@ function rangeFor(
   ordered: readonly KeyRange[],
   reverse: boolean,
 ): KeyRange | undefined {
+  return ordered[positionFor(key, ordered, reverse)];
+}
+
+function positionFor(key: Uint8Array, ordered: readonly KeyRange[], reverse: boolean): number {
   let [low, high] = [0, ordered.length];
   while (low < high) {
     const middle = (low + high) >> 1;
@@ -88,7 +112,7 @@ function rangeFor(
     if (isBefore) low = middle + 1;
     else high = middle;
   }
-  return ordered[low];
+  return low;
 }
 
 /** The keys that begin with `prefix` and are between `start` and `end`. */
@@ -114,6 +138,18 @@ export function rangeOf({ prefix, start, end, after, reverse }: ListRequest): Ke
 export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]): boolean {
   const next = rangeFor(start, ranges, false);
   return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
+}
+
+/** The parts of `range` that are in the sorted `ranges`. */
+export function intersection(range: KeyRange, ranges: readonly KeyRange[]): KeyRange[] {
+  const parts: KeyRange[] = [];
+  for (let at = positionFor(range.start, ranges, false); at < ranges.length; at++) {
+    const { start, end } = ranges[at] as KeyRange;
+    const part = { start: later(start, range.start), end: earlier(end, range.end) };
+    if (part.end !== null && compareBytes(part.start, part.end) >= 0) break;
+    parts.push(part);
+  }
+  return parts;
 }
 
 function later(a: Uint8Array, b: Uint8Array): Uint8Array {

@@ -14,7 +14,7 @@ import {
 } from "../base/mod.ts";
 import { memberEvents } from "../members/mod.ts";
 import type { Invited, MemberAnswer, MemberTerms, Replica } from "../node/mod.ts";
-import type { ClusterView, MemberList, MemberUpdate, Removal } from "../wire/mod.ts";
+import type { ClusterView, MemberList, MemberUpdate, NodeStatus, Removal } from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
@@ -33,6 +33,11 @@ export type MemberRequest = AdminOptions & { readonly name: string };
 
 type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
 
+type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commit" | "applied"> & {
+  /** The memory for the bytes of items. */
+  readonly sizeBytes: number;
+};
+
 const NO_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
 
 export class MemberService {
@@ -48,6 +53,20 @@ export class MemberService {
     const refused = access.refuse(caller, "inspect");
     if (refused !== null) return err(refused);
     return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
+  }
+
+  /**
+   * The members and the state of this node, as clients of etcd need them to connect. Every known caller
+   * may ask.
+   */
+  overview(caller: Caller): Result<Overview, ServiceError> {
+    const { access, replica } = this.#options;
+    const known = access.readable(caller, "read");
+    if (!known.ok) return known;
+    const { outage, state: { sizeBytes } } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { leader, commit, applied } = replica.status();
+    return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
   }
 
   get self(): string {

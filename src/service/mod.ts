@@ -6,16 +6,34 @@
  * - every failure is a `ServiceError`; the service does not throw;
  * - a refused request has had no effect; for a failed write, the replica reports the effect;
  * - a request means the same in every protocol, because protocols only convert it.
- * May import: base, keys, access, members, node; kv and wire types.
+ * May import: base, kv, keys, access, members, node; wire types.
  */
 
 export type { Backup, ClusterStatus, NodeMetrics } from "../node/mod.ts";
-export type { Cursor, Item, Lifetime, Revision, StepResult } from "../kv/mod.ts";
+export type {
+  Change,
+  Compare,
+  Cursor,
+  Item,
+  Keys,
+  Lease,
+  LeaseId,
+  Lifetime,
+  Listed,
+  Revision,
+  StepResult,
+} from "../kv/mod.ts";
+export { numberOf } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./administration.ts";
 export { type ErrorCode, refusal, retryAfterSeconds, type ServiceError } from "./errors.ts";
-export { Authentication, makeOperatorToken, type OperatorToken } from "./authentication.ts";
+export {
+  Authentication,
+  makeOperatorToken,
+  NO_CREDENTIALS,
+  type OperatorToken,
+} from "./authentication.ts";
 export { GuardedAccess } from "./guarded_access.ts";
 export {
   byNode,
@@ -25,9 +43,12 @@ export {
   type NodeKeys,
   type OwnKey,
 } from "./key_ring.ts";
-export type { ListAnswer, Listed, ListRequest } from "./list.ts";
+export type { ListAnswer, ListRequest } from "./list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export type { MemberRequest } from "./members.ts";
+export type { WantedOperation } from "./operations.ts";
+export type { ManyItems, ReadResult } from "./range.ts";
+export type { RangeWatchRequest, StreamEvent, WatchStream } from "./range_watches.ts";
 export { Policies, type PolicyAddOptions, type PolicyQuestion } from "./policies.ts";
 export { type PolicyFiles, PolicyInForce } from "./policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";

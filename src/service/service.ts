@@ -14,26 +14,31 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import type { Command, FirstOutcome, Mutation } from "../kv/mod.ts";
-import { type Access, type Caller, type Credentials, openAccess } from "./access.ts";
+import { ACTIONS_LEVEL, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
+import { type Access, type Caller, type Credentials, nobody, openAccess } from "./access.ts";
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import { Administration, type AdministrationOptions } from "./administration.ts";
 import { sharedClusterView } from "./cluster_view.ts";
+import { Commands, requestName } from "./commands.ts";
 import { checksOf, conditionFailed } from "./conditions.ts";
-import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
+import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
 import { KeyWatch } from "./key_watch.ts";
+import { LeaseService } from "./leases.ts";
 import { linearize } from "./linearize.ts";
 import {
   itemsIn,
   type ListAnswer,
-  type Listed,
   type ListRequest,
   overlaps,
+  pageAt,
   pageOf,
   rangeOf,
 } from "./list.ts";
 import { MemberService } from "./members.ts";
+import { OperationService } from "./operations.ts";
+import { RangeWatches } from "./range_watches.ts";
 import { ReadinessWatch } from "./readiness_watch.ts";
+import { Reading } from "./reading.ts";
 import {
   levelFor,
   refuseTransaction,
@@ -46,10 +51,10 @@ import {
 import type {
   CommandOptions,
   DeleteAnswer,
+  PastOptions,
   PutAnswer,
   PutRequest,
   ReadAnswer,
-  ReadOptions,
   RequestOptions,
   RequestView,
   WriteOptions,
@@ -83,11 +88,14 @@ export class Service {
   readonly requestTimeoutMsMax: number;
   readonly admin: Administration;
   readonly members: MemberService;
+  readonly leases: LeaseService;
+  readonly operations: OperationService;
+  readonly rangeWatches: RangeWatches;
   /** Long computations wait for this between their parts, so that other requests are served. */
   readonly pause: () => Promise<void>;
   readonly #replica: Replica;
   readonly #clock: Clock;
-  readonly #requestTimeoutMs: number;
+  readonly #commands: Commands;
   readonly #access: Access;
   readonly #waker: Waker;
   #readiness: Answer<void> | null = null;
@@ -98,20 +106,25 @@ export class Service {
     this.#clock = options.clock;
     this.pause = () => options.clock.yield();
     this.#access = options.access ?? openAccess;
+    const commands = this.#commands = new Commands(options);
+    this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;
+    this.requestTimeoutMsMax = commands.timeoutMsMax;
     const parts = {
       ...options,
+      commands,
+      valueBytesMax: this.valueBytesMax,
       access: this.#access,
       clusterView: sharedClusterView(options.replica),
-      deadline: (options = {}) => this.#deadline(options),
+      deadline: (options = {}) => commands.deadline(options),
     };
     const gate = new AdminGate(parts);
     this.admin = new Administration({ ...parts, gate });
     this.members = new MemberService({ ...parts, gate });
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
-    this.valueBytesMax = options.valueBytesMax ?? limits.valueBytesMax;
-    this.#requestTimeoutMs = options.requestTimeoutMs ?? limits.requestTimeoutMs;
-    this.requestTimeoutMsMax = Math.max(this.#requestTimeoutMs, limits.requestTimeoutMsMax);
+    this.leases = new LeaseService(parts);
+    this.operations = new OperationService({ ...parts, leases: this.leases });
+    this.rangeWatches = new RangeWatches({ ...parts, waker: this.#waker });
   }
 
   /** Whether this node serves no clients although it runs. `outages` tells about changes. */
@@ -132,39 +145,63 @@ export class Service {
     return this.#access.guarded;
   }
 
+  /** Whether requests without credentials are refused. */
+  get needsCredentials(): boolean {
+    return !this.#access.readable(nobody, "read").ok;
+  }
+
   /** The level of the cluster; see `base/levels.ts`. */
   get level(): number {
     return this.#replica.state.level;
   }
 
-  async read(caller: Caller, key: Uint8Array, options: ReadOptions): Answer<ReadAnswer> {
+  /** What every answer of etcd's API says about the node. It reveals nothing about keys. */
+  get position(): Pick<Replica, "id" | "origin" | "term"> & { readonly revision: Revision } {
+    const { id, origin, term } = this.#replica;
+    return { id, origin, term, revision: this.#commands.known };
+  }
+
+  async read(caller: Caller, key: Uint8Array, options: PastOptions): Answer<ReadAnswer> {
     const refuse = () => this.#access.refuse(caller, "read", key);
     const refused = checkKey(key) ?? refuse() ?? this.#outage();
     if (refused !== null) return err(refused);
     if (options.consistency === "linearizable") {
       const { version } = this.#access;
-      const failed = await linearize(this.#replica, this.#deadline(options)) ??
+      const failed = await linearize(this.#replica, this.#commands.deadline(options)) ??
         this.#refuseAfter(version, refuse);
       if (failed !== null) return err(failed);
     }
-    return ok({ item: this.#replica.state.get(key) ?? null, consistency: options.consistency });
+    const { consistency, revision } = options;
+    if (revision === undefined) {
+      return ok({ item: this.#replica.state.get(key) ?? null, consistency });
+    }
+    const reading = this.#readingAt(revision);
+    if (!reading.ok) return reading;
+    const item = await reading.value.get(key);
+    return item === null ? err(REFUSALS.compacted) : ok({ item: item ?? null, consistency });
   }
 
   /** A page of items, without those that the caller may not read. */
-  async list(caller: Caller, request: ListRequest, options: ReadOptions): Answer<ListAnswer> {
+  async list(caller: Caller, request: ListRequest, options: PastOptions): Answer<ListAnswer> {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
-    const { consistency } = options;
+    const { consistency, revision } = options;
     const outage = this.#outage();
     if (outage !== null) return err(outage);
     if (consistency === "linearizable") {
-      const failed = await linearize(this.#replica, this.#deadline(options));
+      const failed = await linearize(this.#replica, this.#commands.deadline(options));
       if (failed !== null) return err(failed);
     }
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
     const { state } = this.#replica;
-    const page = pageOf(state, request, readable.value.ranges());
-    return ok({ ...page, revision: state.applied, consistency });
+    const ranges = readable.value.ranges();
+    if (revision === undefined) {
+      return ok({ ...pageOf(state, request, ranges), revision: state.applied, consistency });
+    }
+    const reading = this.#readingAt(revision);
+    if (!reading.ok) return reading;
+    const page = await pageAt(reading.value, request, ranges);
+    return page === null ? err(REFUSALS.compacted) : ok({ ...page, revision, consistency });
   }
 
   /**
@@ -172,7 +209,7 @@ export class Service {
    * read are left out, and a range in which it may read no key is refused.
    */
   async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<Listed[][]> {
-    const failed = await linearize(this.#replica, this.#deadline({}));
+    const failed = await linearize(this.#replica, this.#commands.deadline());
     if (failed !== null) return err(failed);
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
@@ -196,13 +233,16 @@ export class Service {
     const { key, value, valueRoomBytes, contentType, lifetime } = request;
     const refused = checkKey(key) ?? this.#access.refuse(caller, "write", key) ??
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
-      checkLifetime(lifetime);
+      checkLifetime(lifetime) ??
+      (lifetime && "lease" in lifetime
+        ? await this.#refuseLease(caller, lifetime.lease, options)
+        : null);
     if (refused !== null) return err(refused);
     const put = { kind: "put", key, value, valueRoomBytes, contentType } as const;
     const written = await this.#write(caller, lifetime ? { ...put, lifetime } : put, options);
     if (!written.ok) return written;
     const { revision, existed, replayed } = written.value;
-    return ok({ revision, created: !existed, ...replayed && REPLAYED });
+    return ok({ revision, created: !existed, ...replayed && { replayed } });
   }
 
   async delete(
@@ -222,7 +262,7 @@ export class Service {
     options: RequestOptions = {},
   ): Answer<RequestView> {
     const refused = checkIdempotencyKey(idempotencyKey) ??
-      await linearize(this.#replica, this.#deadline(options));
+      await linearize(this.#replica, this.#commands.deadline(options));
     if (refused !== null) return err(refused);
     const { state } = this.#replica;
     const found = state.request(requestName(caller, idempotencyKey));
@@ -230,7 +270,8 @@ export class Service {
       return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs });
     }
     const { outcome, timeMs: atMs } = found;
-    const isDone = outcome.kind === "applied" || outcome.kind === "transacted";
+    const isDone = outcome.kind === "applied" || outcome.kind === "transacted" ||
+      outcome.kind === "done";
     return ok(
       isDone ? { state: "done", atMs, revision: outcome.revision } : { state: "refused", atMs },
     );
@@ -243,22 +284,26 @@ export class Service {
     options: CommandOptions = {},
   ): Answer<TransactAnswer> {
     const { valueBytesMax } = this;
-    const judge = { caller, access: this.#access, valueBytesMax };
+    const judge = { caller, access: this.#access, leases: this.leases, valueBytesMax };
     const refuse = () => refuseTransaction(request, judge);
-    const deadlineMs = this.#deadline(options);
+    const deadlineMs = this.#commands.deadline(options);
     // Rules name callers, so no rule applies to a caller without a name.
     const isGuarded = caller.name !== null && tellsValues(request);
     const { version } = this.#access;
     const level = levelFor(request);
     const refused = refuse() ??
-      (level > this.level ? await this.#refuseLevel(level, deadlineMs) : null) ??
+      (level > this.level ? await this.#commands.refuseLevel(level, deadlineMs) : null) ??
       (isGuarded
         ? await linearize(this.#replica, deadlineMs) ?? this.#refuseAfter(version, refuse)
         : null);
     if (refused !== null) return err(refused);
     const transaction = transactionOf(request, valueBytesMax);
-    const timeoutMs = deadlineMs - this.#clock.now();
-    const executed = await this.#execute(caller, transaction, { ...options, timeoutMs });
+    const commands = this.#commands;
+    const executed = await commands.execute(
+      caller,
+      transaction,
+      commands.until(deadlineMs, options),
+    );
     if (!executed.ok) return executed;
     const denied = isGuarded ? this.#refuseAfter(version, refuse) : null;
     if (denied !== null) return err({ ...denied, effect: "unknown" });
@@ -275,7 +320,7 @@ export class Service {
   async watch(caller: Caller, request: WatchRequest, options: RequestOptions = {}): Answer<Watch> {
     const isStale = request.consistency === "stale";
     const refused = (request.prefix.length === 0 ? null : checkKey(request.prefix)) ??
-      (isStale ? this.#outage() : await linearize(this.#replica, this.#deadline(options)));
+      (isStale ? this.#outage() : await linearize(this.#replica, this.#commands.deadline(options)));
     if (refused !== null) return err(refused);
     const { revision } = this.#replica.state.now;
     const { after, resumes = false } = request;
@@ -296,7 +341,7 @@ export class Service {
   /** Begins with the items as of all writes acknowledged before the call. */
   async watchKeys(caller: Caller, keys: readonly Uint8Array[]): Answer<KeyWatch> {
     const [replica, access] = [this.#replica, this.#access];
-    const confirm = () => linearize(replica, this.#deadline({}));
+    const confirm = () => linearize(replica, this.#commands.deadline());
     const refuse = () =>
       keys.map((key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key))
         .find((refused) => refused !== null);
@@ -342,12 +387,22 @@ export class Service {
     return outage && readFailure(outage);
   }
 
-  /** This node may only be behind, so it catches up before it refuses. */
-  async #refuseLevel(level: number, deadlineMs: number): Promise<ServiceError | null> {
-    const failed = await linearize(this.#replica, deadlineMs);
-    if (failed !== null || this.level >= level) return failed;
-    const detail = 'Nodes of the older version cannot apply this write; run "keva upgrade finish".';
-    return refusal("upgradeIncomplete", detail);
+  #readingAt(revision: Revision): Result<Reading, ServiceError> {
+    const { state } = this.#replica;
+    if (revision > state.applied) return err(REFUSALS.futureRevision);
+    return ok(new Reading(state, revision, this.#clock));
+  }
+
+  async #refuseLease(
+    caller: Caller,
+    lease: bigint,
+    options: RequestOptions,
+  ): Promise<ServiceError | null> {
+    const commands = this.#commands;
+    return this.leases.refuseItem(caller, lease) ??
+      (commands.hasLevel(ACTIONS_LEVEL)
+        ? null
+        : await commands.refuseLevel(ACTIONS_LEVEL, commands.deadline(options)));
   }
 
   async #probe(): Answer<void> {
@@ -384,7 +439,7 @@ export class Service {
     const { conditions } = options;
     const checks = conditions === undefined ? [] : checksOf(mutation.key, conditions);
     const command = { checks, mutations: [mutation] };
-    const executed = await this.#execute(caller, command, options);
+    const executed = await this.#commands.execute(caller, command, options);
     if (!executed.ok) return executed;
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "applied") {
@@ -394,46 +449,4 @@ export class Service {
     assert(outcome.kind === "checkFailed", "a write of a key adds no record");
     return err({ ...conditionFailed(outcome.revision), ...replayed });
   }
-
-  /** A command with an idempotency key is executed once, however often the caller sends it. */
-  async #execute(
-    caller: Caller,
-    command: Command,
-    options: CommandOptions,
-  ): Answer<{ readonly outcome: FirstOutcome; readonly replayed: { readonly replayed?: true } }> {
-    let named = command;
-    const { idempotencyKey } = options;
-    if (idempotencyKey !== undefined) {
-      const refused = checkIdempotencyKey(idempotencyKey);
-      if (refused !== null) return err(refused);
-      named = { ...command, request: requestName(caller, idempotencyKey) };
-    }
-    const outcome = await this.#replica.execute(named, this.#deadline(options));
-    if (!outcome.ok) return err(writeFailure(outcome.error));
-    switch (outcome.value.kind) {
-      case "repeated":
-        return ok({ outcome: outcome.value.first, replayed: REPLAYED });
-      case "requestReused":
-        return err(refusal("idempotencyKeyReused", "Another request was sent with this key."));
-      default:
-        return ok({ outcome: outcome.value, replayed: NOT_REPLAYED });
-    }
-  }
-
-  /** On the scale of Clock.now(). */
-  #deadline(options: RequestOptions): number {
-    const timeoutMs = options.timeoutMs ?? this.#requestTimeoutMs;
-    return this.#clock.now() + Math.min(timeoutMs, this.requestTimeoutMsMax);
-  }
 }
-
-/**
- * Includes the caller, so that one cannot read the result of another's request. Names have no line
- * break, so two callers cannot have the same request name.
- */
-function requestName({ name }: Caller, idempotencyKey: string): string {
-  return `${name ?? ""}\n${idempotencyKey}`;
-}
-
-const REPLAYED = { replayed: true } as const;
-const NOT_REPLAYED = {};

@@ -6,17 +6,21 @@
  */
 
 import { limits, STAMP_BYTES } from "../base/mod.ts";
-import type {
-  Check,
-  KeyMutation,
-  Outcome,
-  Step,
-  StepFailure,
-  StepResult,
-  Transaction,
+import {
+  ACTIONS_LEVEL,
+  type Check,
+  type KeyMutation,
+  type LeaseId,
+  leaseOf,
+  type Outcome,
+  type Step,
+  type StepFailure,
+  type StepResult,
+  type Transaction,
 } from "../kv/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import { refusal, type ServiceError } from "./errors.ts";
+import type { LeaseService } from "./leases.ts";
 import { rangeUnder } from "./list.ts";
 import type { Written } from "./types.ts";
 import {
@@ -64,6 +68,7 @@ export type TransactAnswer = Written & {
 export type Judge = {
   readonly caller: Caller;
   readonly access: Access;
+  readonly leases: LeaseService;
   readonly valueBytesMax: number;
 };
 
@@ -90,6 +95,7 @@ export function refuseTransaction(request: TransactRequest, judge: Judge): Servi
 
 /** The lowest level whose nodes can apply it. */
 export function levelFor({ checks, steps, elseSteps }: TransactRequest): number {
+  if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
   const isNew = ({ kind }: WantedStep) => kind === "combine" || kind === "putStamped";
   const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
   return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
@@ -152,13 +158,19 @@ function refuseStep(step: WantedStep, judge: Judge): ServiceError | null {
     return (long && checkKey(long)) ?? access.refuseRange(caller, "write", range);
   }
   const { kind, key } = step;
+  const lease = leaseIn(step);
   return checkKey(key) ??
     (reads(step) ? access.refuse(caller, "read", key) : null) ??
     (kind === "putStamped" ? refuseStamped(key, judge) : null) ??
     (kind === "get" ? null : access.refuse(caller, "write", key)) ??
     ("value" in step ? checkValue(step.value, valueBytesMax) : null) ??
     ("contentType" in step ? checkContentType(step.contentType) : null) ??
-    ("lifetime" in step ? checkLifetime(step.lifetime) : null);
+    ("lifetime" in step ? checkLifetime(step.lifetime) : null) ??
+    (lease === undefined ? null : judge.leases.refuseItem(caller, lease));
+}
+
+function leaseIn(step: WantedStep): LeaseId | undefined {
+  return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
 }
 
 /** The end of the key is not known yet. */

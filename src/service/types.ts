@@ -15,6 +15,11 @@ export type RequestOptions = {
 
 export type ReadOptions = RequestOptions & { readonly consistency: Consistency };
 
+export type PastOptions = ReadOptions & {
+  /** The items as of this revision, if the node still has the changes since then. Absent: the newest. */
+  readonly revision?: Revision | undefined;
+};
+
 /** Conditions on the existing item; all must hold. */
 export type WriteConditions = {
   /** The item has this revision. */

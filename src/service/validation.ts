@@ -1,8 +1,8 @@
 /** Validation of keys, values and other input. Each function returns the error, or null. */
 
 import { limits } from "../base/mod.ts";
-import type { Lifetime } from "../kv/mod.ts";
-import { refusal, type ServiceError } from "./errors.ts";
+import type { Keys, Lifetime } from "../kv/mod.ts";
+import { refusal, REFUSALS, type ServiceError } from "./errors.ts";
 
 export function checkKey(key: Uint8Array): ServiceError | null {
   if (key.length === 0) return refusal("keyEmpty", "A key has at least one byte.");
@@ -13,6 +13,15 @@ export function checkKey(key: Uint8Array): ServiceError | null {
     );
   }
   return null;
+}
+
+/** A range may begin after the longest key. */
+export function checkKeys(keys: Keys): ServiceError | null {
+  if (keys instanceof Uint8Array) return checkKey(keys);
+  const long = [keys.start, keys.end].find((bound) =>
+    bound && bound.length > limits.keyBytesMax + 1
+  );
+  return long ? checkKey(long) : null;
 }
 
 export function checkValue(value: Uint8Array, valueBytesMax: number): ServiceError | null {
@@ -65,6 +74,7 @@ export function checkIdempotencyKey(key: string): ServiceError | null {
 
 export function checkLifetime(lifetime: Lifetime | undefined): ServiceError | null {
   if (lifetime === undefined) return null;
+  if ("lease" in lifetime) return lifetime.lease === 0n ? REFUSALS.leaseMissing : null;
   const [ms, msMax] = "afterMs" in lifetime
     ? [lifetime.afterMs, limits.ttlMsMax]
     : [lifetime.atMs, Number.MAX_SAFE_INTEGER];

@@ -6,7 +6,7 @@
  * and the cursor with which it is woken.
  */
 
-import { type ChangeNotifier, type Clock, latin1Text, limits, type Timer } from "../base/mod.ts";
+import { type ChangeNotifier, type Clock, latin1Text, limits } from "../base/mod.ts";
 import type { Cursor } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
 
@@ -27,8 +27,7 @@ export type Sleep = {
 type Sleeper = {
   /** The part of its prefix that is compared. */
   readonly start: string;
-  readonly timer: Timer;
-  readonly resolve: (upTo: Cursor) => void;
+  readonly onWake: (upTo: Cursor) => void;
 };
 
 /**
@@ -42,8 +41,8 @@ export class Waker {
   readonly #asleep = new Map<string, Set<Sleeper>>();
   /** How many keys of `#asleep` have each length. */
   readonly #lengths = new Map<number, number>();
-  /** Watches to be woken, with their cursors. */
-  readonly #due = new Map<Sleeper, Cursor>();
+  /** Each resumes a watch. */
+  readonly #due = new Set<() => void>();
   #isWaking = false;
   /** Functions that stop listening. */
   #silence: readonly (() => void)[] = [];
@@ -57,24 +56,47 @@ export class Waker {
 
   /** The watch must have looked at all changes before this call. */
   sleep(prefix: Uint8Array, timeoutMs: number): Sleep {
-    this.#look();
     const { promise: over, resolve } = Promise.withResolvers<Cursor>();
-    const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
+    const sleeper = this.#sleeper(prefix, (upTo) => {
+      timer.cancel();
+      this.inTurn(() => resolve(upTo));
+    });
     const wake = (): void => this.#wake([sleeper], this.#seen);
     const timer = this.#options.clock.after(timeoutMs, wake);
-    const sleeper = { start, timer, resolve };
-    this.#add(sleeper);
     return { over, wake };
   }
 
-  /** Compares the latest changes with the prefixes. */
-  #look(): void {
+  /**
+   * Like `sleep` without a timeout, but calls `onWake` at once, which must do little. The result cancels
+   * it.
+   */
+  listen(prefix: Uint8Array, onWake: (upTo: Cursor) => void): () => void {
+    const sleeper = this.#sleeper(prefix, onWake);
+    return () => void this.#remove(sleeper);
+  }
+
+  /** Calls `resume` in this turn, or in a later one if many others were before it. */
+  inTurn(resume: () => void): void {
+    this.#due.add(resume);
+    if (!this.#isWaking) void this.#wakeDue();
+  }
+
+  /** Compares the latest changes with the prefixes. This also happens at the end of each turn. */
+  look(): void {
     const { state } = this.#options.replica;
     const before = this.#seen;
     this.#seen = state.now;
     if (this.#asleep.size === 0) return;
     const isWhole = state.history.keysSince(before, (key) => this.#concern(key, before));
     if (!isWhole) this.#wakeAll(before);
+  }
+
+  #sleeper(prefix: Uint8Array, onWake: Sleeper["onWake"]): Sleeper {
+    this.look();
+    const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
+    const sleeper = { start, onWake };
+    this.#add(sleeper);
+    return sleeper;
   }
 
   #concern(key: Uint8Array, before: Cursor): void {
@@ -91,18 +113,18 @@ export class Waker {
 
   #wake(sleepers: Iterable<Sleeper>, upTo: Cursor): void {
     for (const sleeper of sleepers) {
-      if (this.#remove(sleeper)) this.#due.set(sleeper, upTo);
+      if (this.#remove(sleeper)) sleeper.onWake(upTo);
     }
-    if (!this.#isWaking) void this.#wakeDue();
   }
 
   /** Wakes a few in each turn of the event loop, because thousands at once would block it. */
   async #wakeDue(): Promise<void> {
     this.#isWaking = true;
+    await null; // the caller may add more
     for (let woken = 1; this.#due.size > 0; woken++) {
-      const [sleeper, upTo] = this.#due.entries().next().value as [Sleeper, Cursor];
-      this.#due.delete(sleeper);
-      sleeper.resolve(upTo);
+      const resume = this.#due.values().next().value as () => void;
+      this.#due.delete(resume);
+      resume();
       if (woken % limits.watchesWokenPerTurnMax === 0) await this.#options.clock.yield();
     }
     this.#isWaking = false;
@@ -113,7 +135,7 @@ export class Waker {
     if (this.#asleep.size === 0) {
       const { replica, rules } = this.#options;
       this.#silence = [
-        replica.advances.listen(() => this.#look()),
+        replica.advances.listen(() => this.look()),
         rules.listen(() => this.#wakeAll(this.#seen)),
       ];
     }
@@ -125,10 +147,9 @@ export class Waker {
 
   /** False if it was removed before. */
   #remove(sleeper: Sleeper): boolean {
-    const { start, timer } = sleeper;
+    const { start } = sleeper;
     const group = this.#asleep.get(start);
     if (group?.delete(sleeper) !== true) return false;
-    timer.cancel();
     if (group.size > 0) return true;
     this.#asleep.delete(start);
     const alike = (this.#lengths.get(start.length) as number) - 1;

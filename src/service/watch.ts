@@ -9,14 +9,14 @@
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
 
-import { sameBounds } from "../access/mod.ts";
 import { type Clock, limits, ok, type Result } from "../base/mod.ts";
 import type { Change, Cursor, Item, Revision, View } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import type { Access, Caller, KeyFilter, VisibleKeys } from "./access.ts";
+import type { Access, Caller } from "./access.ts";
 import type { ServiceError } from "./errors.ts";
 import type { Consistency } from "./types.ts";
 import type { Sleep, Waker } from "./waker.ts";
+import { isSame, type Watchable, watchableBy } from "./watchable.ts";
 
 export type WatchEvent =
   /** Without `at`, the item is older than the watch. */
@@ -56,11 +56,6 @@ export type WatchOptions = {
   readonly caller: Caller;
 };
 
-type Visible = Pick<VisibleKeys, "includes"> & {
-  /** For watching and for reading. */
-  readonly bounds: readonly VisibleKeys["bounds"][];
-};
-
 /** History never has the changes after this cursor, so it leads to a reset. */
 const LOST: Cursor = { revision: -1, position: Infinity };
 
@@ -76,17 +71,17 @@ export class Watch {
   #view: View | null = null;
   #ended = false;
   /** As of `#version` of the access. */
-  #visible: Visible;
+  #visible: Watchable;
   #version: number;
   #sleep: Sleep | null = null;
 
   /** An error if the caller may not watch anything, or if that cannot be decided yet. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
-    const visible = visibleTo(options);
+    const visible = watchableBy(options);
     return visible.ok ? ok(new Watch(options, visible.value)) : visible;
   }
 
-  private constructor(options: WatchOptions, visible: Visible) {
+  private constructor(options: WatchOptions, visible: Watchable) {
     const { replica, request } = options;
     this.#options = options;
     this.#visible = visible;
@@ -141,15 +136,14 @@ export class Watch {
     const { version } = this.#options.access;
     if (version === this.#version) return null;
     this.#version = version;
-    const visible = visibleTo(this.#options);
+    const visible = watchableBy(this.#options);
     if (!visible.ok) {
       this.#ended = true;
       return [{ kind: "closed", error: visible.error }];
     }
-    const before = this.#visible.bounds;
-    const isSame = visible.value.bounds.every((bounds, at) => isEqual(bounds, before[at] ?? null));
+    const before = this.#visible;
     this.#visible = visible.value;
-    return isSame ? null : [this.#reset()];
+    return isSame(before, visible.value) ? null : [this.#reset()];
   }
 
   #begin(): void {
@@ -221,28 +215,6 @@ export class Watch {
     this.#cursor = await this.#sleep.over;
     this.#sleep = null;
   }
-}
-
-/** A change contains the value, so the caller needs the permission to read as well as to watch. */
-function visibleTo({ access, caller }: WatchOptions): Result<Visible, ServiceError> {
-  const watched = access.readable(caller, "watch");
-  if (!watched.ok) return watched;
-  const read = access.readable(caller, "read");
-  if (!read.ok) return read;
-  return ok({
-    includes: both(watched.value.includes, read.value.includes),
-    bounds: [watched.value.bounds, read.value.bounds],
-  });
-}
-
-function isEqual(a: VisibleKeys["bounds"], b: VisibleKeys["bounds"]): boolean {
-  return a === null || b === null ? a === b : sameBounds(a, b);
-}
-
-/** Null: every key. */
-function both(one: KeyFilter | null, other: KeyFilter | null): KeyFilter | null {
-  if (one === null || other === null) return one ?? other;
-  return (key) => one(key) && other(key);
 }
 
 function eventOf(change: Change): WatchEvent {

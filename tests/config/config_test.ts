@@ -92,9 +92,9 @@ Deno.test("loadConfig() fills in every default", () => {
       store: {},
     },
     limits: {
-      valueBytesMax: 1048576,
-      connectionsMax: 1024,
-      connectionsPerAddressMax: 256,
+      valueBytesMax: 1572864,
+      connectionsMax: 4096,
+      connectionsPerAddressMax: 2048,
       requestTimeoutMs: 5000,
     },
     log: { level: "info", format: "text" },

@@ -38,6 +38,7 @@ Deno.test("keva.toml.example contains the defaults, except where there is none",
   assert.deepEqual({ ...config, keys: {} }, {
     ...rest,
     cluster: { ...rest.cluster, replaceAfterMs: 600_000 },
+    storage: { ...rest.storage, historyBytes: 2 ** 30 },
   });
 });
 

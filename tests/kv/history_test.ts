@@ -89,7 +89,9 @@ Deno.test("History says that changes are gone, and never gives the rest of an en
   const small = utf8("x");
   apply(state, put("a", small), put("b", small));
   const cursors = [0, 1].map((revision) => ({ revision, position: Infinity }));
-  for (let left = limits.historyChangesMax - 2; left > 0; left--) apply(state, put("c", small));
+  for (let left = limits.historyBytes / limits.changeBytesMin - 2; left > 0; left--) {
+    apply(state, put("c", small));
+  }
   assert.equal(all(state, cursors[0] as Cursor).length, 65_536);
   apply(state, put("d", small));
   assert.equal(state.history.since(cursors[0] as Cursor, UNBOUNDED), null);
@@ -97,14 +99,15 @@ Deno.test("History says that changes are gone, and never gives the rest of an en
   assert.equal(all(state, cursors[1] as Cursor)[0]?.revision, 2);
 });
 
-Deno.test("History is bounded in bytes", () => {
+Deno.test("History is bounded in bytes, of new and previous values", () => {
   const state = new KvState(hash);
-  const large = new Uint8Array(limits.historyBytesMax / 2 - 1);
+  const large = new Uint8Array(limits.historyBytes / 4 - 1_000);
   for (let left = 0; left < 2; left++) apply(state, put("a", large));
-  assert.equal(state.history.floor, 0);
   apply(state, put("a", utf8("")));
+  assert.equal(state.history.floor, 0);
+  apply(state, put("b", new Uint8Array(4_000)));
   assert.equal(state.history.floor, 1);
-  assert.equal(all(state, { revision: 1, position: Infinity }).length, 2);
+  assert.equal(all(state, { revision: 1, position: Infinity }).length, 3);
 });
 
 Deno.test("History of a state that an image gave begins behind the image", () => {
@@ -121,12 +124,26 @@ Deno.test("History of a state that an image gave begins behind the image", () =>
   assert.equal(all(loaded.value, state.now).length, 1);
 });
 
-Deno.test("History keeps deleted keys without the memory of their values", () => {
+Deno.test("History counts all memory that its changes keep in use", () => {
   const state = new KvState(hash);
-  const keys = Array.from({ length: 20 }, (_, number) => `${number}`.padEnd(2_000, "k"));
-  for (const key of keys) apply(state, put(key, new Uint8Array(100_000)));
-  const before = state.now;
-  for (const key of keys) apply(state, { kind: "delete", key: utf8(key) });
-  assert.deepEqual(all(state, before).map(({ key }) => latin1Text(key)), keys);
-  assert.ok(all(state, before).every(({ key }) => key.buffer.byteLength < 100_000));
+  const keys = Array.from({ length: 3_000 }, (_, number) => `${number}`);
+  for (const key of keys) apply(state, put(key, new Uint8Array(2_000)));
+  const bytesMax = state.history.bytesMax = 1024 * 1024;
+  // Each of the replaced items is in another slab.
+  for (let step = 0; step < 3_000; step++) {
+    const key = keys[step * 37 % keys.length] as string;
+    apply(
+      state,
+      step % 3 === 0 ? { kind: "delete", key: utf8(key) } : put(key, new Uint8Array(1_000)),
+    );
+  }
+  const changes = all(state, { revision: state.history.floor, position: Infinity });
+  assert.ok(
+    changes.length > 100 && changes.every(({ previous }) => previous?.value.length === 2_000),
+  );
+  const buffers = new Set(
+    changes.flatMap(({ key, previous }) => [key.buffer, previous?.value.buffer]),
+  );
+  const bytes = [...buffers].reduce((sum, buffer) => sum + (buffer?.byteLength ?? 0), 0);
+  assert.ok(bytes <= bytesMax + 2 * 64 * 1024, `${bytes} bytes`);
 });

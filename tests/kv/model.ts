@@ -39,6 +39,7 @@ export class Model {
   }
 
   #execute(index: number, command: Command): FirstOutcome {
+    if ("action" in command) return { kind: "refused", reason: "levelTooLow" };
     if (!("mutations" in command)) return this.#transact(index, command);
     const check = command.checks.findIndex((check) => !this.#holds(check));
     if (check >= 0) {
@@ -139,7 +140,7 @@ export class Model {
     else {
       const { key, value, contentType, lifetime } = mutation;
       const item = { value, contentType, revision };
-      const expiresMs = lifetime === undefined
+      const expiresMs = lifetime === undefined || "lease" in lifetime
         ? null
         : "atMs" in lifetime
         ? lifetime.atMs

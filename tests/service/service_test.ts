@@ -154,7 +154,7 @@ Deno.test("Service turns conditions into checks", async () => {
   const put = { key: KEY, value: VALUE, contentType: "" };
   const conditions = [{}, { revision: 7 }, { exists: true }, { exists: false }];
   for (const condition of conditions) await service.put(nobody, put, { conditions: condition });
-  assert.deepEqual(replica.commands.map(({ checks }) => checks), [
+  assert.deepEqual(replica.commands.map((command) => "checks" in command && command.checks), [
     [],
     [{ kind: "revision", key: KEY, revision: 7 }],
     [{ kind: "exists", key: KEY }],
@@ -283,7 +283,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 /** They need no permission, or check each key, which other tests show. */
 const UNCHECKED = [
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
-  ...["isOut", "outages", "level", "readRanges", "watchReadiness"],
+  ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
 ];
 
 Deno.test("Service and Administration check the permission of every operation", async () => {

@@ -107,7 +107,7 @@ Deno.test("Waker does not wake watches of other prefixes", async () => {
   assert.equal(told.length, 50);
   assert.ok(world.looks - before <= 100, `${world.looks - before} looks for 50 writes`);
   // A watch can continue even if history no longer has all changes since it began to wait.
-  for (let i = 0; i <= limits.historyChangesMax; i++) world.put("elsewhere");
+  for (let i = 0; i <= limits.historyBytes / limits.changeBytesMin; i++) world.put("elsewhere");
   world.put("idle/all/a");
   await world.clock.settle();
   assert.deepEqual(slept, [`${world.replica.state.applied}.0 idle/all/a`]);

@@ -122,7 +122,7 @@ Deno.test("Watch is reset if history no longer has its next change", async () =>
   const plain = await world.watch({ after: { revision: 0, position: Infinity } });
   const renewing = await world.watch({ initial: true });
   assert.deepEqual(await next(renewing), ["initial +a", "synced 1"]);
-  for (let left = limits.historyChangesMax + 1; left > 0; left--) world.put("b");
+  for (let left = limits.historyBytes / limits.changeBytesMin + 1; left > 0; left--) world.put("b");
   const { applied } = world.replica.state;
   assert.deepEqual(await next(plain), [`reset ${applied}`]);
   assert.equal(await next(plain), null);

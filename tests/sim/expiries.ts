@@ -165,7 +165,7 @@ export class Expiries {
 
   /** The entry was applied at a cluster time between `fromMs` and `toMs`. */
   #written(change: Change, items: Items, { fromMs, toMs }: { fromMs: number; toMs: number }): void {
-    const { revision, expiresMs } = change;
+    const { revision, item: { expiresMs = 0 } } = change;
     const key = latin1Text(change.key);
     const { value } = change.item;
     const [, afterMs] = writtenIn(value);

@@ -42,7 +42,8 @@ export type SwarmLimits = Pick<
   | "applyEntriesPerTurnMax"
   | "expiriesPerCommandMax"
   | "applyWorkPerTurnMax"
-  | "historyChangesMax"
+  | "historyBytes"
+  | "extendedHistoryBytes"
   | "imageBlockBytes"
   | "inflightAppendsMax"
   | "logTailEntries"
@@ -166,11 +167,16 @@ function drawLimits(
     walFrameBytesMax: pick([500, 16 * 1024 * 1024]),
     walRoomBytes: pick([512, 4_096, 262_144]),
     walRoomFrameBytesMax: pick([0, 1_000, 16 * 1024]),
-    historyChangesMax: pick([5, 100, 65_536]),
+    ...historyOf(pick([5, 100, 65_536])),
     watchChangesPerTurnMax: pick([1, 1_024]),
     expiriesPerCommandMax: pick([1, 3, 1_000]),
     applyWorkPerTurnMax: pick([1, 20, 4_096]),
   };
+}
+
+function historyOf(changes: number): Pick<SwarmLimits, "historyBytes" | "extendedHistoryBytes"> {
+  const historyBytes = changes * limits.changeBytesMin;
+  return { historyBytes, extendedHistoryBytes: 8 * historyBytes };
 }
 
 /** Sets the limits of the product for all later runs in this process. */

@@ -41,6 +41,9 @@ export class FakeReplica implements Replica {
   recordsFull = false;
   state = new KvState(nativeHash());
   readonly advances = new ChangeNotifier();
+  leader: string | null = this.id;
+  readonly term = 3;
+  clusterTimeMs = 0;
 
   /** Stores an item without a command. */
   store(key: string, value: Uint8Array, contentType = ""): number {

@@ -39,7 +39,7 @@ Deno.test("there is no import cycle between subfolders of src", () => {
 
 Deno.test("transport imports no protocol, and no protocol imports another", () => {
   assert.deepEqual(subfolderFaults(graph.imports), []);
-  for (const [from, to] of [["http", "rest"], ["dkv", "rest"], ["etcd", "http"]]) {
+  for (const [from, to] of [["http", "rest"], ["dkv", "rest"], ["other", "http"]]) {
     assert.equal(subfolderFaults([edge(`src/api/${from}/a.ts`, `src/api/${to}/a.ts`)]).length, 1);
   }
 });
@@ -85,7 +85,7 @@ const FORBIDDEN: [fault: Import, says: RegExp][] = [
   [edge("src/base/a.ts", "src/raft/mod.ts"), /base may import no other folder/],
   [edge("src/raft/a.ts", "src/kv/mod.ts"), /raft may import only base/],
   [edge("src/raft/a.ts", "src/base/bytes.ts"), /import src\/base\/mod\.ts/],
-  [edge("src/service/a.ts", "src/kv/mod.ts"), /service may only `import type`/],
+  [edge("src/service/a.ts", "src/wire/mod.ts"), /service may only `import type`/],
   [edge("src/cli/a.ts", "src/platform/mod.ts"), /cli may import only/],
   [edge("src/other/a.ts", "src/base/mod.ts"), /other is not in the table/],
   [edge("src/base/a.ts", "deno.json"), /only main\.ts may/],

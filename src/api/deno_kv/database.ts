@@ -17,7 +17,7 @@ import {
 } from "../../base/mod.ts";
 import type { Item, ListRequest, TransactRequest, WantedStep } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Decoded } from "../protobuf/codec.ts";
+import type { Decoded } from "../protobuf/schema.ts";
 import {
   Encoding,
   type ENTRY,

@@ -29,7 +29,10 @@ export const denoKvEndpoint: Endpoint = {
   method: "POST",
   path: "/deno/{key}",
   permission: "write",
-  anonymousAuthorization: `Bearer ${NO_TOKEN}`,
+  authorization(request) {
+    const given = request.header("authorization");
+    return given === `Bearer ${NO_TOKEN}` ? null : given;
+  },
   handle,
   problem,
 };

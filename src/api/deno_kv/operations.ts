@@ -15,7 +15,8 @@ import {
 import type { Caller, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { type Response, type ResponseStream, UNBUFFERED } from "../http/response.ts";
-import { type Decoded, decodeMessage, encodeMessage, type Schema } from "../protobuf/codec.ts";
+import { decodeMessage, encodeMessage } from "../protobuf/codec.ts";
+import type { Decoded, Schema } from "../protobuf/schema.ts";
 import type { Database } from "./database.ts";
 import { READ, READ_OUTPUT, Status, WATCH, WATCH_OUTPUT, WRITE, WRITE_OUTPUT } from "./messages.ts";
 

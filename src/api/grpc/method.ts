@@ -1,19 +1,13 @@
-/** A gRPC method as a route: a request with one message, and a response with trailers. */
+/** A gRPC method as a route: a request with one message or many, and a response with trailers. */
 
-import { concat, err, lengthOf, ok, type Result } from "../../base/mod.ts";
+import { err, limits, NetworkError, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
 import { explain, type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
-import { problemResponse, type Response } from "../http/response.ts";
+import { problemResponse, type Response, wholeStream } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { bigU32At } from "../http2/frames.ts";
-import {
-  type Decoded,
-  decodeMessage,
-  type Encodable,
-  encodeMessage,
-  type Schema,
-} from "../protobuf/codec.ts";
+import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+import { framed, longMessage, messageIn, messagesIn } from "./frames.ts";
 import { grpcStatus } from "./status.ts";
 
 export type Call = {
@@ -21,26 +15,40 @@ export type Call = {
   readonly caller: Caller;
   /** With the deadline of the client. */
   readonly options: RequestOptions;
+  /** Its headers may be read until the first `await`. */
+  readonly request: Request;
 };
 
-/** `message` replaces the usual text, for clients that compare it. */
-type CallError = HttpError & { readonly message?: string };
+/** `message` and `grpcCode` replace the usual ones, for clients that compare them. */
+export type CallError = HttpError & { readonly message?: string; readonly grpcCode?: number };
 export type Reply<T> = Result<T, CallError>;
 
 export interface MessageStream<T> {
   /** Waits for further messages; null after the last one. */
   next(): Promise<Reply<readonly T[] | null>>;
-  /** Called when the client or the node ends the call. */
+  /** Called when the client or the node ends the call. May be called repeatedly. */
   end?(): void;
 }
 
-type Method<In, Out> = Pick<Endpoint, "path" | "permission"> & {
+type Method<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
   readonly output: Out;
+  /** For a protocol with errors of its own. It gets all of them, also those of the transport. */
+  readonly translate?: (error: CallError) => CallError;
 };
 
-/** Before each message: whether it is compressed, and its length. */
-export const MESSAGE_HEAD_BYTES = 5;
+type Batch<Out> = Reply<readonly Encodable<Out>[] | null>;
+
+export type Answering<In, Out> = (
+  input: Decoded<In>,
+  call: Call,
+) => Reply<Encodable<Out>> | Promise<Reply<Encodable<Out>>>;
+
+export type Conversing<In, Out> = (
+  input: MessageStream<Decoded<In>>,
+  call: Call,
+) => Reply<MessageStream<Encodable<Out>>> | Promise<Reply<MessageStream<Encodable<Out>>>>;
+
 const CONTENT_TYPE = /^application\/grpc(\+proto)?(;|$)/i;
 const HEADERS = { "content-type": "application/grpc", "grpc-accept-encoding": "identity" };
 const SUCCESS = { "grpc-status": "0" };
@@ -55,60 +63,137 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 /** Clients refuse more than 8 KiB of trailers, and a character may take 9 bytes. */
 const MESSAGE_LENGTH_MAX = 600;
 const RESOURCE_EXHAUSTED = 8;
+/** A response whose values are in the store anyway counts as at most so much memory. */
+const HELD_BYTES_MAX = limits.commandBytesMax;
+const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
 
 export function unary<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
-  run: (input: Decoded<In>, call: Call) => Reply<Encodable<Out>> | Promise<Reply<Encodable<Out>>>,
+  run: Answering<In, Out>,
 ): Endpoint {
-  return endpointOf(method, async (input, call) => {
-    const reply = await run(input, call);
-    if (!reply.ok) return failure(reply.error);
+  return endpointOf(method, async (call) => {
+    const input = messageIn(method.input, call.request.body);
+    const reply = input.ok ? await run(input.value, call) : input;
+    if (!reply.ok) return failure(method, reply.error);
     const body = framed(method.output, [reply.value]);
-    return { status: 200, headers: HEADERS, body, trailers: () => SUCCESS };
+    if (body instanceof Uint8Array) {
+      return { status: 200, headers: HEADERS, body, trailers: success };
+    }
+    const long = await longMessage(body[0] as typeof body[number]).catch(interrupted);
+    if (!long.ok) return failure(method, long.error);
+    const { length, pieces } = long.value;
+    // Without long lists it refers to all of its values.
+    const heldBytes = Math.min(
+      length,
+      body[0]?.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX,
+    );
+    const longBody = { length, heldBytes, pieces: wholeStream(pieces) };
+    return { status: 200, headers: HEADERS, body: null, longBody, trailers: success };
   });
 }
 
+/** One request, and many responses. */
 export function streaming<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   open: (input: Decoded<In>, call: Call) => MessageStream<Encodable<Out>>,
 ): Endpoint {
-  return endpointOf(method, async (input, call) => {
-    const messages = open(input, call);
-    let first: Awaited<ReturnType<typeof messages.next>> | null = await messages.next();
-    if (!first.ok) return failure(first.error);
-    let error: CallError | null = null;
-    const next = async (): Promise<Uint8Array | null> => {
-      if (error !== null) return null;
-      const reply = first ?? await messages.next();
-      first = null;
-      if (!reply.ok) error = reply.error;
-      return reply.ok && reply.value !== null ? framed(method.output, reply.value) : null;
-    };
-    const end = (): void => {
-      error ??= STOPPED;
-      messages.end?.();
-    };
-    const trailers = () => error === null ? SUCCESS : statusFields(error);
-    return { status: 200, headers: HEADERS, body: null, stream: { next, end }, trailers };
+  return endpointOf(method, async (call) => {
+    const input = messageIn(method.input, call.request.body);
+    if (!input.ok) return failure(method, input.error);
+    const messages = open(input.value, call);
+    const first = await messages.next();
+    return first.ok ? streamOf(method, messages, first) : failure(method, first.error);
   });
 }
 
-function endpointOf<In extends Schema>(
-  { path, permission, input }: Method<In, unknown>,
-  respond: (input: Decoded<In>, call: Call) => Promise<Response>,
+/** Requests and responses at any time. */
+export function duplex<const In extends Schema, const Out extends Schema>(
+  method: Method<In, Out>,
+  open: Conversing<In, Out>,
+): Endpoint {
+  const endpoint = endpointOf(method, async (call) => {
+    const { request: { input }, service } = call;
+    if (input === undefined) return failure(method, refusal("badTarget", "A method has no query."));
+    const opened = await open({ next: messagesIn(method.input, input, service.pause) }, call);
+    return opened.ok ? streamOf(method, opened.value, null) : failure(method, opened.error);
+  });
+  return { ...endpoint, isDuplex: true };
+}
+
+/** A method that refuses every call, without waiting for the end of its request. */
+export function unimplemented(path: string, message: string): Endpoint {
+  const method = { path, permission: "public", input: {}, output: {} } as const;
+  return duplex(method, () => err({ ...refusal("notImplemented", message), message }));
+}
+
+function streamOf<Out extends Schema>(
+  method: Method<unknown, Out>,
+  messages: MessageStream<Encodable<Out>>,
+  first: Batch<Out> | null,
+): Response {
+  let error: CallError | null = null;
+  let long: AsyncGenerator<Uint8Array, void> | null = null;
+  /** Ends the wait for messages, which may be a wait for the client. */
+  let interrupt = (): void => {};
+  const next = async (): Promise<Uint8Array | null> => {
+    const piece = long && (await long.next()).value;
+    if (piece) return error === null ? piece : Promise.reject(CUT_OFF);
+    long = null;
+    if (error !== null) return null;
+    const reply = first ?? await new Promise<Batch<Out>>((resolve, reject) => {
+      interrupt = () => resolve(ok(null));
+      messages.next().then(resolve, reject);
+    });
+    first = null;
+    if (!reply.ok) error = reply.error;
+    if (!reply.ok || reply.value === null) return null;
+    const bytes = framed(method.output, reply.value);
+    if (bytes instanceof Uint8Array) return bytes;
+    long = (async function* () {
+      for (const encoding of bytes) {
+        const message = await longMessage(encoding);
+        if (!message.ok) throw new NetworkError("reset", message.error.detail);
+        yield* message.value.pieces;
+      }
+    })();
+    return await next();
+  };
+  const end = (): void => {
+    error ??= STOPPED;
+    interrupt();
+    messages.end?.();
+  };
+  const trailers = () => error === null ? SUCCESS : statusFields(method, error);
+  return { status: 200, headers: HEADERS, body: null, stream: { next, end }, trailers };
+}
+
+function endpointOf(
+  method: Method<unknown, unknown>,
+  respond: (call: Call) => Promise<Response>,
 ): Endpoint {
   const handle: Endpoint["handle"] = (request, service, caller) => {
     if (!request.isHttp2 || !CONTENT_TYPE.test(request.header("content-type") ?? "")) {
       const detail = "This is a gRPC method; call it with application/grpc over HTTP/2.";
       return problemResponse(refusal("contentTypeInvalid", detail));
     }
-    const [options, message] = [optionsOf(request), messageIn(request.body, input)];
-    if (!options.ok) return failure(options.error);
-    if (!message.ok) return failure(message.error);
-    return respond(message.value, { service, caller, options: options.value });
+    const options = optionsOf(request);
+    if (!options.ok) return failure(method, options.error);
+    return respond({ service, caller, options: options.value, request });
   };
-  return { method: "POST", path, permission, handle, problem: failure };
+  const { path, permission, authorization, wrapsValues } = method;
+  const problem = (error: HttpError) => failure(method, error);
+  return { method: "POST", path, permission, authorization, wrapsValues, handle, problem };
+}
+
+/** A long list throws a NetworkError if it cannot be completed. */
+export function interrupted(error: unknown): Reply<never> {
+  if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
+  throw error;
+}
+
+function success(): typeof SUCCESS {
+  return SUCCESS;
 }
 
 function optionsOf(request: Request): Reply<RequestOptions> {
@@ -123,38 +208,23 @@ function optionsOf(request: Request): Reply<RequestOptions> {
   return ok({ timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
 }
 
-function messageIn<In extends Schema>(body: Uint8Array, schema: In): Reply<Decoded<In>> {
-  if (body.length < MESSAGE_HEAD_BYTES || bigU32At(body, 1) !== body.length - MESSAGE_HEAD_BYTES) {
-    return err(refusal("bodyInvalid", "The request must be exactly one message."));
-  }
-  if (body[0] !== 0) return err(refusal("notImplemented", "Send the message without compression."));
-  const message = decodeMessage(schema, body.subarray(MESSAGE_HEAD_BYTES));
-  return message.ok
-    ? message
-    : err(refusal("bodyInvalid", `The message is not valid: ${message.error}.`));
-}
-
-function framed<Out extends Schema>(schema: Out, messages: readonly Encodable<Out>[]): Uint8Array {
-  return concat(messages.flatMap((message) => {
-    const pieces = encodeMessage(schema, message);
-    const length = lengthOf(pieces);
-    return [Uint8Array.of(0, length >> 24, length >> 16, length >> 8, length), ...pieces];
-  }));
-}
-
 /** Without a message, the status is in the headers. Only then may a client retry by itself. */
-function failure(error: CallError): Response {
-  const headers = { ...HEADERS, ...statusFields(error) };
+function failure(method: Method<unknown, unknown>, error: CallError): Response {
+  const headers = { ...HEADERS, ...statusFields(method, error) };
   return { status: 200, countedStatus: explain(error).status, headers, body: null };
 }
 
-function statusFields(error: CallError): Record<string, string> {
+function statusFields(
+  { translate }: Method<unknown, unknown>,
+  original: CallError,
+): Record<string, string> {
+  const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);
   const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
   // dkv's REST routes keep the codes that they have always had for these.
   const isExhausted = [413, 507].includes(explain(error).status);
   return {
-    "grpc-status": String(isExhausted ? RESOURCE_EXHAUSTED : code),
+    "grpc-status": String(error.grpcCode ?? (isExhausted ? RESOURCE_EXHAUSTED : code)),
     "grpc-message": text.replace(/[^ -$&-~]+| $/g, encodeURIComponent),
     "keva-code": error.code,
     "keva-effect": error.effect,

@@ -17,7 +17,7 @@ const ROOM_BYTES = 8 * 1024;
 
 export class BodyBuffer {
   readonly #memory: BodyMemory;
-  readonly #bytesMax: number;
+  #bytesMax = 0;
   #bytes: Uint8Array = EMPTY;
   /** How much of `#bytes` is reserved. The system provides memory only for what is written to. */
   #capacity = 0;
@@ -28,13 +28,13 @@ export class BodyBuffer {
   /** Reserved for bodies that were handed over and not yet answered, and for the present one. */
   #reserved = 0;
 
-  constructor(memory: BodyMemory, bytesMax: number) {
+  constructor(memory: BodyMemory) {
     this.#memory = memory;
-    this.#bytesMax = bytesMax;
   }
 
-  start(bodyLength: number): void {
+  start(bodyLength: number, bytesMax: number): void {
     assert(this.#length === 0, "one body at a time");
+    this.#bytesMax = bytesMax;
     this.#exact = bodyLength !== CHUNKED;
     this.#lengthMax = this.#exact ? bodyLength : this.#bytesMax;
   }

@@ -121,6 +121,15 @@ const TABLE = {
     "The request needs a new stamp",
     "If you still want the change, send it again with the Keva-As-Of of this answer.",
   ),
+  leaseMissing: row(404, "There is no such lease", "Grant a new one, and write its items again."),
+  leaseExists: row(409, "The id of the lease is taken", "Let the cluster choose an id."),
+  itemMissing: row(409, "There is no item to change", FIX),
+  revisionCompacted: row(
+    410,
+    "The revision is too old",
+    "Read the newest revision; storage.history_bytes says how much a node keeps.",
+  ),
+  revisionFuture: row(400, "The revision is in the future", FIX),
   nodeElsewhere: row(
     421,
     "The request is for another node",
@@ -164,6 +173,11 @@ const TABLE = {
     507,
     "There are too many tokens and policies",
     "Remove some that nobody needs; this limit is fixed.",
+  ),
+  leaseLimit: row(
+    507,
+    "There are too many leases or items of a lease",
+    "Revoke leases that nobody needs, or use another one; this limit is fixed.",
   ),
   internal: row(500, "Keva made a mistake", "Report it, with the node's log lines of that time."),
 } satisfies Record<ServiceErrorCode, Row> & Record<string, Row>;

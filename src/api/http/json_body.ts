@@ -25,6 +25,7 @@ const TOO_MANY = err(`It has more than ${limits.jsonValuesMax} values.`);
 export async function jsonBody(
   body: Uint8Array,
   service: Pick<Service, "pause">,
+  reviver?: (name: string, value: unknown) => unknown,
 ): Promise<Result<unknown, string>> {
   if (hasMoreValuesThan(body, limits.jsonValuesMax)) return TOO_MANY;
   await pauseIfLong(body, service);
@@ -32,7 +33,7 @@ export async function jsonBody(
   if (!text.ok) return NO_JSON;
   await pauseIfLong(body, service);
   try {
-    return ok(JSON.parse(text.value));
+    return ok(JSON.parse(text.value, reviver));
   } catch {
     return NO_JSON;
   } finally {

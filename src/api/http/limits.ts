@@ -34,9 +34,26 @@ export type HeadLimits = {
   readonly hosts?: Hosts;
 };
 
-export type RequestLimits = HeadLimits & { readonly bodyBytesMax: number };
+/** The paths whose requests are not read like the others; see `Endpoint`. */
+export type SpecialPaths = {
+  readonly duplex: ReadonlySet<string>;
+  readonly wrappingValues: ReadonlySet<string>;
+};
 
-/** `bodyBytesMax` is the size limit of values, because no other body is larger. */
+export type RequestLimits = HeadLimits & {
+  readonly bodyBytesMax: number;
+  readonly paths?: SpecialPaths;
+};
+
+/** Besides a value in base64, for keys and the rest of a message. */
+const WRAPPING_BYTES = 64 * 1024;
+
+export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLimits): number {
+  if (paths?.wrappingValues.has(path) !== true) return bodyBytesMax;
+  return Math.ceil(bodyBytesMax / 3) * 4 + WRAPPING_BYTES;
+}
+
+/** `bodyBytesMax` is the size limit of values, which are the largest bodies. */
 export function httpLimits(bodyBytesMax: number, overrides: Partial<HttpLimits>): HttpLimits {
   return { ...DEFAULTS, bodyBytesMax, ...overrides };
 }

@@ -12,6 +12,8 @@ export interface Request {
   readonly target: Uint8Array;
   /** Valid until the response has been sent. */
   readonly body: Uint8Array;
+  /** In place of `body`, on a route that answers while the request arrives. Only over HTTP/2. */
+  readonly input?: RequestStream | undefined;
   /** So many bytes before `body` in its buffer are unused, and may be overwritten. */
   readonly bodyRoomBytes?: number | undefined;
   /** The common name of the verified client certificate, if there is one. */
@@ -21,6 +23,12 @@ export interface Request {
   readonly isHttp2?: boolean;
   /** `name` is in lower case. */
   header(name: string): string | null;
+}
+
+/** The client may send more only when bytes are taken, so nothing piles up. */
+export interface RequestStream {
+  /** Waits for the next bytes; null at the end, and when the response has ended. */
+  next(): Promise<Uint8Array | null>;
 }
 
 /** A request on its connection, from where it can be passed to another thread. */

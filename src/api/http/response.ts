@@ -1,6 +1,6 @@
 /** The response of a handler, and functions for the usual kinds of responses. */
 
-import type { Result } from "../../base/mod.ts";
+import { NetworkError, type Result } from "../../base/mod.ts";
 import { explain, type HttpError } from "./errors.ts";
 
 /** The response writer adds the framing and the headers that every response has. */
@@ -11,8 +11,13 @@ export type Response = {
   readonly headers: Readonly<Record<string, string>>;
   /** Text must be ASCII. Null for the statuses that have no body: 204 and 304. */
   readonly body: Uint8Array | string | null;
-  /** Instead of `body`, if its bytes are fetched from another thread. */
-  readonly longBody?: { readonly length: number; readonly pieces: ResponseStream };
+  /** Instead of `body`, if its bytes are made as the client reads, or fetched from another thread. */
+  readonly longBody?: {
+    readonly length: number;
+    /** The memory that it keeps in use until it is sent. */
+    readonly heldBytes: number;
+    readonly pieces: ResponseStream;
+  };
   /** Its bytes are parts of messages from another thread. */
   readonly isRemote?: true;
   /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
@@ -81,6 +86,22 @@ export function problemResponse(
     permission: error.permission,
   };
   return { status, headers: { ...headers, ...extra }, body: `${jsonText(problem)}\n` };
+}
+
+/** For a body of which the client needs all: if it is ended early, `next` rejects. */
+export function wholeStream(pieces: AsyncIterator<Uint8Array, void>): ResponseStream {
+  let state: "open" | "complete" | "broken" = "open";
+  return {
+    async next() {
+      if (state === "broken") throw new NetworkError("reset", "the response is not complete");
+      const { value } = await pieces.next();
+      if (value === undefined) state = "complete";
+      return value ?? null;
+    },
+    end() {
+      if (state === "open") state = "broken";
+    },
+  };
 }
 
 /** Frees what the response holds, when no more of it will be sent. */

@@ -58,8 +58,12 @@ export type Route = {
 export type Endpoint =
   & Pick<Route, "method" | "path" | "permission" | "handle" | "query" | "problem">
   & {
-    /** A value of the header `Authorization` that counts as its absence. */
-    readonly anonymousAuthorization?: string;
+    /** For a protocol that sends tokens in its own way: what counts as the header `Authorization`. */
+    readonly authorization?: ((request: Request) => string | null) | undefined;
+    /** It gets `Request.input` in place of a body. */
+    readonly isDuplex?: boolean;
+    /** Its body has values inside of other things, so it may be longer than a value. */
+    readonly wrapsValues?: boolean | undefined;
   };
 
 /** A JSON Schema 2020-12, which OpenAPI 3.1 uses unchanged. */

@@ -113,15 +113,14 @@ export class Router {
   /** Does not look at credentials if the result would not matter. */
   #callerOf(
     request: Request,
-    { permission, anonymousAuthorization }: Endpoint,
+    { permission, authorization }: Endpoint,
   ): Result<Caller, HttpError> {
     const { service } = this.#options;
     if (!service.guarded || permission === "public") return NOBODY;
     const { certified } = request;
-    const given = request.header("authorization");
     return service.identify({
       certified,
-      authorization: given === anonymousAuthorization ? null : given,
+      authorization: authorization ? authorization(request) : request.header("authorization"),
     });
   }
 

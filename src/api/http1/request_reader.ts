@@ -14,14 +14,14 @@
  *   until the next `space()`, which comes after the answer.
  */
 
-import { assert, type ByteWriter, type Connection, EMPTY } from "../../base/mod.ts";
+import { assert, type ByteWriter, type Connection, EMPTY, latin1Text } from "../../base/mod.ts";
 import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import { BodyDecoder } from "./body_decoder.ts";
 import type { BodyMemory } from "../http/body_memory.ts";
 import { HeadParser } from "./head_parser.ts";
-import type { RequestLimits } from "../http/limits.ts";
+import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { CHUNKED } from "../http/request.ts";
 import type { ArrivingRequest } from "../http/request.ts";
 
@@ -62,7 +62,7 @@ export class RequestReader implements ArrivingRequest {
     this.#limits = limits;
     this.#head = new HeadParser(limits);
     this.#decoder = new BodyDecoder(limits.headerBytesMax);
-    this.#gathered = new BodyBuffer(memory, limits.bodyBytesMax);
+    this.#gathered = new BodyBuffer(memory);
   }
 
   get method(): string {
@@ -167,7 +167,7 @@ export class RequestReader implements ArrivingRequest {
     this.#state = "body";
     if (this.#inPlace) return;
     this.#decoder.start(bodyLength);
-    this.#gathered.start(bodyLength);
+    this.#gathered.start(bodyLength, this.#bodyBytesMax());
   }
 
   /** Makes way for the next request. */
@@ -201,13 +201,18 @@ export class RequestReader implements ArrivingRequest {
       this.#state = "request";
       return "request";
     }
-    if (this.#head.bodyLength > this.#limits.bodyBytesMax) {
-      const detail = `The body has ${this.#head.bodyLength} bytes; ` +
-        `${this.#limits.bodyBytesMax} are allowed.`;
+    const { bodyLength } = this.#head;
+    if (bodyLength > this.#limits.bodyBytesMax && bodyLength > this.#bodyBytesMax()) {
+      const detail = `The body has ${bodyLength} bytes; ${this.#bodyBytesMax()} are allowed.`;
       return this.#fail(refusal("valueTooLarge", detail));
     }
     this.#state = "decide";
     return "head";
+  }
+
+  #bodyBytesMax(): number {
+    const target = this.#head.target(this.#buffer, this.#start);
+    return bodyBytesMaxAt(latin1Text(target), this.#limits);
   }
 
   #nextBody(): "more" | "request" | "error" {

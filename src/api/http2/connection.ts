@@ -38,6 +38,9 @@ const CONTROL_FRAMES_PER_ANSWER = 3;
 /** In the work of a turn, each frame counts as so many bytes more. */
 const FRAME_WORK_BYTES = 256;
 
+/** Differs from the ping after a GOAWAY. */
+const PROBE = new Uint8Array(8).fill(1);
+
 export type Http2Start = {
   /** The bytes that have been read already. */
   readonly first: Uint8Array;
@@ -67,6 +70,8 @@ export class Http2Connection implements StreamOwner {
   #countedSince: number;
   #incompleteSince: number;
   #idleSince: number;
+  /** When the client was last heard, or asked whether it is there. */
+  #heardAt = 0;
   #closeAt: number;
 
   constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Start) {
@@ -127,6 +132,7 @@ export class Http2Connection implements StreamOwner {
     if (nowMs - this.#idleSince >= limits.idleTimeoutMs) return this.#finish();
     for (const stream of this.#streams.values()) stream.expire(nowMs);
     this.uploads.review(nowMs);
+    this.#probe(nowMs);
     if (nowMs - this.#countedSince < 1_000) return;
     this.#countedSince = nowMs;
     this.#controlFrames = 0;
@@ -160,6 +166,15 @@ export class Http2Connection implements StreamOwner {
     this.#connection.close();
   }
 
+  /** A duplex stream may be silent for days. Only a write shows that the client's machine is gone. */
+  #probe(nowMs: number): void {
+    if (nowMs - this.#heardAt < this.context.limits.idleTimeoutMs) return;
+    this.#heardAt = nowMs;
+    if (this.#phase === "open" && this.#streams.values().some((stream) => stream.isDuplex)) {
+      this.sender.frames.frame({ type: FrameType.ping }, PROBE);
+    }
+  }
+
   get #isOver(): boolean {
     return this.#phase === "lingering" || this.#phase === "closed";
   }
@@ -172,6 +187,7 @@ export class Http2Connection implements StreamOwner {
     }
     const count = await this.#connection.read(this.#reader.space());
     if (count !== null) this.#reader.received(count);
+    this.#heardAt = this.context.clock.now();
     return count !== null;
   }
 
@@ -209,7 +225,7 @@ export class Http2Connection implements StreamOwner {
         return;
       case FrameType.ping:
         if (!(flags & Flag.ack)) this.sender.frames.frame({ type, flags: Flag.ack }, payload);
-        else if (this.#phase === "announced") this.#finish();
+        else if (this.#phase === "announced" && payload[0] !== PROBE[0]) this.#finish();
         return;
       case FrameType.windowUpdate:
         return this.#takeWindowUpdate(frame);

@@ -6,8 +6,8 @@
 import { type ByteWriter, type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
 import { isHost, isTarget } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { type ArrivingRequest, joinValues } from "../http/request.ts";
-import type { RequestLimits } from "../http/limits.ts";
+import { type ArrivingRequest, joinValues, type RequestStream } from "../http/request.ts";
+import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { quote } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
 
@@ -35,7 +35,11 @@ export class Http2Request implements ArrivingRequest {
   method = "";
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
+  input: RequestStream | undefined;
   hasArrived = false;
+  /** Both follow from its path. */
+  isDuplex = false;
+  bodyBytesMax: number;
   /** From Content-Length. */
   bodyLength: number | null = null;
   #fields: readonly Field[] = [];
@@ -47,10 +51,11 @@ export class Http2Request implements ArrivingRequest {
   ) {
     this.certified = connection.certified;
     this.isSecure = connection.alpn !== undefined;
+    this.bodyBytesMax = limits.bodyBytesMax;
     this.error = refuseFields(fields, limits, PSEUDO_HEADERS);
     if (this.error !== null) return;
     this.#fields = fields;
-    this.error = this.#readTarget() ?? this.#refuseHost(limits) ?? this.#readLength(limits);
+    this.error = this.#readTarget(limits) ?? this.#refuseHost(limits) ?? this.#readLength();
   }
 
   get bodyRoomBytes(): number {
@@ -74,7 +79,7 @@ export class Http2Request implements ArrivingRequest {
     for (const text of texts) writer.latin1(text);
   }
 
-  #readTarget(): HttpError | null {
+  #readTarget(limits: RequestLimits): HttpError | null {
     const method = this.header(":method") ?? "";
     // CONNECT has neither path nor scheme. The router refuses it.
     const isConnect = method === "CONNECT";
@@ -94,21 +99,26 @@ export class Http2Request implements ArrivingRequest {
       );
     }
     this.target = target;
+    this.isDuplex = limits.paths?.duplex.has(path) === true;
+    this.bodyBytesMax = bodyBytesMaxAt(path, limits);
     return null;
   }
 
   #refuseHost({ hosts }: RequestLimits): HttpError | null {
     const name = this.header("host");
-    // gRPC clients with a resolver of their own may name no host. The check protects against
-    // browsers, which always name one.
-    if (!name) return null;
+    // gRPC clients with a resolver of their own may name no host, or something else. The check protects
+    // against browsers, which always name a host, and send Origin with every POST.
+    const isGrpc = this.method === "POST" && this.header("origin") === null &&
+      this.header("content-type")?.startsWith("application/grpc") === true;
+    if (!name || isGrpc) return null;
     const host = latin1Bytes(name);
     if (!isHost(host, 0, host.length)) return malformed(":authority is not a host and a port.");
     if (hosts?.accepts(host, 0, host.length) !== false) return null;
     return refusal("hostUnknown", `The request asks for ${quote(name)}.`);
   }
 
-  #readLength({ bodyBytesMax }: RequestLimits): HttpError | null {
+  #readLength(): HttpError | null {
+    const { bodyBytesMax } = this;
     const expected = this.header("expect");
     if (expected !== null && expected.toLowerCase() !== "100-continue") {
       return refusal("expectationFailed", "Only 100-continue can be expected.");

@@ -4,7 +4,8 @@
  * Invariants:
  * - a handler keeps its turn and the memory of its body until it has answered, even if the stream is
  *   reset. Otherwise a client could start any amount of work by resetting its streams;
- * - whenever the stream waits for the client, there is a deadline, which `expire` checks;
+ * - whenever the stream waits for the client, there is a deadline, which `expire` checks. A duplex
+ *   stream, whose handler reads the request while it answers, has none: it holds little memory;
  * - a malformed request reaches no handler. Its response says why, and ends with PROTOCOL_ERROR in
  *   place of END_STREAM (RFC 9113, section 8.1.1).
  */
@@ -19,6 +20,7 @@ import { isKeyTarget } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
 import type { Field } from "./hpack_tables.ts";
+import { Input } from "./input.ts";
 import { type Http2Request, malformed, refuseTrailers } from "./request.ts";
 import type { Sender, Source } from "./sender.ts";
 import type { Turns } from "./turns.ts";
@@ -59,6 +61,8 @@ export class Stream implements Source {
   /** The received bytes at that time. */
   #silentBytes = 0;
   #body: BodyBuffer | null = null;
+  /** Of a duplex stream, in place of a body. */
+  #input: Input | null = null;
   #response: Response | null = null;
   #waitingSince = Infinity;
   /** The bytes at that time: received of the request, or unsent of the response. */
@@ -78,9 +82,26 @@ export class Stream implements Source {
     this.#request.hasArrived = isComplete;
     if (refused !== null) return this.#respond(refused);
     if (request.error !== null) return this.#refuse(request.error);
+    if (request.isDuplex) return this.#beginDuplex();
     if (isComplete) return this.#complete();
     this.#waitingSince = clock.now();
     whenReady(router.refuse(request), (early) => this.#decide(early));
+  }
+
+  get isDuplex(): boolean {
+    return this.#input !== null;
+  }
+
+  #beginDuplex(): void {
+    const { context: { memory }, sender, handlers } = this.#owner;
+    this.#input = this.#request.input = new Input(memory, () => {
+      if (this.#receiveWindow > WINDOW_DEFAULT / 2) return;
+      sender.frames.windowUpdate(this.id, WINDOW_DEFAULT - this.#receiveWindow);
+      this.#receiveWindow = WINDOW_DEFAULT;
+    });
+    if (this.#request.hasArrived) this.#input.end();
+    this.#phase = "serving";
+    handlers.enter(this);
   }
 
   /** Refuses the request before its body has arrived, or asks for the body. */
@@ -98,15 +119,21 @@ export class Stream implements Source {
     if (!this.#takesMore(isLast)) return;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) return this.reset(Code.flowControl);
+    if (this.#input !== null) {
+      if (this.#input.add(payload) !== null) this.reset(Code.enhanceYourCalm);
+      else if (isLast) this.#input.end();
+      return;
+    }
     this.#receivedBytes += payload.length;
     if (this.#receivedBytes > (this.#request.bodyLength ?? Infinity)) {
       return this.#refuse(WRONG_LENGTH);
     }
-    const { context: { memory, limits }, uploads } = this.#owner;
+    const { context: { memory }, uploads } = this.#owner;
     if (this.#body === null) {
-      this.#body = new BodyBuffer(memory, limits.bodyBytesMax);
+      const { bodyBytesMax } = this.#request;
+      this.#body = new BodyBuffer(memory);
       // Content-Length is not used, because many streams could each claim a long body.
-      this.#body.start(isLast ? Math.min(payload.length, limits.bodyBytesMax) : CHUNKED);
+      this.#body.start(isLast ? Math.min(payload.length, bodyBytesMax) : CHUNKED, bodyBytesMax);
     }
     const error = this.#body.append(payload, 0, payload.length);
     if (error !== null) this.#refuse(error);
@@ -118,6 +145,7 @@ export class Stream implements Source {
   receiveTrailers(fields: readonly Field[], isLast: boolean): void {
     if (!this.#takesMore(isLast)) return;
     const error = isLast ? refuseTrailers(fields, this.#owner.context.requests) : ENDLESS_TRAILERS;
+    if (this.#input !== null) return error === null ? this.#input.end() : this.reset(Code.protocol);
     if (error === null) this.#complete();
     else this.#refuse(error);
   }
@@ -127,7 +155,8 @@ export class Stream implements Source {
     if (this.#request.hasArrived) this.reset(Code.streamClosed);
     else this.#request.hasArrived = isLast;
     if (this.#phase === "lingering" && isLast) this.close();
-    return this.#phase === "body";
+    const isAnswering = this.#phase === "serving" || this.#phase === "responding";
+    return this.#phase === "body" || (this.#input !== null && isAnswering);
   }
 
   get silentSince(): number {
@@ -142,9 +171,9 @@ export class Stream implements Source {
 
   /** The window exceeds the longest body, so that a longer one is refused and does not hang. */
   #openWindow(): void {
-    const { context: { limits }, sender } = this.#owner;
-    this.#receiveWindow += 2 * limits.bodyBytesMax;
-    sender.frames.windowUpdate(this.id, 2 * limits.bodyBytesMax);
+    const more = 2 * this.#request.bodyBytesMax;
+    this.#receiveWindow += more;
+    this.#owner.sender.frames.windowUpdate(this.id, more);
   }
 
   async handle(): Promise<void> {
@@ -183,6 +212,7 @@ export class Stream implements Source {
       if (nowMs - this.#waitingSince >= limits.lingerTimeoutMs) this.reset(Code.none);
       return;
     }
+    if (this.isDuplex) return;
     this.#noteProgress(nowMs);
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
     counters.timeouts.add(1);
@@ -213,6 +243,7 @@ export class Stream implements Source {
     this.unsent = EMPTY;
     this.#owner.sender.cancel(this);
     this.#countUnsent(0);
+    this.#input?.close();
     if (this.#response !== null) discard(this.#response);
     this.#release();
     this.#owner.closed(this);
@@ -273,7 +304,7 @@ export class Stream implements Source {
       this.unsent = withoutRest(this.unsent);
       this.#response = { ...this.#response, body: null };
     } else if (isValue) return;
-    this.#countUnsent(isValue ? bytes.length : this.#response?.longBody?.length ?? bytes.length);
+    this.#countUnsent(isValue ? bytes.length : this.#response?.longBody?.heldBytes ?? bytes.length);
   }
 
   async #pull(stream: ResponseStream): Promise<void> {
@@ -306,6 +337,7 @@ export class Stream implements Source {
   #finish(): void {
     if (this.#request.hasArrived) return this.close();
     this.#phase = "lingering";
+    this.#input?.close();
     this.#openWindow(); // or a proxy would hold back other requests behind this one
     this.#waitingSince = this.#owner.context.clock.now();
   }

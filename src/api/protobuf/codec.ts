@@ -1,54 +1,32 @@
 /**
- * Protocol Buffers (proto3). A message is described by a table of its fields, from which its type
- * follows. Bytes are decoded as views, and long ones are encoded without a copy.
+ * The binary form of Protocol Buffers. Bytes are decoded as views, and a long message is encoded piece
+ * by piece, without a copy of its long fields.
  */
 
+import { ByteWriter, DecodeError, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
-  ByteWriter,
-  DecodeError,
-  EMPTY,
-  err,
-  fromUtf8,
-  ok,
-  type Result,
-  utf8,
-} from "../../base/mod.ts";
-
-type Scalars = {
-  /** Any integer type without zigzag encoding, or an enumeration. Exact between ±2^53. */
-  int: number;
-  bool: boolean;
-  bytes: Uint8Array;
-  string: string;
-};
-
-/** A field with `countMax` is repeated, and a message with more of it is refused. */
-type Field = readonly [number: number, type: keyof Scalars | Schema, countMax?: number];
-export type Schema = { readonly [name: string]: Field };
-
-/** A decoded message. Absent fields have their default values. */
-export type Decoded<S> = S extends keyof Scalars ? Scalars[S] : {
-  [Name in keyof S]: S[Name] extends readonly [number, infer T, number] ? Decoded<T>[]
-    : S[Name] extends readonly [number, infer T] ? Decoded<T>
-    : never;
-};
-
-/** A message to encode, which may leave fields out. */
-export type Encodable<S> = S extends keyof Scalars ? Scalars[S] : {
-  [Name in keyof S]?: S[Name] extends readonly [number, infer T, number] ? readonly Encodable<T>[]
-    : S[Name] extends readonly [number, infer T] ? Encodable<T> | undefined
-    : never;
-};
-
-type Values = Record<string, unknown>;
+  type Column,
+  type Decoded,
+  defaultsOf,
+  type Encodable,
+  isPresent,
+  type LongList,
+  RECURSIONS_MAX,
+  type Schema,
+  type Table,
+  tableOf,
+  tooMany,
+  type Values,
+} from "./schema.ts";
 
 const VARINT = 0;
 const FIXED_64 = 1;
 const DELIMITED = 2;
 const FIXED_32 = 5;
 const VARINT_BYTES_MAX = 10;
+const VARINT_BUFFER = new Uint8Array(VARINT_BYTES_MAX);
 const UNCOPIED_BYTES_MIN = 256;
-const DEFAULTS: Scalars = { int: 0, bool: false, bytes: EMPTY, string: "" };
+const PIECE_BYTES = 64 * 1024;
 
 // --- Decoding ------------------------------------------------------------------------------------
 
@@ -59,62 +37,70 @@ export function decodeMessage<S extends Schema>(
 ): Result<Decoded<S>, string> {
   try {
     const reader = new MessageReader(bytes, 0, bytes.length);
-    return ok(readFields(reader, schema, defaultsOf(schema)) as Decoded<S>);
+    return ok(new Decoding().fields(reader, tableOf(schema)) as Decoded<S>);
   } catch (error) {
     if (error instanceof DecodeError) return err(error.message);
     throw error;
   }
 }
 
-function defaultsOf(schema: Schema): Values {
-  const values: Values = {};
-  for (const name in schema) {
-    const { 1: type, 2: countMax } = schema[name] as Field;
-    if (countMax !== undefined) values[name] = [];
-    else values[name] = typeof type === "string" ? DEFAULTS[type] : defaultsOf(type);
-  }
-  return values;
-}
+class Decoding {
+  #recursions = 0;
 
-function readFields(reader: MessageReader, schema: Schema, values: Values): Values {
-  while (reader.next()) {
-    for (const name in schema) {
-      const { 0: number, 1: type, 2: countMax } = schema[name] as Field;
-      if (number !== reader.number) continue;
-      const isPacked = countMax !== undefined && isVarint(type) && reader.wireType === DELIMITED;
-      if (!isPacked && reader.wireType !== (isVarint(type) ? VARINT : DELIMITED)) {
+  /** A message that occurs again is merged into the earlier `values`. */
+  fields(reader: MessageReader, table: Table, values = defaultsOf(table)): Values {
+    while (reader.next()) {
+      const column = table.byNumber[reader.number];
+      if (column === undefined) continue;
+      const { name, countMax } = column;
+      const isPacked = countMax > 0 && isVarint(column) && reader.wireType === DELIMITED;
+      if (!isPacked && reader.wireType !== (isVarint(column) ? VARINT : DELIMITED)) {
         throw new DecodeError(`the field ${name} has another type`);
       }
-      if (countMax === undefined) {
-        values[name] = readValue(reader, type, values[name]);
-        break;
+      if (countMax === 0) {
+        const earlier = values[name];
+        if (column.isOneof) {
+          for (const other of table.columns) if (other.isOneof) values[other.name] = undefined;
+        }
+        values[name] = this.#value(reader, column, earlier);
+        continue;
       }
       const list = values[name] as unknown[];
       if (isPacked) {
         const packed = reader.inner();
-        while (list.length <= countMax && packed.nextPacked()) list.push(readValue(packed, type));
-      } else list.push(readValue(reader, type));
-      if (list.length > countMax) throw new DecodeError(`it has more than ${countMax} ${name}`);
+        while (list.length <= countMax && packed.nextPacked()) {
+          list.push(this.#value(packed, column));
+        }
+      } else list.push(this.#value(reader, column));
+      if (list.length > countMax) throw new DecodeError(tooMany(countMax, name));
     }
+    return values;
   }
-  return values;
+
+  #value(reader: MessageReader, column: Column, earlier?: unknown): unknown {
+    switch (column.type) {
+      case "int":
+        return reader.value;
+      case "bigint":
+        return reader.exactValue;
+      case "bool":
+        return reader.value !== 0;
+      case "message":
+        if (column.isRecursive && ++this.#recursions > RECURSIONS_MAX) {
+          throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
+        }
+        return this.fields(reader.inner(), column.table(), earlier as Values | undefined);
+    }
+    const bytes = reader.bytes.subarray(reader.start, reader.end);
+    if (column.type === "bytes") return bytes;
+    const text = fromUtf8(bytes);
+    if (!text.ok) throw new DecodeError("a string is not UTF-8");
+    return text.value;
+  }
 }
 
-/** A message that occurs again is merged into the `earlier` one. */
-function readValue(reader: MessageReader, type: Field[1], earlier?: unknown): unknown {
-  if (typeof type !== "string") {
-    return readFields(reader.inner(), type, earlier as Values | undefined ?? defaultsOf(type));
-  }
-  if (isVarint(type)) return type === "int" ? reader.value : reader.value !== 0;
-  const bytes = reader.bytes.subarray(reader.start, reader.end);
-  if (type === "bytes") return bytes;
-  const text = fromUtf8(bytes);
-  if (!text.ok) throw new DecodeError("a string is not UTF-8");
-  return text.value;
-}
-
-function isVarint(type: Field[1]): boolean {
-  return type === "int" || type === "bool";
+function isVarint({ type }: Column): boolean {
+  return type === "int" || type === "bool" || type === "bigint";
 }
 
 /** Goes through the fields of a message without copying it. Throws DecodeError. */
@@ -127,6 +113,9 @@ export class MessageReader {
   start = 0;
   end = 0;
   readonly bytes: Uint8Array;
+  /** The halves of the last number. */
+  #low = 0;
+  #high = 0;
   #at: number;
   readonly #until: number;
 
@@ -134,6 +123,10 @@ export class MessageReader {
     this.bytes = bytes;
     this.#at = start;
     this.#until = end;
+  }
+
+  get exactValue(): bigint {
+    return BigInt(this.#high) << 32n | BigInt(this.#low >>> 0);
   }
 
   /** False at the end. */
@@ -184,7 +177,10 @@ export class MessageReader {
       const bits = byte & 0x7f;
       if (shift < 32) low |= bits << shift;
       if (shift >= 28) high |= shift === 28 ? bits >> 4 : bits << shift - 32;
-      if (byte < 0x80) return high * 2 ** 32 + (low >>> 0);
+      if (byte >= 0x80) continue;
+      this.#low = low;
+      this.#high = high;
+      return high * 2 ** 32 + (low >>> 0);
     }
     throw new DecodeError("a number is too long");
   }
@@ -192,47 +188,163 @@ export class MessageReader {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** The message in pieces, of which the long ones are views of its fields. */
+/** A message without long lists in pieces, of which the long ones are views of its fields. */
 export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>): Uint8Array[] {
-  const parts: Part[] = [];
-  addFields(parts, schema, message as Values);
+  const parts = new Parts();
+  parts.addFields(tableOf(schema), message as Values);
   const writer = new ByteWriter(undefined, UNCOPIED_BYTES_MIN);
-  for (const part of parts) {
-    if (typeof part === "number") writeVarint(writer, part);
-    else writer.raw(part);
+  for (const part of parts.all as readonly (number | Uint8Array)[]) {
+    if (typeof part === "number") {
+      writer.part(VARINT_BUFFER, 0, writeVarint(VARINT_BUFFER, 0, part));
+    } else writer.raw(part);
   }
   return writer.pieces();
 }
 
-/** A varint or bytes. Parts are collected first, because a length comes before its content. */
-type Part = number | Uint8Array;
+/** A varint, bytes, or a long list. Parts are collected first, because a length comes before its content. */
+type Part = number | Uint8Array | { readonly column: Column; readonly list: LongList };
 
-/** Returns their length in bytes. */
-function addFields(parts: Part[], schema: Schema, values: Values): number {
-  let length = 0;
-  for (const name in schema) {
-    const [field, value] = [schema[name] as Field, values[name]];
-    if (Array.isArray(value)) { for (const one of value) length += addField(parts, field, one); }
-    else if (value && (value as Uint8Array).length !== 0) length += addField(parts, field, value);
+export class Encoding<S extends Schema> {
+  /** If it has long lists, it is right only after `measure`. */
+  length: number;
+  readonly #table: Table;
+  readonly #message: Values;
+  #parts = new Parts();
+
+  constructor(schema: S, message: Encodable<S>) {
+    this.#table = tableOf(schema);
+    this.#message = message as Values;
+    this.length = this.#parts.addFields(this.#table, this.#message);
   }
-  return length;
+
+  get hasLongLists(): boolean {
+    return this.#parts.listBytes !== undefined;
+  }
+
+  /** Only if it has no long lists. Returns the position after it. */
+  writeTo(bytes: Uint8Array, start: number): number {
+    let at = start;
+    for (const part of this.#parts.all) {
+      if (typeof part === "number") at = writeVarint(bytes, at, part);
+      else {
+        bytes.set(part as Uint8Array, at);
+        at += (part as Uint8Array).length;
+      }
+    }
+    return at;
+  }
+
+  /** Reads the long lists to find their lengths. Rejects if they do. */
+  async measure(): Promise<void> {
+    if (!this.hasLongLists) return;
+    const measured = new Parts();
+    const listBytes = measured.listBytes = new Map<LongList, number>();
+    for (const part of this.#parts.all) {
+      if (typeof part === "number" || part instanceof Uint8Array) continue;
+      let length = 0;
+      for await (const values of part.list()) length += new Parts().addEach(part.column, values);
+      listBytes.set(part.list, length);
+    }
+    this.length = measured.addFields(this.#table, this.#message);
+    this.#parts = measured;
+  }
+
+  /** The message after `head`, made as it is read. Call `measure` first. */
+  async *pieces(head: Uint8Array): AsyncGenerator<Uint8Array, void> {
+    const output = new Pieces();
+    yield* output.add([head]);
+    let from = 0;
+    const { all } = this.#parts;
+    for (const [at, part] of all.entries()) {
+      if (typeof part === "number" || part instanceof Uint8Array) continue;
+      yield* output.add(all.slice(from, at));
+      from = at + 1;
+      for await (const values of part.list()) {
+        const parts = new Parts();
+        parts.addEach(part.column, values);
+        yield* output.add(parts.all);
+      }
+    }
+    yield* output.add(all.slice(from));
+    yield* output.flush();
+  }
 }
 
-function addField(parts: Part[], { 0: number, 1: type }: Field, value: unknown): number {
-  const tag = 8 * number + (isVarint(type) ? VARINT : DELIMITED);
-  if (isVarint(type)) {
-    parts.push(tag, Number(value));
-    return varintBytes(tag) + varintBytes(Number(value));
+/** Each method returns the length of what it has added. */
+class Parts {
+  readonly all: Part[] = [];
+  /** The lengths of the long lists, as far as they are known. Undefined: there are none. */
+  listBytes: Map<LongList, number> | undefined;
+
+  addFields({ columns }: Table, values: Values): number {
+    let length = 0;
+    for (const column of columns) {
+      const value = values[column.name];
+      if (value === undefined) continue;
+      if (column.countMax === 0) length += isPresent(column, value) ? this.#add(column, value) : 0;
+      else if (Array.isArray(value)) length += this.addEach(column, value);
+      else {
+        this.all.push({ column, list: value as LongList });
+        length += (this.listBytes ??= new Map()).get(value as LongList) ?? 0;
+      }
+    }
+    return length;
   }
-  const lengthAt = parts.push(tag, 0) - 1;
-  let length: number;
-  if (typeof type === "string") {
-    const bytes = typeof value === "string" ? utf8(value) : value as Uint8Array;
-    parts.push(bytes);
-    length = bytes.length;
-  } else length = addFields(parts, type, value as Values);
-  parts[lengthAt] = length;
-  return varintBytes(tag) + varintBytes(length) + length;
+
+  addEach(column: Column, values: readonly unknown[]): number {
+    let length = 0;
+    for (const value of values) length += this.#add(column, value);
+    return length;
+  }
+
+  #add(column: Column, value: unknown): number {
+    const { all } = this;
+    const tag = 8 * column.number + (isVarint(column) ? VARINT : DELIMITED);
+    if (isVarint(column)) {
+      const number = Number(value);
+      const part = typeof value === "bigint" && !Number.isSafeInteger(number)
+        ? longVarint(value)
+        : number;
+      all.push(tag, part);
+      return varintBytes(tag) + (typeof part === "number" ? varintBytes(part) : part.length);
+    }
+    const lengthAt = all.push(tag, 0) - 1;
+    let length: number;
+    if (column.type === "message") length = this.addFields(column.table(), value as Values);
+    else {
+      const bytes = typeof value === "string" ? utf8(value) : value as Uint8Array;
+      all.push(bytes);
+      length = bytes.length;
+    }
+    all[lengthAt] = length;
+    return varintBytes(tag) + varintBytes(length) + length;
+  }
+}
+
+/** Puts parts together into pieces of about `PIECE_BYTES`. Long bytes are divided instead. */
+class Pieces {
+  #bytes = new Uint8Array(PIECE_BYTES);
+  #length = 0;
+
+  *add(parts: readonly Part[]): Generator<Uint8Array> {
+    for (const part of parts as readonly (number | Uint8Array)[]) {
+      const length = typeof part === "number" ? VARINT_BYTES_MAX : part.length;
+      if (this.#length + length > PIECE_BYTES) yield* this.flush();
+      if (typeof part === "number") this.#length = writeVarint(this.#bytes, this.#length, part);
+      else if (length <= PIECE_BYTES) {
+        this.#bytes.set(part, this.#length);
+        this.#length += length;
+      } else {
+        for (let at = 0; at < length; at += PIECE_BYTES) yield part.subarray(at, at + PIECE_BYTES);
+      }
+    }
+  }
+
+  *flush(): Generator<Uint8Array> {
+    if (this.#length === 0) return;
+    yield this.#bytes.subarray(0, this.#length);
+    [this.#bytes, this.#length] = [new Uint8Array(PIECE_BYTES), 0];
+  }
 }
 
 function varintBytes(value: number): number {
@@ -242,10 +354,22 @@ function varintBytes(value: number): number {
   return count;
 }
 
-function writeVarint(writer: ByteWriter, value: number): void {
+function writeVarint(bytes: Uint8Array, start: number, value: number): number {
+  let at = start;
   for (let left = varintBytes(value); left > 1; left--) {
-    writer.u8(value & 0x7f | 0x80);
+    bytes[at++] = value & 0x7f | 0x80;
     value = Math.floor(value / 0x80);
   }
-  writer.u8(Math.abs(value)); // of a negative number, -1 is left, and only its bit 63 is sent
+  bytes[at] = Math.abs(value); // of a negative number, -1 is left, and only its bit 63 is sent
+  return at + 1;
+}
+
+/** For a number beyond ±2^53. Its lowest 28 bits fill four bytes, and the rest is a safe integer. */
+function longVarint(value: bigint): Uint8Array {
+  const unsigned = BigInt.asUintN(64, value);
+  const [low, high] = [Number(unsigned & 0xfff_ffffn), Number(unsigned >> 28n)];
+  const bytes = new Uint8Array(4 + varintBytes(high));
+  for (let at = 0; at < 4; at++) bytes[at] = low >> 7 * at & 0x7f | 0x80;
+  writeVarint(bytes, 4, high);
+  return bytes;
 }

@@ -2,16 +2,28 @@
 
 import { denoKvEndpoint } from "../deno_kv/endpoint.ts";
 import { dkvMethods } from "../dkv/methods.ts";
+import { etcdGateway, etcdMethods } from "../etcd/endpoints.ts";
 import { healthMethods } from "../grpc/health.ts";
 import { mokvMethods } from "../mokv/methods.ts";
+import type { SpecialPaths } from "../http/limits.ts";
 import type { Endpoint } from "../http/route.ts";
 import { routes } from "./routes.ts";
 
-const methods = [...dkvMethods, ...mokvMethods];
+const methods = [...dkvMethods, ...mokvMethods, ...etcdMethods];
 
 export const endpoints: readonly Endpoint[] = [
   ...routes,
   denoKvEndpoint,
+  ...etcdGateway,
   ...methods,
   ...healthMethods(methods),
 ];
+
+export const specialPaths: SpecialPaths = {
+  duplex: pathsWith("isDuplex"),
+  wrappingValues: pathsWith("wrapsValues"),
+};
+
+function pathsWith(property: "isDuplex" | "wrapsValues"): Set<string> {
+  return new Set(endpoints.filter((endpoint) => endpoint[property]).map(({ path }) => path));
+}

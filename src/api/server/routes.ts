@@ -70,7 +70,8 @@ function describe(): Response {
   const lines = routes.map(({ method, path, summary }) =>
     `  ${method.padEnd(6)} ${path.padEnd(24)}  ${summary}`
   );
-  const others = "This port also serves gRPC, and databases for Deno.openKv at /deno/NAME.";
+  const others =
+    "This port also serves etcd's v3 API, gRPC, and databases for Deno.openKv at /deno/NAME.";
   return textResponse(
     200,
     ["Keva, a distributed key-value store.", "", ...lines, "", others].join("\n"),

@@ -13,7 +13,7 @@ import {
   sleep,
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
-import { endpoints } from "./endpoints.ts";
+import { endpoints, specialPaths } from "./endpoints.ts";
 import { Http2Budget, type SharedBudget } from "../http/http2_budget.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyMemory } from "../http/body_memory.ts";
@@ -21,7 +21,7 @@ import { ServerConnection } from "../http1/connection.ts";
 import type { Routing, ServerContext } from "../http/context.ts";
 import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { Hosts } from "../http/hosts.ts";
-import { type HttpLimits, httpLimits } from "../http/limits.ts";
+import { type HttpLimits, httpLimits, type SpecialPaths } from "../http/limits.ts";
 import { closing, problemResponse } from "../http/response.ts";
 import { DateHeader } from "../http/date_header.ts";
 import { Router } from "../http/router.ts";
@@ -67,6 +67,7 @@ export type ConnectionSettings = {
   readonly limits: HttpLimits;
   readonly hosts: HttpOptions["hosts"];
   readonly dated: HttpOptions["dated"];
+  readonly paths: SpecialPaths;
   /** Where threads count what the limits apply to. */
   readonly shared?: {
     readonly connections: SharedAddresses;
@@ -108,7 +109,8 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
   const router = new Router({ routes: endpoints, service, log, counters });
-  const server = await serveConnections({ limits, hosts, dated }, { ...options, router, counters });
+  const settings = { limits, hosts, dated, paths: specialPaths };
+  const server = await serveConnections(settings, { ...options, router, counters });
   const follow = () => server.setOutage(service.isOut);
   follow();
   const unfollow = service.outages.listen(follow);
@@ -127,7 +129,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
 }
 
 export async function serveConnections(
-  { limits, hosts, dated, shared }: ConnectionSettings,
+  { limits, hosts, dated, paths, shared }: ConnectionSettings,
   { network, address, clock, log, router, counters }: ConnectionParts,
 ): Promise<ConnectionServer> {
   const context: ServerContext = {
@@ -135,7 +137,7 @@ export async function serveConnections(
     date: dated ? new DateHeader(clock) : undefined,
     log,
     limits,
-    requests: { ...limits, hosts: new Hosts(hosts) },
+    requests: { ...limits, hosts: new Hosts(hosts), paths },
     memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
     http2: new Http2Budget(limits.unsentBytesMax, shared?.http2),
     router,

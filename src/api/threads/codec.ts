@@ -2,7 +2,12 @@
 
 import { type ByteReader, type ByteWriter, EMPTY, latin1Text, u32At } from "../../base/mod.ts";
 import { equalsIgnoreCase } from "../http/ascii.ts";
-import { type ArrivingRequest, joinValues, type Request } from "../http/request.ts";
+import {
+  type ArrivingRequest,
+  joinValues,
+  type Request,
+  type RequestStream,
+} from "../http/request.ts";
 import type { Response, ResponseStream } from "../http/response.ts";
 
 type Fields = Response["headers"];
@@ -10,7 +15,7 @@ type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 /** A stream in the other thread. It has its trailers when it has ended. */
 export type RemoteStream = ResponseStream & { readonly trailers: Fields };
 
-const RequestFlag = { secure: 1, http2: 2, certified: 4 } as const;
+const RequestFlag = { secure: 1, http2: 2, certified: 4, input: 8 } as const;
 const ResponseFlag = { body: 1, longBody: 2, stream: 4, trailers: 8, close: 16 } as const;
 
 /** A text begins with its number in the table of known texts, or with one of these. */
@@ -23,10 +28,10 @@ export class Codec {
   readonly #received: string[] = [];
 
   writeRequest(writer: ByteWriter, request: ArrivingRequest): void {
-    const { isSecure, isHttp2, certified } = request;
+    const { isSecure, isHttp2, certified, input } = request;
     writer.u8(
       (isSecure ? RequestFlag.secure : 0) | (isHttp2 ? RequestFlag.http2 : 0) |
-        (certified === undefined ? 0 : RequestFlag.certified),
+        (certified === undefined ? 0 : RequestFlag.certified) | (input ? RequestFlag.input : 0),
     );
     if (certified !== undefined) this.#writeText(writer, certified);
     this.#writeText(writer, request.method);
@@ -35,7 +40,7 @@ export class Codec {
     writer.bytes(request.body);
   }
 
-  readRequest(reader: ByteReader): Request {
+  readRequest(reader: ByteReader, openInput: () => RequestStream): Request {
     const flags = reader.u8();
     const certified = flags & RequestFlag.certified ? this.#readText(reader) : undefined;
     const method = this.#readText(reader);
@@ -46,6 +51,7 @@ export class Codec {
       method,
       target,
       body: bodyLength === 0 ? EMPTY : reader.raw(bodyLength),
+      input: flags & RequestFlag.input ? openInput() : undefined,
       certified,
       isSecure: (flags & RequestFlag.secure) !== 0,
       isHttp2: (flags & RequestFlag.http2) !== 0,
@@ -64,7 +70,7 @@ export class Codec {
     this.#writeFields(writer, headers);
     if (typeof body === "string") writer.latin1(body);
     else if (body !== null) writer.bytes(body);
-    if (longBody) writer.u32(longBody.length);
+    if (longBody) writer.u32(longBody.length).u32(longBody.heldBytes);
     if (trailers && !stream) this.#writeFields(writer, trailers());
   }
 
@@ -75,7 +81,7 @@ export class Codec {
     const body = flags & ResponseFlag.body ? reader.bytes() : null;
     const response: Mutable<Response> = { status, headers, body, isRemote: true };
     if (flags & ResponseFlag.longBody) {
-      response.longBody = { length: reader.u32(), pieces: openStream() };
+      response.longBody = { length: reader.u32(), heldBytes: reader.u32(), pieces: openStream() };
     }
     const stream = flags & ResponseFlag.stream ? openStream() : undefined;
     if (stream) response.stream = stream;

@@ -26,6 +26,8 @@ export const Kind = {
   /** An order was carried out: null, or the reason why it failed. */
   done: 6,
   log: 7,
+  /** The answer to `read`: the next bytes of a request, or none at its end. */
+  input: 13,
   // To a client thread.
   response: 8,
   /** `refuse` has found no reason. */
@@ -34,6 +36,8 @@ export const Kind = {
   /** A stream has ended: its trailers, or null if it is broken. */
   ended: 11,
   order: 12,
+  /** `next` of a `RequestStream`. */
+  read: 14,
 } as const;
 
 export type Order =

@@ -1,9 +1,9 @@
 /** In a client thread: passes requests to the router of the main thread, where `Responder` takes them. */
 
-import { type ByteReader, limits, NetworkError } from "../../base/mod.ts";
+import { type ByteReader, EMPTY, limits, NetworkError } from "../../base/mod.ts";
 import type { Routing } from "../http/context.ts";
 import type { HttpError } from "../http/errors.ts";
-import type { ArrivingRequest } from "../http/request.ts";
+import type { ArrivingRequest, RequestStream } from "../http/request.ts";
 import { problemResponse, type Response } from "../http/response.ts";
 import { Codec, type RemoteStream } from "./codec.ts";
 import { Kind, type Mailbox, readJson, writeJson } from "./mailbox.ts";
@@ -16,6 +16,8 @@ export class RemoteRouter implements Routing {
   readonly #waiting = new Map<number, (response: Response | null) => void>();
   /** A stream has the id of its request. */
   readonly #streams = new Map<number, PulledStream>();
+  /** Of the duplex requests whose responses have not ended. */
+  readonly #inputs = new Map<number, RequestStream>();
   readonly #isUsed = (id: number): boolean => this.#waiting.has(id) || this.#streams.has(id);
   #questions = 0;
 
@@ -39,11 +41,13 @@ export class RemoteRouter implements Routing {
   }
 
   onMessage(kind: number, id: number, content: ByteReader): void {
+    if (kind === Kind.read) return void this.#read(id);
     if (kind === Kind.bytes) {
       return (this.#streams.get(id) as PulledStream).arrived(content.bytes());
     }
     if (kind === Kind.ended) {
       (this.#streams.get(id) as PulledStream).ended(readJson(content));
+      this.#inputs.delete(id);
       return void this.#streams.delete(id);
     }
     const response = kind === Kind.accepted
@@ -51,6 +55,12 @@ export class RemoteRouter implements Routing {
       : this.#codec.readResponse(content, () => this.#openStream(id));
     this.#waiting.get(id)?.(response);
     this.#waiting.delete(id);
+    if (!this.#streams.has(id)) this.#inputs.delete(id);
+  }
+
+  async #read(id: number): Promise<void> {
+    const bytes = await this.#inputs.get(id)?.next();
+    this.#mailbox.add(Kind.input, id).bytes(bytes ?? EMPTY);
   }
 
   /** A client could cause any number of these questions, by resetting its HTTP/2 streams. */
@@ -68,6 +78,7 @@ export class RemoteRouter implements Routing {
     const id = this.#mailbox.newId(this.#isUsed);
     const writer = this.#mailbox.add(kind, id);
     this.#codec.writeRequest(writer, request);
+    if (kind === Kind.handle && request.input) this.#inputs.set(id, request.input);
     if (error !== undefined) writeJson(writer, error);
     return new Promise((resolve) => this.#waiting.set(id, resolve));
   }

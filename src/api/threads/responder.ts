@@ -11,7 +11,7 @@ import {
   type Log,
   NetworkError,
 } from "../../base/mod.ts";
-import type { Request } from "../http/request.ts";
+import type { Request, RequestStream } from "../http/request.ts";
 import { closing, type Response, type ResponseStream } from "../http/response.ts";
 import type { Router } from "../http/router.ts";
 import { Codec } from "./codec.ts";
@@ -35,6 +35,8 @@ export class Responder {
   readonly #options: ResponderOptions;
   readonly #codec = new Codec();
   readonly #streams = new Map<number, OpenStream>();
+  /** Handlers that wait for bytes of their request. The thread answers each of them. */
+  readonly #readers = new Map<number, (bytes: Uint8Array | null) => void>();
 
   constructor(mailbox: Mailbox, options: ResponderOptions) {
     this.#mailbox = mailbox;
@@ -43,7 +45,12 @@ export class Responder {
 
   onMessage(kind: number, id: number, content: ByteReader): void {
     if (kind === Kind.next || kind === Kind.end) return this.#onStream(kind, id);
-    const request = this.#codec.readRequest(content);
+    if (kind === Kind.input) {
+      const bytes = content.bytes();
+      this.#readers.get(id)?.(bytes.length === 0 ? null : bytes.slice());
+      return void this.#readers.delete(id);
+    }
+    const request = this.#codec.readRequest(content, () => this.#inputOf(id));
     if (kind === Kind.handle) return void this.#handle(id, request);
     const { router } = this.#options;
     if (kind === Kind.problem) return this.#respond(id, router.problem(request, readJson(content)));
@@ -55,6 +62,16 @@ export class Responder {
 
   close(): void {
     for (const { stream } of this.#streams.values()) stream.end();
+    for (const reader of this.#readers.values()) reader(null);
+  }
+
+  #inputOf(id: number): RequestStream {
+    return {
+      next: () => {
+        this.#mailbox.add(Kind.read, id);
+        return new Promise((resolve) => this.#readers.set(id, resolve));
+      },
+    };
   }
 
   async #handle(id: number, request: Request): Promise<void> {
@@ -69,7 +86,7 @@ export class Responder {
     const { body } = response;
     const isLong = body instanceof Uint8Array && body.length > limits.threadBodyBytesMax;
     if (!isLong) return this.#respond(id, response);
-    const longBody = { length: body.length, pieces: piecesOf(body) };
+    const longBody = { length: body.length, heldBytes: body.length, pieces: piecesOf(body) };
     this.#respond(id, { ...response, body: null, longBody });
   }
 

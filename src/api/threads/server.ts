@@ -8,7 +8,7 @@ import {
   type Random,
   type TlsCredentials,
 } from "../../base/mod.ts";
-import { endpoints } from "../server/endpoints.ts";
+import { endpoints, specialPaths } from "../server/endpoints.ts";
 import { HttpCounters } from "../http/counters.ts";
 import { httpLimits } from "../http/limits.ts";
 import { Router } from "../http/router.ts";
@@ -79,6 +79,7 @@ function settingsOf(
     limits: httpLimits(service.valueBytesMax, limits ?? {}),
     hosts,
     dated,
+    paths: specialPaths,
     counters: HttpCounters.sharedMemory(),
     shared: {
       connections: AddressLimit.sharedMemory(random),

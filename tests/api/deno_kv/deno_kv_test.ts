@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { Encoding, MutationType, WRITE } from "../../../src/api/deno_kv/messages.ts";
-import { type Encodable, encodeMessage } from "../../../src/api/protobuf/codec.ts";
+import { encodeMessage } from "../../../src/api/protobuf/codec.ts";
+import type { Encodable } from "../../../src/api/protobuf/schema.ts";
 import { concat, latin1Text, limits } from "../../../src/base/mod.ts";
 import { type Http2Client, http2Test } from "../http2/client.ts";
 import { item } from "../support.ts";

@@ -46,7 +46,11 @@ http2Test("gRPC: invalid calls, and the deadline", {}, async (client, { replica,
       ["12", { body: "\x01\0\0\0\0" }],
       ["3", { body: KEY_A, "grpc-timeout": "soon" }],
       ["16", { body: KEY_A, authorization: "Bearer wrong" }],
-      ["9", { body: KEY_A, ":authority": "other.example" }],
+      // A page that has pointed its name to the node. Other clients send no origin.
+      ["9", { body: KEY_A, ":authority": "other.example", origin: "https://other.example" }],
+      ["9", { body: KEY_A, ":authority": "other.example", origin: "null" }],
+      ["0", { body: KEY_A, ":authority": "other.example" }],
+      ["0", { body: KEY_A, ":authority": "#initially=[127.0.0.1:2379]" }],
     ] as const
   ) assert.equal((await call(client, "api.KV/Set", sent)).fields["grpc-status"], status);
   const sentAt = clock.now();

@@ -140,7 +140,8 @@ Deno.test("HTTP/2: cookies are joined with semicolons, also for the main thread"
   const request = new Http2Request(fields, httpLimits(1, {}), {});
   const writer = new ByteWriter();
   new Codec().writeRequest(writer, request);
-  for (const one of [request, new Codec().readRequest(new ByteReader(concat(writer.pieces())))]) {
+  const passed = new Codec().readRequest(new ByteReader(concat(writer.pieces())), assert.fail);
+  for (const one of [request, passed]) {
     assert.deepEqual([one.header("cookie"), one.header("accept")], ["a=1; b=2", "x, y"]);
   }
 });

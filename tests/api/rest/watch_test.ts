@@ -72,7 +72,9 @@ serverTest(
 serverTest("a watch that breaks during the items after a reset starts again", async (start) => {
   const harness = await start();
   change(harness, "put", "old");
-  for (let left = limits.historyChangesMax + 1; left > 0; left--) change(harness, "put", "new");
+  for (let left = limits.historyBytes / limits.changeBytesMin + 1; left > 0; left--) {
+    change(harness, "put", "new");
+  }
   for (const [parameters, id] of [["?initial=true", ""], ["?initial=true&from=1", "0"]] as const) {
     const client = await harness.connect();
     const text = await client.exchange(get(parameters, id === "" ? "Last-Event-ID: 1\r\n" : ""));

@@ -107,6 +107,8 @@ export const commands: Target = {
     const { value } = decoded;
     const most = "mutations" in value
       ? value.mutations.length
+      : "action" in value
+      ? 0
       : Math.max(value.steps.length, value.elseSteps.length);
     expect(count <= most, () => `${count} items and records`);
     return `${outcome.kind} ${state.size}`;

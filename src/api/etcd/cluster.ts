@@ -1,0 +1,102 @@
+/** What clients of etcd ask about the cluster, and how they log in. */
+
+import { err, ok } from "../../base/mod.ts";
+import { NO_CREDENTIALS } from "../../service/mod.ts";
+import type { Answering } from "../grpc/method.ts";
+import { refusal } from "../http/errors.ts";
+import type { Request } from "../http/request.ts";
+import { errors } from "./errors.ts";
+import type * as messages from "./messages.ts";
+import { headerOf, idOf } from "./responses.ts";
+
+type Nothing = Record<never, never>;
+
+/** The version whose behaviour Keva has. Kubernetes needs at least 3.5.13, and no suffix. */
+export const VERSION = { etcdserver: "3.5.16", etcdcluster: "3.5.0" } as const;
+
+/** gRPC clients send the token as `token`, clients of the gateway without `Bearer`. */
+export function authorization(request: Request): string | null {
+  const given = request.header("token") || request.header("authorization");
+  if (!given) return null;
+  return given.includes(" ") ? given : `Bearer ${given}`;
+}
+
+/**
+ * Patroni asks before it logs in. So a caller without credentials gets the address that it has used as
+ * the only member, which tells it nothing.
+ */
+export const memberList: Answering<Nothing, typeof messages.MEMBERS_RESPONSE> = (
+  _request,
+  { service, request },
+) => {
+  const { isSecure, certified } = request;
+  const scheme = isSecure || request.header("x-forwarded-proto") === "https" ? "https" : "http";
+  const caller = service.identify({ certified, authorization: authorization(request) });
+  const overview = caller.ok ? service.members.overview(caller.value) : caller;
+  if (!overview.ok) {
+    const host = request.header("host");
+    if (overview.error.detail !== NO_CREDENTIALS.detail || !host) return overview;
+    const { cluster_id, member_id } = headerOf(service);
+    const only = { ID: member_id, name: "keva", clientURLs: [`${scheme}://${host}`] };
+    return ok({ header: { cluster_id, member_id }, members: [only] });
+  }
+  const { origin } = service.position;
+  const members = overview.value.members.map(({ id, role, peerAddress, clientAddress }) => ({
+    ID: idOf(origin, id),
+    name: id,
+    peerURLs: [`keva://${peerAddress}`],
+    clientURLs: [`${scheme}://${clientAddress}`],
+    isLearner: role !== "voter",
+  }));
+  return ok({ header: headerOf(service), members });
+};
+
+export const status: Answering<Nothing, typeof messages.STATUS_RESPONSE> = (
+  _request,
+  { service, caller },
+) => {
+  const overview = service.members.overview(caller);
+  if (!overview.ok) return overview;
+  const { members, leader, commit, applied, sizeBytes } = overview.value;
+  const { id, origin, term } = service.position;
+  return ok({
+    header: headerOf(service),
+    version: VERSION.etcdserver,
+    dbSize: sizeBytes,
+    leader: leader === null ? 0n : idOf(origin, leader),
+    raftIndex: commit,
+    raftTerm: term,
+    raftAppliedIndex: applied,
+    errors: leader === null ? ["etcdserver: no leader"] : [],
+    dbSizeInUse: sizeBytes,
+    isLearner: members.find((member) => member.id === id)?.role !== "voter",
+  });
+};
+
+const ACTIVATE = 1;
+
+/** There are no alarms: a full disk stops writes only while it is full. */
+export const alarm: Answering<typeof messages.ALARM_REQUEST, typeof messages.HEADED> = (
+  { action },
+  { service },
+) =>
+  action === ACTIVATE
+    ? err(refusal("notImplemented", 'There are no alarms; use "keva status".'))
+    : ok({ header: headerOf(service) });
+
+/** There is nothing to do, because snapshots replace the log. */
+export const defragment: Answering<Nothing, typeof messages.HEADED> = (_request, { service }) =>
+  ok({ header: headerOf(service) });
+
+/** The password is a token of Keva, which says who its holder is. It is also the token of the session. */
+export const authenticate: Answering<
+  typeof messages.AUTHENTICATE_REQUEST,
+  typeof messages.AUTHENTICATE_RESPONSE
+> = ({ password }, { service }) => {
+  const caller = service.identify({ authorization: `Bearer ${password}` });
+  if (caller.ok && caller.value.name !== null) {
+    return ok({ header: headerOf(service), token: password });
+  }
+  if (!caller.ok && caller.error.code !== "unauthenticated") return caller;
+  return err(service.needsCredentials ? errors.authenticationFailed : errors.authenticationOff);
+};

@@ -1,0 +1,182 @@
+/** etcd's methods as JSON over any version of HTTP, in the form of its gateway. */
+
+import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.ts";
+import type { Service } from "../../service/mod.ts";
+import { invalidMessage } from "../grpc/frames.ts";
+import {
+  type Answering,
+  type Call,
+  type CallError,
+  type Conversing,
+  interrupted,
+  type MessageStream,
+  type Reply,
+} from "../grpc/method.ts";
+import { refusal } from "../http/errors.ts";
+import { jsonBody } from "../http/json_body.ts";
+import { jsonText, type Response, UNBUFFERED, wholeStream } from "../http/response.ts";
+import type { Endpoint } from "../http/route.ts";
+import { jsonPieces, keepDigits, messageFromJson } from "../protobuf/json.ts";
+import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+import { etcdError } from "./errors.ts";
+
+type Route<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
+  readonly input: In;
+  readonly output: Out;
+};
+
+const HEADERS = { "Content-Type": "application/json" };
+/** By the code of gRPC. Others are 500. */
+const STATUSES: Readonly<Record<number, number>> = {
+  3: 400,
+  4: 504,
+  5: 404,
+  7: 403,
+  8: 429,
+  9: 400,
+  10: 409,
+  11: 400,
+  12: 501,
+  14: 503,
+  16: 401,
+};
+/** A longer response is sent as it is made. The response to a write is never longer. */
+const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
+/** Of a stream of requests, which must arrive as one body. */
+const MESSAGES_MAX = 256;
+const LINE_FEED = 0x0a;
+/** Headers that a method may read. The connection reuses their memory while the body is decoded. */
+const READ_HEADERS = [
+  "token",
+  "authorization",
+  "host",
+  "x-forwarded-proto",
+  "hasleader",
+  "grpc-metadata-hasleader",
+];
+
+export function jsonUnary<In extends Schema, Out extends Schema>(
+  route: Route<In, Out>,
+  run: Answering<In, Out>,
+): Endpoint {
+  return endpointOf(route, async (call) => {
+    const input = await messageIn(route.input, call.request.body, call.service);
+    const reply = input.ok ? await run(input.value, call) : input;
+    if (!reply.ok) return gatewayProblem(reply.error);
+    const response = await bodyOf(jsonPieces(route.output, [reply.value])).catch(interrupted);
+    return response.ok ? response.value : gatewayProblem(response.error);
+  });
+}
+
+/** The body has the requests, one on each line. Each response is a line too. */
+export function jsonStream<In extends Schema, Out extends Schema>(
+  route: Route<In, Out>,
+  open: Conversing<In, Out>,
+): Endpoint {
+  return endpointOf(route, async (call) => {
+    const input = await messagesIn(route.input, call.request.body, call.service);
+    if (!input.ok) return gatewayProblem(input.error);
+    const batches = [input.value];
+    const opened = await open({ next: () => Promise.resolve(ok(batches.pop() ?? null)) }, call);
+    if (!opened.ok) return gatewayProblem(opened.error);
+    const messages = opened.value;
+    const pieces = linesOf(route.output, messages);
+    if (messages.end !== undefined) {
+      const next = async () => (await pieces.next()).value ?? null;
+      const stream = { next, end: () => messages.end?.() };
+      return { status: 200, headers: { ...HEADERS, ...UNBUFFERED }, body: null, stream };
+    }
+    // It ends with its requests, so its connection can be used again, and an error can have a status.
+    const answers = await messages.next();
+    if (!answers.ok) return gatewayProblem(answers.error);
+    const body = concat(await Array.fromAsync(jsonPieces(route.output, answers.value ?? [], LINE)));
+    return { status: 200, headers: HEADERS, body };
+  });
+}
+
+function gatewayProblem(original: CallError): Response {
+  const { grpcCode: code, message } = etcdError(original);
+  const body = jsonText({ error: message, code, message });
+  return { status: STATUSES[code] ?? 500, headers: HEADERS, body };
+}
+
+const LINE = { before: '{"result":', after: "}\n" };
+
+async function* linesOf<Out extends Schema>(
+  schema: Out,
+  messages: MessageStream<Encodable<Out>>,
+): AsyncGenerator<Uint8Array, void> {
+  while (true) {
+    const reply = await messages.next();
+    if (!reply.ok) {
+      const { grpcCode: code, message } = etcdError(reply.error);
+      const error = { grpc_code: code, http_code: STATUSES[code] ?? 500, code, message };
+      return yield utf8(`${jsonText({ error })}\n`);
+    }
+    if (reply.value === null) return;
+    yield* jsonPieces(schema, reply.value, LINE);
+  }
+}
+
+function endpointOf(
+  { path, permission, authorization, wrapsValues }: Route<unknown, unknown>,
+  respond: (call: Call) => Promise<Response>,
+): Endpoint {
+  const handle: Endpoint["handle"] = (arrived, service, caller) => {
+    const headers = new Map(READ_HEADERS.map((name) => [name, arrived.header(name)]));
+    const { method, body, certified, isSecure = false } = arrived;
+    const header = (name: string) => headers.get(name) ?? null;
+    const request = { method, target: EMPTY, body, certified, isSecure, header };
+    return respond({ service, caller, options: {}, request });
+  };
+  const problem = gatewayProblem;
+  return { method: "POST", path, permission, authorization, wrapsValues, handle, problem };
+}
+
+async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<Response>> {
+  const first: Uint8Array[] = [];
+  while (lengthOf(first) <= WHOLE_BYTES_MAX) {
+    const { value } = await pieces.next();
+    if (value === undefined) return ok({ status: 200, headers: HEADERS, body: concat(first) });
+    first.push(value);
+  }
+  const all = async function* (): AsyncGenerator<Uint8Array, void> {
+    while (first.length > 0) yield first.shift() as Uint8Array;
+    yield* pieces;
+  };
+  return ok({ status: 200, headers: HEADERS, body: null, stream: wholeStream(all()) });
+}
+
+/** An empty body is an empty message. */
+async function messageIn<S extends Schema>(
+  schema: S,
+  body: Uint8Array,
+  service: Service,
+): Promise<Reply<Decoded<S>>> {
+  const json = body.length === 0 ? ok({}) : await jsonBody(body, service, keepDigits);
+  if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
+  const message = messageFromJson(schema, json.value);
+  return message.ok ? message : err(invalidMessage(message.error));
+}
+
+async function messagesIn<S extends Schema>(
+  schema: S,
+  body: Uint8Array,
+  service: Service,
+): Promise<Reply<Decoded<S>[]>> {
+  const single = await messageIn(schema, body, service);
+  if (single.ok) return ok([single.value]);
+  const messages: Decoded<S>[] = [];
+  for (let [start, lines] = [0, 0]; start < body.length; lines++) {
+    if (lines === MESSAGES_MAX) {
+      return err(refusal("bodyInvalid", `The body has more than ${MESSAGES_MAX} lines.`));
+    }
+    const end = body.indexOf(LINE_FEED, start) + 1 || body.length;
+    const line = body.subarray(start, start = end);
+    if (line.every((byte) => byte <= 0x20)) continue;
+    const message = await messageIn(schema, line, service);
+    if (!message.ok) return message;
+    messages.push(message.value);
+  }
+  return messages.length === 0 ? single : ok(messages);
+}

@@ -1,0 +1,137 @@
+/** etcd's service KV. */
+
+import { ok } from "../../base/mod.ts";
+import type { Listed, ManyItems, ReadResult, Service, WantedOperation } from "../../service/mod.ts";
+import type { Answering, Call, Reply } from "../grpc/method.ts";
+import type { Encodable, LongList } from "../protobuf/schema.ts";
+import type * as messages from "./messages.ts";
+import {
+  deleteOperation,
+  natural,
+  putOperation,
+  rangeOperation,
+  txnOperation,
+} from "./operations.ts";
+import {
+  type Header,
+  headerOf,
+  type KeyValue,
+  keyValueOf,
+  listOf,
+  overtaken,
+} from "./responses.ts";
+
+type Items = Extract<ReadResult, { kind: "items" }>;
+type Answered = {
+  readonly operation: WantedOperation;
+  readonly result: ReadResult;
+  readonly header: Header;
+  readonly service: Service;
+};
+
+export const range: Answering<typeof messages.RANGE_REQUEST, typeof messages.RANGE_RESPONSE> = (
+  request,
+  call,
+) => run(rangeOperation(request), { call, isStale: request.serializable }, rangeResponse);
+
+export const put: Answering<typeof messages.PUT_REQUEST, typeof messages.PUT_RESPONSE> = (
+  request,
+  call,
+) => run(putOperation(request), { call }, putResponse);
+
+export const deleteRange: Answering<
+  typeof messages.DELETE_REQUEST,
+  typeof messages.DELETE_RESPONSE
+> = (request, call) => run(deleteOperation(request), { call }, deleteResponse);
+
+export const txn: Answering<typeof messages.TXN_REQUEST, typeof messages.TXN_RESPONSE> = (
+  request,
+  call,
+) => {
+  const operations = request.success.concat(request.failure);
+  const isStale = operations.length > 0 &&
+    operations.every(({ request_range }) => request_range?.serializable);
+  return run(txnOperation(request), { call, isStale }, txnResponse);
+};
+
+export const compact: Answering<typeof messages.COMPACTION_REQUEST, typeof messages.HEADED> =
+  async (
+    { revision },
+    { service, caller, options },
+  ) => {
+    const done = await service.operations.compact(caller, natural(revision), options);
+    return done.ok ? ok({ header: headerOf(service, done.value.revision) }) : done;
+  };
+
+async function run<T>(
+  operation: Reply<WantedOperation>,
+  { call, isStale = false }: { readonly call: Call; readonly isStale?: boolean },
+  respond: (answered: Answered) => T,
+): Promise<Reply<T>> {
+  if (!operation.ok) return operation;
+  const { service, caller, options } = call;
+  const consistency = isStale ? "stale" : "linearizable";
+  const done = await service.operations.run(caller, operation.value, { ...options, consistency });
+  if (!done.ok) return done;
+  const { revision, result } = done.value;
+  const header = headerOf(service, revision);
+  return ok(respond({ operation: operation.value, result, header, service }));
+}
+
+function rangeResponse(
+  { result, header, service }: Answered,
+): Encodable<typeof messages.RANGE_RESPONSE> {
+  const { items, more, count } = result as Items;
+  return { header, kvs: keyValuesOf(items, service), more, count };
+}
+
+function putResponse({ result, header }: Answered): Encodable<typeof messages.PUT_RESPONSE> {
+  const [previous] = (result as Items).items as readonly Listed[];
+  return { header, prev_kv: previous && keyValue(previous) };
+}
+
+function deleteResponse(
+  { result, header, service }: Answered,
+): Encodable<typeof messages.DELETE_RESPONSE> {
+  const { items, count } = result as Items;
+  return { header, deleted: count, prev_kvs: keyValuesOf(items, service) };
+}
+
+function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE> {
+  const { header, service } = answered;
+  const { success, failure } = answered.operation as Extract<WantedOperation, { kind: "if" }>;
+  const { succeeded, results } = answered.result as Extract<ReadResult, { kind: "branch" }>;
+  const innerHeader = { revision: header.revision };
+  const responses = results.map((result, at) => {
+    const operation = (succeeded ? success : failure)[at] as WantedOperation;
+    const inner = { operation, result, header: innerHeader, service };
+    switch (operation.kind) {
+      case "range":
+        return { response_range: rangeResponse(inner) };
+      case "set":
+        return { response_put: putResponse(inner) };
+      case "remove":
+        return { response_delete_range: deleteResponse(inner) };
+      case "if":
+        return { response_txn: txnResponse(inner) };
+    }
+  });
+  return { header, succeeded, responses };
+}
+
+function keyValuesOf(
+  items: readonly Listed[] | ManyItems,
+  service: Service,
+): KeyValue[] | LongList<KeyValue> {
+  if (typeof items !== "function") return listOf(items, keyValue, service);
+  return async function* () {
+    for await (const page of items()) {
+      if (page === null) throw overtaken();
+      yield page.map(keyValue);
+    }
+  };
+}
+
+function keyValue({ key, item }: Listed): KeyValue {
+  return keyValueOf(key, item);
+}

@@ -1,0 +1,78 @@
+/** etcd's service Lease. Its times are whole seconds. */
+
+import { err, limits, ok } from "../../base/mod.ts";
+import type { Answering, Conversing } from "../grpc/method.ts";
+import { errors } from "./errors.ts";
+import type * as messages from "./messages.ts";
+import { headerOf, listOf } from "./responses.ts";
+
+/** etcd grants no shorter lease. */
+const SECONDS_MIN = 2;
+const MISSING = -1;
+
+export const grant: Answering<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
+  async (
+    { ID: id, TTL },
+    { service, caller, options },
+  ) => {
+    const ttlMs = 1000 * Math.max(TTL, SECONDS_MIN);
+    if (ttlMs > limits.leaseTtlMsMax) return err(errors.ttlTooLarge);
+    const granted = await service.leases.grant(caller, { id, ttlMs }, options);
+    if (!granted.ok) return granted;
+    const { revision, lease } = granted.value;
+    return ok({ header: headerOf(service, revision), ID: lease.id, TTL: ttlMs / 1000 });
+  };
+
+export const revoke: Answering<typeof messages.LEASE_ID, typeof messages.HEADED> = async (
+  { ID },
+  { service, caller, options },
+) => {
+  const revoked = await service.leases.revoke(caller, ID, options);
+  return revoked.ok ? ok({ header: headerOf(service, revoked.value.revision) }) : revoked;
+};
+
+/** All renewals that have arrived go into one command. A lease that has ended gets no `TTL`. */
+export const keepAlive: Conversing<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
+  input,
+  { service, caller },
+) =>
+  ok({
+    async next() {
+      const requests = await input.next();
+      if (!requests.ok || requests.value === null) return requests;
+      const ids = requests.value.map(({ ID }) => ID);
+      const renewed = await service.leases.renew(caller, ids);
+      if (!renewed.ok) return renewed;
+      const header = headerOf(service, renewed.value.revision);
+      const ttls = new Map(renewed.value.leases.map(({ id, ttlMs }) => [id, seconds(ttlMs)]));
+      return ok(ids.map((ID) => ({ header, ID, TTL: ttls.get(ID) })));
+    },
+  });
+
+export const timeToLive: Answering<
+  typeof messages.TIME_TO_LIVE_REQUEST,
+  typeof messages.TIME_TO_LIVE_RESPONSE
+> = async ({ ID, keys: withKeys }, { service, caller, options }) => {
+  const found = await service.leases.describe(caller, { id: ID, withKeys }, options);
+  if (!found.ok) return found;
+  const { revision, lease } = found.value;
+  const header = headerOf(service, revision);
+  if (lease === null) return ok({ header, ID, TTL: MISSING });
+  const TTL = Math.floor(lease.remainingMs / 1000);
+  return ok({ header, ID, TTL, grantedTTL: seconds(lease.ttlMs), keys: lease.keys });
+};
+
+export const list: Answering<Record<never, never>, typeof messages.LEASES_RESPONSE> = async (
+  _request,
+  { service, caller, options },
+) => {
+  const listed = await service.leases.list(caller, options);
+  if (!listed.ok) return listed;
+  const leases = listOf(listed.value.leases, ({ id }) => ({ ID: id }), service);
+  return ok({ header: headerOf(service, listed.value.revision), leases });
+};
+
+/** A lease from the HTTP API may be shorter than a second, but 0 would mean that it has ended. */
+function seconds(ttlMs: number): number {
+  return Math.max(1, Math.floor(ttlMs / 1000));
+}

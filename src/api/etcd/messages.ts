@@ -1,0 +1,198 @@
+/** The messages of etcd's v3 API, with the names and numbers of its `rpc.proto` and `kv.proto`. */
+
+import type { Schema } from "../protobuf/schema.ts";
+
+/** Of each list of a transaction, as in etcd. */
+export const OPERATIONS_MAX = 128;
+const ANY = Infinity;
+
+export const HEADER = {
+  cluster_id: [1, "bigint"],
+  member_id: [2, "bigint"],
+  revision: [3, "int"],
+  raft_term: [4, "int"],
+} as const;
+
+export const HEADED = { header: [1, HEADER] } as const;
+
+// --- KV ------------------------------------------------------------------------------------------
+
+export const KEY_VALUE = {
+  key: [1, "bytes"],
+  create_revision: [2, "int"],
+  mod_revision: [3, "int"],
+  version: [4, "int"],
+  value: [5, "bytes"],
+  lease: [6, "bigint"],
+} as const;
+
+const KEYS = { key: [1, "bytes"], range_end: [2, "bytes"] } as const;
+
+export const RANGE_REQUEST = {
+  ...KEYS,
+  limit: [3, "int"],
+  revision: [4, "int"],
+  sort_order: [5, ["NONE", "ASCEND", "DESCEND"]],
+  sort_target: [6, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"]],
+  serializable: [7, "bool"],
+  keys_only: [8, "bool"],
+  count_only: [9, "bool"],
+  min_mod_revision: [10, "int"],
+  max_mod_revision: [11, "int"],
+  min_create_revision: [12, "int"],
+  max_create_revision: [13, "int"],
+} as const;
+
+export const RANGE_RESPONSE = {
+  ...HEADED,
+  kvs: [2, KEY_VALUE, ANY],
+  more: [3, "bool"],
+  count: [4, "int"],
+} as const;
+
+export const PUT_REQUEST = {
+  key: [1, "bytes"],
+  value: [2, "bytes"],
+  lease: [3, "bigint"],
+  prev_kv: [4, "bool"],
+  ignore_value: [5, "bool"],
+  ignore_lease: [6, "bool"],
+} as const;
+
+export const PUT_RESPONSE = { ...HEADED, prev_kv: [2, KEY_VALUE] } as const;
+
+export const DELETE_REQUEST = { ...KEYS, prev_kv: [3, "bool"] } as const;
+
+export const DELETE_RESPONSE = {
+  ...HEADED,
+  deleted: [2, "int"],
+  prev_kvs: [3, KEY_VALUE, ANY],
+} as const;
+
+export const COMPARE = {
+  result: [1, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"]],
+  target: [2, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"]],
+  key: [3, "bytes"],
+  version: [4, "bigint", "oneof"],
+  create_revision: [5, "bigint", "oneof"],
+  mod_revision: [6, "bigint", "oneof"],
+  value: [7, "bytes", "oneof"],
+  lease: [8, "bigint", "oneof"],
+  range_end: [64, "bytes"],
+} as const;
+
+export const REQUEST_OP = {
+  request_range: [1, RANGE_REQUEST, "oneof"],
+  request_put: [2, PUT_REQUEST, "oneof"],
+  request_delete_range: [3, DELETE_REQUEST, "oneof"],
+  request_txn: [4, txnRequest, "oneof"],
+} as const;
+
+export const RESPONSE_OP = {
+  response_range: [1, RANGE_RESPONSE, "oneof"],
+  response_put: [2, PUT_RESPONSE, "oneof"],
+  response_delete_range: [3, DELETE_RESPONSE, "oneof"],
+  response_txn: [4, txnResponse, "oneof"],
+} as const;
+
+export const TXN_REQUEST = {
+  compare: [1, COMPARE, OPERATIONS_MAX],
+  success: [2, REQUEST_OP, OPERATIONS_MAX],
+  failure: [3, REQUEST_OP, OPERATIONS_MAX],
+} as const;
+
+export const TXN_RESPONSE = {
+  ...HEADED,
+  succeeded: [2, "bool"],
+  responses: [3, RESPONSE_OP, ANY],
+} as const;
+
+function txnRequest(): Schema {
+  return TXN_REQUEST;
+}
+
+function txnResponse(): Schema {
+  return TXN_RESPONSE;
+}
+
+export const COMPACTION_REQUEST = { revision: [1, "int"] } as const;
+
+// --- Watch ---------------------------------------------------------------------------------------
+
+export const WATCH_CREATE = {
+  ...KEYS,
+  start_revision: [3, "int"],
+  progress_notify: [4, "bool"],
+  filters: [5, ["NOPUT", "NODELETE"], OPERATIONS_MAX],
+  prev_kv: [6, "bool"],
+  watch_id: [7, "bigint"],
+  fragment: [8, "bool"],
+} as const;
+
+export const WATCH_REQUEST = {
+  create_request: [1, WATCH_CREATE, "oneof"],
+  cancel_request: [2, { watch_id: [1, "bigint"] }, "oneof"],
+  progress_request: [3, {}, "oneof"],
+} as const;
+
+export const EVENT = {
+  type: [1, ["PUT", "DELETE"]],
+  kv: [2, KEY_VALUE],
+  prev_kv: [3, KEY_VALUE],
+} as const;
+
+export const WATCH_RESPONSE = {
+  ...HEADED,
+  watch_id: [2, "bigint"],
+  created: [3, "bool"],
+  canceled: [4, "bool"],
+  compact_revision: [5, "int"],
+  cancel_reason: [6, "string"],
+  fragment: [7, "bool"],
+  events: [11, EVENT, ANY],
+} as const;
+
+// --- Lease ---------------------------------------------------------------------------------------
+
+export const LEASE_ID = { ID: [1, "bigint"] } as const;
+export const GRANT_REQUEST = { TTL: [1, "int"], ID: [2, "bigint"] } as const;
+/** Of a grant and of a renewal. */
+export const LEASE_RESPONSE = { ...HEADED, ID: [2, "bigint"], TTL: [3, "int"] } as const;
+export const TIME_TO_LIVE_REQUEST = { ...LEASE_ID, keys: [2, "bool"] } as const;
+
+export const TIME_TO_LIVE_RESPONSE = {
+  ...LEASE_RESPONSE,
+  grantedTTL: [4, "int"],
+  keys: [5, "bytes", ANY],
+} as const;
+
+export const LEASES_RESPONSE = { ...HEADED, leases: [2, LEASE_ID, ANY] } as const;
+
+// --- Cluster, Maintenance and Auth ---------------------------------------------------------------
+
+const MEMBER = {
+  ID: [1, "bigint"],
+  name: [2, "string"],
+  peerURLs: [3, "string", ANY],
+  clientURLs: [4, "string", ANY],
+  isLearner: [5, "bool"],
+} as const;
+
+export const MEMBERS_RESPONSE = { ...HEADED, members: [2, MEMBER, ANY] } as const;
+
+export const STATUS_RESPONSE = {
+  ...HEADED,
+  version: [2, "string"],
+  dbSize: [3, "int"],
+  leader: [4, "bigint"],
+  raftIndex: [5, "int"],
+  raftTerm: [6, "int"],
+  raftAppliedIndex: [7, "int"],
+  errors: [8, "string", ANY],
+  dbSizeInUse: [9, "int"],
+  isLearner: [10, "bool"],
+} as const;
+
+export const ALARM_REQUEST = { action: [1, ["GET", "ACTIVATE", "DEACTIVATE"]] } as const;
+export const AUTHENTICATE_REQUEST = { name: [1, "string"], password: [2, "string"] } as const;
+export const AUTHENTICATE_RESPONSE = { ...HEADED, token: [2, "string"] } as const;

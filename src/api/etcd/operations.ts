@@ -1,0 +1,184 @@
+/** etcd's requests about keys as operations of the service, with the checks that etcd makes. */
+
+import { EMPTY, err, latin1Text, ok } from "../../base/mod.ts";
+import type { Compare, Keys, WantedOperation } from "../../service/mod.ts";
+import type { Reply } from "../grpc/method.ts";
+import { refusal } from "../http/errors.ts";
+import type { Decoded } from "../protobuf/schema.ts";
+import { errors } from "./errors.ts";
+import {
+  type COMPARE,
+  type DELETE_REQUEST,
+  OPERATIONS_MAX,
+  type PUT_REQUEST,
+  type RANGE_REQUEST,
+  type REQUEST_OP,
+  type TXN_REQUEST,
+} from "./messages.ts";
+
+type Converted = Reply<WantedOperation>;
+
+const SORTS = ["key", "version", "created", "revision", "value"] as const;
+const DESCEND = 2;
+const RELATIONS = ["equal", "greater", "less", "notEqual"] as const;
+const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
+const NO_KEY = err(refusal("keyEmpty", "A key has at least one byte."));
+
+/** An end of one zero byte stands for all keys from `key` on. */
+export function keysOf(key: Uint8Array, end: Uint8Array): Keys {
+  if (end.length === 0) return key;
+  return { start: key, end: end.length === 1 && end[0] === 0 ? null : end };
+}
+
+export function rangeOperation(request: Decoded<typeof RANGE_REQUEST>): Converted {
+  if (request.key.length === 0) return NO_KEY;
+  const sortBy = SORTS[request.sort_target];
+  if (sortBy === undefined || request.sort_order < 0 || request.sort_order > DESCEND) {
+    return err(errors.sortOption);
+  }
+  return ok({
+    kind: "range",
+    keys: keysOf(request.key, request.range_end),
+    limit: natural(request.limit),
+    revision: natural(request.revision),
+    sortBy,
+    descending: request.sort_order === DESCEND,
+    returns: request.count_only ? "count" : request.keys_only ? "keys" : "items",
+    revisions: [natural(request.min_mod_revision), upperBound(request.max_mod_revision)],
+    created: [natural(request.min_create_revision), upperBound(request.max_create_revision)],
+  });
+}
+
+export function putOperation(request: Decoded<typeof PUT_REQUEST>): Converted {
+  const { key, value, lease, ignore_value, ignore_lease } = request;
+  if (key.length === 0) return NO_KEY;
+  if (ignore_value && value.length > 0) return err(errors.valueProvided);
+  if (ignore_lease && lease !== 0n) return err(errors.leaseProvided);
+  return ok({
+    kind: "set",
+    key,
+    value: ignore_value ? null : value,
+    lease: ignore_lease ? null : lease,
+    returnsPrevious: request.prev_kv,
+  });
+}
+
+export function deleteOperation(request: Decoded<typeof DELETE_REQUEST>): Converted {
+  const { key, range_end, prev_kv } = request;
+  if (key.length === 0) return NO_KEY;
+  return ok({ kind: "remove", keys: keysOf(key, range_end), returnsPrevious: prev_kv });
+}
+
+export function txnOperation(request: Decoded<typeof TXN_REQUEST>): Converted {
+  const operation = nested(request, OPERATIONS_MAX);
+  const mayConflict = (operations: typeof request.success) =>
+    operations.length > 1 || operations[0]?.request_txn !== undefined;
+  if (!operation.ok || !(mayConflict(request.success) || mayConflict(request.failure))) {
+    return operation;
+  }
+  return writesOf(operation.value) === null ? err(errors.duplicateKey) : operation;
+}
+
+/** The longest list of a transaction reduces `countMax` for those inside of it. */
+function nested(request: Decoded<typeof TXN_REQUEST>, countMax: number): Converted {
+  const count = Math.max(request.compare.length, request.success.length, request.failure.length);
+  if (count > countMax) return err(errors.tooManyOperations);
+  const convert = (operation: Decoded<typeof REQUEST_OP>): Converted => {
+    const { request_range, request_put, request_delete_range, request_txn } = operation;
+    if (request_put) return putOperation(request_put);
+    if (request_range) return rangeOperation(request_range);
+    if (request_delete_range) return deleteOperation(request_delete_range);
+    if (request_txn) return nested(request_txn as typeof request, countMax - count);
+    return err(errors.noOperation);
+  };
+  const compares = all(request.compare, compareOf);
+  if (!compares.ok) return compares;
+  const success = all(request.success, convert);
+  if (!success.ok) return success;
+  const failure = all(request.failure, convert);
+  if (!failure.ok) return failure;
+  return ok({
+    kind: "if",
+    compares: compares.value,
+    success: success.value,
+    failure: failure.value,
+  });
+}
+
+/** An operand that is missing, or is for another target, counts as 0 or empty. */
+function compareOf(compare: Decoded<typeof COMPARE>): Reply<Compare> {
+  if (compare.key.length === 0) return NO_KEY;
+  const keys = keysOf(compare.key, compare.range_end);
+  const [relation, target] = [RELATIONS[compare.result], TARGETS[compare.target]];
+  if (relation === undefined || target === undefined) return err(errors.compareOption);
+  if (target === "value") return ok({ keys, relation, target, operand: compare.value ?? EMPTY });
+  const { version, create_revision: created, mod_revision: revision, lease } = compare;
+  return ok({
+    keys,
+    relation,
+    target,
+    operand: { version, created, revision, lease }[target] ?? 0n,
+  });
+}
+
+type Writes = { readonly puts: readonly Uint8Array[]; readonly deletes: readonly Keys[] };
+
+/** What the operation may write; null if one run of it may put a key twice, or put and delete it. */
+function writesOf(operation: WantedOperation): Writes | null {
+  if (operation.kind === "set") return { puts: [operation.key], deletes: [] };
+  if (operation.kind === "remove") return { puts: [], deletes: [operation.keys] };
+  if (operation.kind === "range") return { puts: [], deletes: [] };
+  const [success, failure] = [writesOfAll(operation.success), writesOfAll(operation.failure)];
+  return success && failure && joined([success, failure]);
+}
+
+function writesOfAll(operations: readonly WantedOperation[]): Writes | null {
+  const each = operations.map(writesOf);
+  if (each.includes(null)) return null;
+  const parts = each as Writes[];
+  if (parts.length === 1) return parts[0] as Writes;
+  const puts = parts.flatMap(({ puts }, part) =>
+    puts.map((key) => ({ key: latin1Text(key), part }))
+  )
+    .sort((a, b) => a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+  const isPutTwice = puts.some(({ key, part }, at) =>
+    key === puts[at - 1]?.key && part !== puts[at - 1]?.part
+  );
+  const isDeleted = parts.some(({ deletes }, own) =>
+    deletes.map(textsOf).some(([start, end]) =>
+      puts.some(({ key, part }) => part !== own && key >= start && (end === null || key < end))
+    )
+  );
+  return isPutTwice || isDeleted ? null : joined(parts);
+}
+
+function textsOf(keys: Keys): [start: string, end: string | null] {
+  if (keys instanceof Uint8Array) return [latin1Text(keys), `${latin1Text(keys)}\0`];
+  return [latin1Text(keys.start), keys.end && latin1Text(keys.end)];
+}
+
+function joined(parts: readonly Writes[]): Writes {
+  return {
+    puts: parts.flatMap(({ puts }) => puts),
+    deletes: parts.flatMap(({ deletes }) => deletes),
+  };
+}
+
+function all<T, U>(values: readonly T[], convert: (value: T) => Reply<U>): Reply<U[]> {
+  const converted: U[] = [];
+  for (const value of values) {
+    const one = convert(value);
+    if (!one.ok) return one;
+    converted.push(one.value);
+  }
+  return ok(converted);
+}
+
+/** etcd takes a negative number for an absent one. */
+export function natural(number: number): number {
+  return Math.min(Math.max(0, number), Number.MAX_SAFE_INTEGER);
+}
+
+function upperBound(number: number): number {
+  return number === 0 ? Number.MAX_SAFE_INTEGER : natural(number);
+}

@@ -1,0 +1,75 @@
+/** The parts that several of etcd's responses have. */
+
+import { limits, NetworkError, utf8 } from "../../base/mod.ts";
+import { type Item, numberOf, type Revision, type Service } from "../../service/mod.ts";
+import type { Encodable, LongList } from "../protobuf/schema.ts";
+import type { HEADER, KEY_VALUE } from "./messages.ts";
+
+export type Header = Encodable<typeof HEADER>;
+export type KeyValue = Encodable<typeof KEY_VALUE>;
+
+const FNV_OFFSET = 0xcbf29ce484222325n;
+const FNV_PRIME = 0x100000001b3n;
+
+/** Every response has these ids, so they are computed once. */
+const ids = new WeakMap<Service, { origin: string | null; cluster: bigint; member: bigint }>();
+
+/** Without a revision: the last one that clients of this node may know. */
+export function headerOf(service: Service, revision?: Revision): Header {
+  const position = service.position;
+  const { id, origin, term } = position;
+  let known = ids.get(service);
+  if (known?.origin !== origin) {
+    ids.set(service, known = { origin, cluster: idOf(origin, ""), member: idOf(origin, id) });
+  }
+  return {
+    cluster_id: known.cluster,
+    member_id: known.member,
+    revision: revision ?? position.revision,
+    raft_term: term,
+  };
+}
+
+/** A number for a member, the same on all nodes: 63 bits of FNV-1a. */
+export function idOf(origin: string | null, member: string): bigint {
+  let hash = FNV_OFFSET;
+  for (const byte of utf8(`${origin} ${member}`)) {
+    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV_PRIME);
+  }
+  return hash >> 1n;
+}
+
+export function keyValueOf(key: Uint8Array, item: Item): KeyValue {
+  return {
+    key,
+    create_revision: numberOf(item, "created"),
+    mod_revision: item.revision,
+    version: numberOf(item, "version"),
+    value: item.value,
+    lease: item.lease,
+  };
+}
+
+/** Converts many `values` a few at a time, so that other requests are served in between. */
+export function listOf<T, U>(
+  values: readonly T[],
+  convert: (value: T) => U,
+  service: Service,
+): U[] | LongList<U> {
+  const { rangeItemsPerTurnMax: countMax } = limits;
+  if (values.length <= countMax) return values.map(convert);
+  return async function* () {
+    for (let at = 0; at < values.length; at += countMax) {
+      await service.pause();
+      yield values.slice(at, at + countMax).map(convert);
+    }
+  };
+}
+
+/** A response is never shortened, because clients take it for complete. */
+export function overtaken(): NetworkError {
+  return new NetworkError(
+    "reset",
+    "more was written meanwhile than storage.history_bytes can keep",
+  );
+}

@@ -1,0 +1,198 @@
+/** etcd's service Watch: one stream on which a client creates and cancels many watches. */
+
+import { compareBytes, ok } from "../../base/mod.ts";
+import type {
+  Change,
+  RangeWatchRequest,
+  Service,
+  StreamEvent,
+  WatchStream,
+} from "../../service/mod.ts";
+import type { Conversing, MessageStream, Reply } from "../grpc/method.ts";
+import type { Decoded, Encodable } from "../protobuf/schema.ts";
+import { etcdError } from "./errors.ts";
+import type { EVENT, WATCH_CREATE, WATCH_REQUEST, WATCH_RESPONSE } from "./messages.ts";
+import { keysOf, natural } from "./operations.ts";
+import { headerOf, keyValueOf, listOf } from "./responses.ts";
+
+type Request = Decoded<typeof WATCH_REQUEST>;
+type Response = Encodable<typeof WATCH_RESPONSE>;
+
+type Watch = RangeWatchRequest & {
+  readonly id: bigint;
+  /** The types of events that it does not want. */
+  readonly filters: readonly number[];
+  readonly wantsPrevious: boolean;
+  readonly allowsFragments: boolean;
+};
+
+/** The types of events, and the filters that leave them out. */
+const PUT = 0;
+const DELETE = 1;
+/** In responses that are about the whole stream, or about a watch that was refused. */
+const NO_ID = -1n;
+const FIRST_KEY = Uint8Array.of(0);
+/** etcd divides responses at the size of its largest request. */
+const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
+/** What an event takes besides keys and values. */
+const EVENT_BYTES = 96;
+
+export const watch: Conversing<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = async (
+  input,
+  { service, caller, request },
+) => {
+  const needsLeader = (request.header("hasleader") ?? request.header("grpc-metadata-hasleader")) ===
+    "true";
+  const opened = await service.rangeWatches.open<Watch>(caller, { needsLeader });
+  return opened.ok ? ok(new Conversation(service, opened.value, input)) : opened;
+};
+
+class Conversation implements MessageStream<Response> {
+  readonly #service: Service;
+  readonly #stream: WatchStream<Watch>;
+  readonly #input: MessageStream<Request>;
+  readonly #watches = new Map<bigint, Watch>();
+  #nextId = 0n;
+  /** Further requests are read when these were answered, so a client that does not read must wait. */
+  #arrived: Reply<readonly Request[] | null> | null = null;
+  #isEnded = false;
+
+  constructor(service: Service, stream: WatchStream<Watch>, input: MessageStream<Request>) {
+    this.#service = service;
+    this.#stream = stream;
+    this.#input = input;
+    void this.#read();
+  }
+
+  async next(): Promise<Reply<Response[] | null>> {
+    while (!this.#isEnded) {
+      const arrived = this.#arrived ?? NONE;
+      if (!arrived.ok) return arrived;
+      this.#arrived = null;
+      // The watches go on after the last request.
+      if (arrived.value !== null) void this.#read();
+      const responses = arrived.value?.flatMap((request) => this.#answer(request) ?? []) ?? [];
+      const events = this.#stream.take();
+      if (!events.ok) return events;
+      for (const event of events.value) this.#report(event, responses);
+      if (responses.length > 0) return ok(responses);
+      await this.#stream.wait();
+    }
+    return ok(null);
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#stream.end();
+  }
+
+  async #read(): Promise<void> {
+    this.#arrived = await this.#input.next();
+    this.#stream.wake();
+  }
+
+  #answer({ create_request, cancel_request, progress_request }: Request): Response | null {
+    if (create_request) return this.#create(create_request);
+    if (progress_request) this.#stream.requestProgress();
+    const watch = cancel_request && this.#watches.get(cancel_request.watch_id);
+    if (watch === undefined) return null;
+    this.#watches.delete(watch.id);
+    this.#stream.remove(watch);
+    return { header: headerOf(this.#service), watch_id: watch.id, canceled: true };
+  }
+
+  #create(request: Decoded<typeof WATCH_CREATE>): Response {
+    // Copies, because the request may be a small part of a buffer.
+    const key = request.key.length === 0 ? FIRST_KEY : request.key.slice();
+    const keys = keysOf(key, request.range_end.slice());
+    if ("end" in keys && keys.end !== null && compareBytes(key, keys.end) >= 0) {
+      return this.#refused("mvcc: watcher range is empty");
+    }
+    if (request.watch_id !== 0n && this.#watches.has(request.watch_id)) {
+      return this.#refused("mvcc: duplicate watch ID provided on the WatchStream");
+    }
+    while (request.watch_id === 0n && this.#watches.has(this.#nextId)) this.#nextId++;
+    const watch = {
+      id: request.watch_id || this.#nextId,
+      keys,
+      from: request.start_revision < 0 ? 1 : natural(request.start_revision),
+      wantsProgress: request.progress_notify,
+      filters: request.filters,
+      wantsPrevious: request.prev_kv,
+      allowsFragments: request.fragment,
+    };
+    const added = this.#stream.add(watch);
+    if (!added.ok) {
+      const { code, detail } = added.error;
+      if (code === "overloaded") return this.#refused(`keva: ${detail}`);
+      const { message } = etcdError(added.error);
+      return this.#refused(REASON_PREFIXES[code] ? REASON_PREFIXES[code] + message : message);
+    }
+    if (request.watch_id === 0n) this.#nextId++;
+    this.#watches.set(watch.id, watch);
+    return { header: headerOf(this.#service, added.value), watch_id: watch.id, created: true };
+  }
+
+  #refused(reason: string): Response {
+    const header = headerOf(this.#service);
+    return { header, watch_id: NO_ID, created: true, canceled: true, cancel_reason: reason };
+  }
+
+  #report(event: StreamEvent<Watch>, responses: Response[]): void {
+    const service = this.#service;
+    const watch_id = event.watch?.id ?? NO_ID;
+    if (event.kind === "compacted") {
+      this.#watches.delete(watch_id);
+      const header = headerOf(service);
+      responses.push({ header, watch_id, canceled: true, compact_revision: event.revision });
+      return;
+    }
+    const header = headerOf(service, event.revision);
+    if (event.kind === "progress") return void responses.push({ header, watch_id });
+    const { watch } = event;
+    const changes = watch.filters.length === 0
+      ? event.changes
+      : event.changes.filter(({ deleted }) => !watch.filters.includes(deleted ? DELETE : PUT));
+    if (changes.length === 0) return;
+    const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
+    for (const part of parts) {
+      const events = listOf(part, (change) => eventOf(change, watch), service);
+      responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
+    }
+  }
+}
+
+const NONE = ok(null);
+
+/** etcd puts the whole text of a gRPC error into the reason, and its client compares that. */
+const REASON_PREFIXES: Readonly<Record<string, string>> = {
+  forbidden: "rpc error: code = PermissionDenied desc = ",
+  unauthenticated: "rpc error: code = Unauthenticated desc = ",
+};
+
+function eventOf(change: Change, { wantsPrevious }: Watch): Encodable<typeof EVENT> {
+  const { key, revision, deleted } = change;
+  const previous = wantsPrevious ? change.previous : null;
+  return {
+    type: deleted ? DELETE : PUT,
+    kv: deleted ? { key, mod_revision: revision } : keyValueOf(key, change.item),
+    prev_kv: previous === null ? undefined : keyValueOf(key, previous),
+  };
+}
+
+function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Change[][] {
+  const parts: Change[][] = [];
+  let bytes = Infinity;
+  for (const change of changes) {
+    const size = EVENT_BYTES + 2 * change.key.length +
+      (change.deleted ? 0 : change.item.value.length) +
+      (wantsPrevious ? change.previous?.value.length ?? 0 : 0);
+    if (bytes + size > FRAGMENT_BYTES) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)?.push(change);
+    bytes += size;
+  }
+  return parts;
+}

@@ -1,0 +1,112 @@
+/** The messages of a gRPC call as bytes. Each is preceded by whether it is compressed, and by its length. */
+
+import { concat, EMPTY, err, limits, ok, pooledBytes, type Result } from "../../base/mod.ts";
+import { type HttpError, refusal } from "../http/errors.ts";
+import type { RequestStream } from "../http/request.ts";
+import { bigU32At } from "../http2/frames.ts";
+import { decodeMessage, Encoding } from "../protobuf/codec.ts";
+import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+
+export const MESSAGE_HEAD_BYTES = 5;
+/** Clients count the length of a message in 31 bits. */
+const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
+/** Of a message in a stream of requests: two keys and some numbers. */
+const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
+const MESSAGES_PER_TURN_MAX = 256;
+
+/** `length` is that of all `pieces`, which are made as they are read. */
+export type LongMessage = {
+  readonly length: number;
+  readonly pieces: AsyncGenerator<Uint8Array, void>;
+};
+
+export function invalidMessage(reason: string): HttpError {
+  return refusal("bodyInvalid", `The message is not valid: ${reason}.`);
+}
+
+export function messageIn<S extends Schema>(
+  schema: S,
+  frame: Uint8Array,
+): Result<Decoded<S>, HttpError> {
+  const length = frame.length - MESSAGE_HEAD_BYTES;
+  if (length < 0 || bigU32At(frame, 1) !== length) {
+    return err(refusal("bodyInvalid", "The request must be exactly one message."));
+  }
+  if (frame[0] !== 0) {
+    return err(refusal("notImplemented", "Send the message without compression."));
+  }
+  const message = decodeMessage(schema, frame.subarray(MESSAGE_HEAD_BYTES));
+  return message.ok ? message : err(invalidMessage(message.error));
+}
+
+/** Returns the next messages of a request, a few at a time; null after the last. */
+export function messagesIn<S extends Schema>(
+  schema: S,
+  input: RequestStream,
+  pause: () => Promise<void>,
+): () => Promise<Result<Decoded<S>[] | null, HttpError>> {
+  let rest = EMPTY;
+  let count = 0;
+  return async () => {
+    if (count >= MESSAGES_PER_TURN_MAX) await pause().then(() => count = 0);
+    const messages: Decoded<S>[] = [];
+    while (count < MESSAGES_PER_TURN_MAX) {
+      const length = rest.length < MESSAGE_HEAD_BYTES ? 0 : bigU32At(rest, 1);
+      if (length > STREAMED_BYTES_MAX) {
+        const detail = `The message has ${length} bytes; ${STREAMED_BYTES_MAX} are allowed.`;
+        return err(refusal("valueTooLarge", detail));
+      }
+      if (rest.length >= MESSAGE_HEAD_BYTES + length) {
+        const message = messageIn(schema, rest.subarray(0, MESSAGE_HEAD_BYTES + length));
+        if (!message.ok) return message;
+        messages.push(message.value);
+        rest = rest.subarray(MESSAGE_HEAD_BYTES + length);
+        count++;
+        continue;
+      }
+      if (messages.length > 0) break;
+      const more = await input.next();
+      if (more === null) {
+        return rest.length > 0 ? err(invalidMessage("it is incomplete")) : ok(null);
+      }
+      rest = rest.length === 0 ? more : concat([rest, more]);
+    }
+    return ok(messages);
+  };
+}
+
+/** All messages in one buffer, or their encodings if they are too long for that. */
+export function framed<S extends Schema>(
+  schema: S,
+  messages: readonly Encodable<S>[],
+): Uint8Array | Encoding<S>[] {
+  const encodings = messages.map((message) => new Encoding(schema, message));
+  const length = encodings.reduce((sum, { length }) => sum + MESSAGE_HEAD_BYTES + length, 0);
+  if (length > 2 * limits.turnBytesMax || encodings.some((one) => one.hasLongLists)) {
+    return encodings;
+  }
+  const bytes = pooledBytes(length);
+  let at = 0;
+  for (const encoding of encodings) at = encoding.writeTo(bytes, writeHead(bytes, at, encoding));
+  return bytes;
+}
+
+/** Rejects if a long list of the message does. */
+export async function longMessage<S extends Schema>(
+  encoding: Encoding<S>,
+): Promise<Result<LongMessage, HttpError>> {
+  await encoding.measure();
+  const { length } = encoding;
+  if (length > MESSAGE_BYTES_MAX) {
+    const detail = `The response would have ${length} bytes, more than gRPC allows; set a limit.`;
+    return err(refusal("parameterInvalid", detail));
+  }
+  const head = new Uint8Array(MESSAGE_HEAD_BYTES);
+  writeHead(head, 0, encoding);
+  return ok({ length: MESSAGE_HEAD_BYTES + length, pieces: encoding.pieces(head) });
+}
+
+function writeHead(bytes: Uint8Array, at: number, { length }: { readonly length: number }): number {
+  for (let i = 1; i < MESSAGE_HEAD_BYTES; i++) bytes[at + i] = length >>> 32 - 8 * i;
+  return at + MESSAGE_HEAD_BYTES;
+}

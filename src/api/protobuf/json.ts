@@ -1,0 +1,172 @@
+/**
+ * The JSON form of Protocol Buffers, as gRPC gateways have it: integers as strings, bytes in base64,
+ * enumerations by name, and nothing that is 0 or empty.
+ */
+
+import { DecodeError, err, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  type Column,
+  type Decoded,
+  defaultsOf,
+  type Encodable,
+  isPresent,
+  type LongList,
+  RECURSIONS_MAX,
+  type Schema,
+  type Table,
+  tableOf,
+  tooMany,
+  type Values,
+} from "./schema.ts";
+
+const INTEGER = /^-?\d{1,19}$/;
+const PIECE_LENGTH = 64 * 1024;
+
+// --- Decoding ------------------------------------------------------------------------------------
+
+/** A reviver for `JSON.parse` that keeps the digits of numbers which it would round. */
+export function keepDigits(_name: string, value: unknown, context?: { source?: string }): unknown {
+  return typeof value === "number" && !Number.isSafeInteger(value) ? context?.source : value;
+}
+
+/** Names may be in camel case, and integers and enumerations may be numbers. Unknown fields are skipped. */
+export function messageFromJson<S extends Schema>(
+  schema: S,
+  json: unknown,
+): Result<Decoded<S>, string> {
+  try {
+    return ok(fieldsFrom(tableOf(schema), json, { recursions: 0 }) as Decoded<S>);
+  } catch (error) {
+    if (error instanceof DecodeError) return err(error.message);
+    throw error;
+  }
+}
+
+type Counter = { recursions: number };
+
+function fieldsFrom(table: Table, json: unknown, counter: Counter): Values {
+  if (typeof json !== "object" || json === null || Array.isArray(json)) {
+    throw new DecodeError("a message is not an object");
+  }
+  const values = defaultsOf(table);
+  let oneof: string | undefined;
+  for (const column of table.columns) {
+    const { name, countMax } = column;
+    const given = (json as Values)[name] ?? (json as Values)[camelCase(name)] ?? null;
+    if (given === null) continue;
+    if (column.isOneof) {
+      if (oneof !== undefined) throw new DecodeError(`it has both ${oneof} and ${name}`);
+      oneof = name;
+    }
+    if (countMax === 0) values[name] = valueFrom(column, given, counter);
+    else if (!Array.isArray(given)) throw new DecodeError(`the field ${name} is not a list`);
+    else if (given.length > countMax) throw new DecodeError(tooMany(countMax, name));
+    else values[name] = given.map((one) => valueFrom(column, one, counter));
+  }
+  return values;
+}
+
+function valueFrom(column: Column, given: unknown, counter: Counter): unknown {
+  const { name, type, names } = column;
+  if (type === "message") {
+    if (column.isRecursive && ++counter.recursions > RECURSIONS_MAX) {
+      throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
+    }
+    return fieldsFrom(column.table(), given, counter);
+  }
+  if (type === "bool" && typeof given === "boolean") return given;
+  if (type === "string" && typeof given === "string") return given;
+  if (type === "bytes" && typeof given === "string") return bytesFrom(name, given);
+  if (typeof given === "string" && names?.includes(given)) return names.indexOf(given);
+  const isInteger = (type === "int" || type === "bigint") &&
+    (typeof given === "string" || typeof given === "number") && INTEGER.test(String(given));
+  if (isInteger && BigInt.asIntN(64, BigInt(given)) === BigInt(given)) {
+    return type === "int" ? Number(given) : BigInt(given);
+  }
+  const expected = names?.join(", ") ?? (type.endsWith("int") ? "a 64-bit integer" : type);
+  throw new DecodeError(`the field ${name} must be ${names ? "one of " : ""}${expected}`);
+}
+
+function bytesFrom(name: string, text: string): Uint8Array {
+  try {
+    return Uint8Array.fromBase64(text, { alphabet: /[-_]/.test(text) ? "base64url" : "base64" });
+  } catch {
+    throw new DecodeError(`the field ${name} is not base64`);
+  }
+}
+
+function camelCase(name: string): string {
+  return name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+}
+
+// --- Encoding ------------------------------------------------------------------------------------
+
+/** Each message between `before` and `after`, made as it is read. */
+export async function* jsonPieces<S extends Schema>(
+  schema: S,
+  messages: readonly Encodable<S>[],
+  { before = "", after = "" } = {},
+): AsyncGenerator<Uint8Array, void> {
+  let text = "";
+  function* add(parts: Iterable<string>): Generator<Uint8Array> {
+    for (const part of parts) {
+      text += part;
+      if (text.length < PIECE_LENGTH) continue;
+      yield utf8(text);
+      text = "";
+    }
+  }
+  for (const message of messages) {
+    text += before;
+    for (const part of fieldTexts(tableOf(schema), message as Values)) {
+      if (typeof part === "string") {
+        if (text.length + part.length < PIECE_LENGTH) text += part;
+        else yield* add([part]);
+        continue;
+      }
+      let isFirst = true;
+      for await (const values of part.list()) {
+        if (values.length === 0) continue;
+        yield* add(listTexts(part.column, values, isFirst) as Iterable<string>);
+        isFirst = false;
+      }
+    }
+    text += after;
+  }
+  if (text !== "") yield utf8(text);
+}
+
+/** The values of a long list contain no further one. */
+type Text = string | { readonly column: Column; readonly list: LongList };
+
+function* fieldTexts({ columns }: Table, values: Values): Generator<Text> {
+  let separator = "{";
+  for (const column of columns) {
+    const value = values[column.name];
+    if (typeof value !== "function" && !isPresent(column, value)) continue;
+    yield `${separator}"${column.name}":`;
+    separator = ",";
+    if (column.countMax === 0) yield* valueTexts(column, value);
+    else {
+      yield "[";
+      if (Array.isArray(value)) yield* listTexts(column, value, true);
+      else yield { column, list: value as LongList };
+      yield "]";
+    }
+  }
+  yield separator === "{" ? "{}" : "}";
+}
+
+function* listTexts(column: Column, values: readonly unknown[], isFirst: boolean): Generator<Text> {
+  for (const [at, value] of values.entries()) {
+    if (at > 0 || !isFirst) yield ",";
+    yield* valueTexts(column, value);
+  }
+}
+
+function* valueTexts({ type, names, table }: Column, value: unknown): Generator<Text> {
+  if (type === "message") yield* fieldTexts(table(), value as Values);
+  else if (type === "bytes") yield `"${(value as Uint8Array).toBase64()}"`;
+  else if (type === "bool" || type === "string") yield JSON.stringify(value);
+  else yield `"${names?.[value as number] ?? value}"`;
+}

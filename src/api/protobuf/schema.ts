@@ -1,0 +1,127 @@
+/** A message of Protocol Buffers (proto3) is described by a table of its fields, from which its type follows. */
+
+type Scalars = {
+  /** Any integer type without zigzag encoding. Exact between ±2^53. */
+  int: number;
+  /** A signed 64-bit integer that must be exact. */
+  bigint: bigint;
+  bool: boolean;
+  bytes: Uint8Array;
+  string: string;
+};
+
+/** The names of an enumeration from 0 on. Its values are numbers, which may be beyond these. */
+type Enumeration = readonly string[];
+/** For a message that contains itself. Its values have no type. */
+type Recursion = () => Schema;
+
+/**
+ * A field with a count is repeated, and a message with more of it is refused. Of the `oneof` fields of
+ * a message, at most one is present, and it is sent even if it is 0 or empty.
+ */
+type Field = readonly [
+  number: number,
+  type: keyof Scalars | Enumeration | Schema | Recursion,
+  countMax?: number | "oneof",
+];
+export type Schema = { readonly [name: string]: Field };
+
+/** A decoded message. Absent fields have their default values. */
+export type Decoded<S> = S extends keyof Scalars ? Scalars[S]
+  : S extends Enumeration ? number
+  : S extends Recursion ? unknown
+  : {
+    [Name in keyof S]: S[Name] extends readonly [number, infer T, number] ? Decoded<T>[]
+      : S[Name] extends readonly [number, infer T, "oneof"] ? Decoded<T> | undefined
+      : S[Name] extends readonly [number, infer T] ? Decoded<T>
+      : never;
+  };
+
+/** A message to encode, which may leave fields out. */
+export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
+  : S extends Enumeration ? number
+  : S extends Recursion ? unknown
+  : {
+    [Name in keyof S]?: S[Name] extends readonly [number, infer T, number]
+      ? readonly Encodable<T>[] | LongList<Encodable<T>>
+      : S[Name] extends readonly [number, infer T, "oneof"?] ? Encodable<T> | undefined
+      : never;
+  };
+
+/** The values of a repeated field, some at a time. Each call must give the same ones. */
+export type LongList<T = unknown> = () => AsyncIterable<readonly T[]>;
+
+export type Values = Record<string, unknown>;
+
+/** A field in the form that the codecs use. */
+export type Column = {
+  readonly name: string;
+  readonly number: number;
+  readonly type: keyof Scalars | "message";
+  /** Of an enumeration, whose type is `int`. */
+  readonly names: Enumeration | undefined;
+  /** Of a message. */
+  readonly table: () => Table;
+  readonly isRecursive: boolean;
+  /** 0: it is not repeated. */
+  readonly countMax: number;
+  readonly isOneof: boolean;
+};
+
+export type Table = {
+  readonly columns: readonly Column[];
+  readonly byNumber: readonly (Column | undefined)[];
+};
+
+/** Messages of recursive fields in one message, at any depth. This bounds the stack and the work. */
+export const RECURSIONS_MAX = 128;
+
+const DEFAULTS: Scalars = { int: 0, bigint: 0n, bool: false, bytes: new Uint8Array(), string: "" };
+const tables = new WeakMap<Schema, Table>();
+
+export function tableOf(schema: Schema): Table {
+  const known = tables.get(schema);
+  if (known !== undefined) return known;
+  const columns = Object.entries(schema).map(([name, field]) => columnOf(name, field));
+  const byNumber: Column[] = [];
+  for (const column of columns) byNumber[column.number] = column;
+  const table = { columns, byNumber };
+  tables.set(schema, table);
+  return table;
+}
+
+function columnOf(name: string, [number, type, countMax]: Field): Column {
+  const names = Array.isArray(type) ? type as Enumeration : undefined;
+  let table: Table | undefined;
+  return {
+    name,
+    number,
+    type: typeof type === "string" ? type : names ? "int" : "message",
+    names,
+    table: () => table ??= tableOf(typeof type === "function" ? type() : type as Schema),
+    isRecursive: typeof type === "function",
+    countMax: typeof countMax === "number" ? countMax : 0,
+    isOneof: countMax === "oneof",
+  };
+}
+
+export function defaultsOf({ columns }: Table): Values {
+  const values: Values = {};
+  for (const { name, type, table, countMax, isOneof } of columns) {
+    if (countMax > 0 || isOneof) values[name] = isOneof ? undefined : [];
+    else values[name] = type === "message" ? defaultsOf(table()) : DEFAULTS[type];
+  }
+  return values;
+}
+
+/** Whether a field that is not repeated is sent. */
+export function isPresent({ isOneof }: Column, value: unknown): boolean {
+  return isOneof ? value !== undefined : !!value && (value as Uint8Array).length !== 0;
+}
+
+/** What a decoder reports when a message has more of something than is allowed. */
+export function tooMany(countMax: number, what: string): string {
+  return `${TOO_MANY} ${countMax} ${what}`;
+}
+
+export const TOO_MANY = "it has more than";

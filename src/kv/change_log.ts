@@ -1,0 +1,189 @@
+/**
+ * Stores the changes of the history, and knows how much memory they keep in use. Changes are numbered
+ * in their order. They are kept in tables, because with an object for each of them garbage collection
+ * would take longer.
+ *
+ * A new item stays in the slab of the state, next to the items that were written with it. A replaced
+ * item is copied, because it may be the last one that is needed of its slab.
+ */
+
+import { limits } from "../base/mod.ts";
+import { ContentTypes, StoredItem } from "./items.ts";
+import { Slab } from "./slabs.ts";
+import { PAGE_SLOTS, type Slot, Slots } from "./slots.ts";
+import type { KeyRange, Revision } from "./types.ts";
+
+/** A change has two slots: for the new item, or the key of the deleted one, and for the previous item. */
+const PAGE_CHANGES = PAGE_SLOTS / 2;
+/** What a change takes in the tables, and in the index of `past.ts`. */
+const CHANGE_BYTES = 256;
+const TYPES = new ContentTypes();
+
+class Page {
+  readonly slots = new Slots();
+  readonly slabs = new Array<Slab | undefined>(PAGE_SLOTS).fill(undefined);
+  readonly positions = new Uint32Array(PAGE_CHANGES);
+  readonly deletions = new Uint8Array(PAGE_CHANGES);
+  readonly costs = new Uint32Array(PAGE_CHANGES);
+
+  constructor() {
+    this.slots.take(); // allocates the memory of all slots
+  }
+
+  set(slot: Slot, item: StoredItem, slab: Slab, offset: number): void {
+    const { slots } = this;
+    this.slabs[slot] = slab;
+    slots.place(slot, 0, offset);
+    slots.measure(slot, item.keyBytes, item.typeBytes, item.length);
+    slots.setRevision(slot, item.revision);
+    slots.setExpiresMs(slot, item.expiresMs);
+    slots.setCounts(slot, item.created, item.version);
+    slots.setLease(slot, item.lease);
+  }
+}
+
+export class ChangeLog {
+  /** It has the changes from `head` up to, but without, `end`. */
+  head = 0;
+  end = 0;
+  sizeBytes = 0;
+  readonly #pages: Page[] = [];
+  #pagesGone = 0;
+  /** Saves getting new memory while the log keeps its size. */
+  #sparePage: Page | undefined;
+  #copies: Slab | undefined;
+  readonly #itemSlabs = new SlabMeter();
+  readonly #copySlabs = new SlabMeter();
+
+  push(
+    revision: Revision,
+    position: number,
+    item: StoredItem | null,
+    previous: StoredItem | null,
+  ): void {
+    const place = this.end % PAGE_CHANGES;
+    if (place === 0) {
+      this.#pages.push(this.#sparePage ?? new Page());
+      this.#sparePage = undefined;
+    }
+    const page = this.#page(this.end++);
+    const slot = 2 * place;
+    let cost = CHANGE_BYTES;
+    if (previous !== null) {
+      const slab = previous.slab.isShared ? this.#copy(previous) : previous.slab;
+      const offset = slab.isShared ? slab.used - bytesOf(previous) : previous.offset;
+      page.set(slot + 1, previous, slab, offset);
+      if (item === null) page.set(slot, previous, slab, offset);
+      cost += this.#copySlabs.added(slab);
+    }
+    if (item !== null) {
+      page.set(slot, item, item.slab, item.offset);
+      cost += this.#itemSlabs.added(item.slab);
+    }
+    page.slots.setRevision(slot, revision);
+    page.positions[place] = position;
+    page.deletions[place] = item === null ? 1 : 0;
+    this.sizeBytes += page.costs[place] = Math.max(cost, limits.changeBytesMin);
+  }
+
+  /** Removes the oldest change. */
+  shift(): void {
+    const [page, place] = [this.#page(this.head), this.head++ % PAGE_CHANGES];
+    this.sizeBytes -= page.costs[place] as number;
+    page.slabs[2 * place] = page.slabs[2 * place + 1] = undefined;
+    if (place < PAGE_CHANGES - 1) return;
+    this.#sparePage = this.#pages.shift();
+    this.#pagesGone++;
+  }
+
+  revision(at: number): Revision {
+    return this.#page(at).slots.revision(slotOf(at));
+  }
+
+  position(at: number): number {
+    return this.#page(at).positions[at % PAGE_CHANGES] as number;
+  }
+
+  isDeletion(at: number): boolean {
+    return this.#page(at).deletions[at % PAGE_CHANGES] === 1;
+  }
+
+  isCreation(at: number): boolean {
+    return this.#page(at).slabs[slotOf(at) + 1] === undefined;
+  }
+
+  key(at: number): Uint8Array {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    const start = slots.offset(slot);
+    return (slabs[slot] as Slab).bytes.subarray(start, start + slots.keyBytes(slot));
+  }
+
+  /** Faster than comparing `key`, because it makes no view. */
+  isIn(at: number, { start, end }: KeyRange): boolean {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    const slab = slabs[slot] as Slab;
+    const [offset, length] = [slots.offset(slot), slots.keyBytes(slot)];
+    return slab.compare(start, offset, length) <= 0 &&
+      (end === null || slab.compare(end, offset, length) > 0);
+  }
+
+  /** The new item. Of a deletion, only its key may be used. */
+  item(at: number): StoredItem {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    return new StoredItem(slots, slabs[slot] as Slab, slot, TYPES);
+  }
+
+  previous(at: number): StoredItem | null {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at) + 1];
+    const slab = slabs[slot];
+    return slab === undefined ? null : new StoredItem(slots, slab, slot, TYPES);
+  }
+
+  /** Of the key and the new value. */
+  itemBytes(at: number): number {
+    const [{ slots }, slot] = [this.#page(at), slotOf(at)];
+    return slots.keyBytes(slot) + (this.isDeletion(at) ? 0 : slots.valueBytes(slot));
+  }
+
+  previousBytes(at: number): number {
+    return this.isCreation(at) ? 0 : this.#page(at).slots.bytes(slotOf(at) + 1);
+  }
+
+  #page(at: number): Page {
+    return this.#pages[Math.floor(at / PAGE_CHANGES) - this.#pagesGone] as Page;
+  }
+
+  /** Appends the bytes of `item` to a slab, and returns that. */
+  #copy(item: StoredItem): Slab {
+    const length = bytesOf(item);
+    if (this.#copies?.hasRoomFor(length) !== true) this.#copies = new Slab();
+    const slab = this.#copies;
+    slab.bytes.set(item.slab.bytes.subarray(item.offset, item.offset + length), slab.used);
+    slab.used += length;
+    return slab;
+  }
+}
+
+/** Measures the memory of a sequence of items, of which the small ones fill one slab after another. */
+class SlabMeter {
+  #slab: Slab | undefined;
+  #used = 0;
+
+  /** The bytes that the next item adds, which is in `slab`. */
+  added(slab: Slab): number {
+    if (!slab.isShared) return slab.sizeBytes;
+    const rest = slab === this.#slab ? 0 : this.#slab?.sizeBytes ?? 0;
+    const bytes = rest + slab.used - this.#used;
+    this.#slab = slab;
+    this.#used = slab.used;
+    return bytes;
+  }
+}
+
+function slotOf(at: number): Slot {
+  return 2 * (at % PAGE_CHANGES);
+}
+
+function bytesOf({ keyBytes, typeBytes, length }: StoredItem): number {
+  return keyBytes + typeBytes + length;
+}

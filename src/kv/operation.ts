@@ -1,0 +1,106 @@
+/** Plans an operation, which is a transaction as etcd has them, before anything is changed. */
+
+import { err, ok, type Result } from "../base/mod.ts";
+import { LISTED_BYTES } from "./action_codec.ts";
+import { type Draft, sameLifetime } from "./draft.ts";
+import { holds, matches, sort, withoutValue } from "./query.ts";
+import type {
+  Compare,
+  Item,
+  Keys,
+  Listed,
+  Operation,
+  OperationResult,
+  RangeQuery,
+  Refusal,
+} from "./types.ts";
+
+type Planned = Result<OperationResult, Refusal>;
+
+/** The mutations are in `draft` afterwards. */
+export function planOperation(operation: Operation, draft: Draft): Planned {
+  const planned = plan(operation, draft);
+  const excess = planned.ok ? draft.excess : null;
+  return excess === null ? planned : err(excess);
+}
+
+function plan(operation: Operation, draft: Draft): Planned {
+  switch (operation.kind) {
+    case "range":
+      return ok(range(operation, draft));
+    case "set":
+      return set(operation, draft);
+    case "remove": {
+      const deleted = itemsOf(operation.keys, draft, (key) => draft.delete(key));
+      const items = operation.returnsPrevious ? returned(deleted, draft) : [];
+      return ok({ kind: "items", items, count: deleted.length, more: false });
+    }
+    case "if": {
+      const succeeded = operation.compares.every((compare) => heldBefore(compare, draft));
+      const results: OperationResult[] = [];
+      for (const one of succeeded ? operation.success : operation.failure) {
+        const planned = planOperation(one, draft);
+        if (!planned.ok) return planned;
+        results.push(planned.value);
+      }
+      return ok({ kind: "branch", succeeded, results });
+    }
+  }
+}
+
+function heldBefore(compare: Compare, draft: Draft): boolean {
+  const { keys } = compare;
+  draft.examined();
+  if (keys instanceof Uint8Array) return holds(compare, draft.before.get(keys) ?? null);
+  let isEmpty = true;
+  for (const [, item] of draft.before.items(keys, false)) {
+    isEmpty = false;
+    draft.examined();
+    if (!holds(compare, item) || draft.excess !== null) return false;
+  }
+  return !isEmpty || holds(compare, null);
+}
+
+function range(query: RangeQuery, draft: Draft): OperationResult {
+  const all = itemsOf(query.keys, draft, (key) => draft.get(key));
+  const { length: count } = all;
+  if (query.returns === "count") return { kind: "items", items: [], count, more: false };
+  const matching = sort(query, all.filter(({ item }) => matches(query, item)));
+  const taken = matching.slice(0, query.limit || count);
+  const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
+  return { kind: "items", items, count, more: taken.length < matching.length };
+}
+
+function set(operation: Extract<Operation, { kind: "set" }>, draft: Draft): Planned {
+  const { key, value, lease } = operation;
+  const present = value === null || lease === null ? draft.get(key) : undefined;
+  if (present === null) return err("itemMissing");
+  const previous = draft.put({
+    kind: "put",
+    key,
+    value: value ?? (present as Item).value,
+    contentType: value === null ? (present as Item).contentType : "",
+    ...lease === null ? sameLifetime(present as Item) : lease !== 0n && { lifetime: { lease } },
+  });
+  const isReturned = previous !== null && operation.returnsPrevious;
+  const items = isReturned ? returned([{ key, item: previous }], draft) : [];
+  return ok({ kind: "items", items, count: items.length, more: false });
+}
+
+function itemsOf(keys: Keys, draft: Draft, take: (key: Uint8Array) => Item | null): Listed[] {
+  const items: Listed[] = [];
+  for (const key of keys instanceof Uint8Array ? [keys] : draft.keysIn(keys)) {
+    const item = take(key);
+    if (item !== null) items.push({ key, item });
+  }
+  return items;
+}
+
+/** Counts the items, and keeps only what the outcome of an action can contain. */
+function returned(items: readonly Listed[], draft: Draft): Listed[] {
+  return items.map(({ key, item: { value, revision, created, version, lease } }) => {
+    draft.returned(LISTED_BYTES + key.length + value.length);
+    const counts = { ...version !== undefined && { created, version }, ...lease && { lease } };
+    return { key, item: { value, contentType: "", revision, ...counts } };
+  });
+}

@@ -1,0 +1,146 @@
+/** Passes commands to the replica, and turns what they have in common into answers. */
+
+import { assert, type Clock, err, limits, ok, sleep } from "../base/mod.ts";
+import {
+  type Action,
+  type ActionResult,
+  ACTIONS_LEVEL,
+  type Command,
+  type FirstOutcome,
+  type Revision,
+} from "../kv/mod.ts";
+import type { Replica } from "../node/mod.ts";
+import type { Caller } from "./access.ts";
+import {
+  type Answer,
+  refusal,
+  REFUSALS,
+  type ServiceError,
+  UPGRADE_INCOMPLETE,
+  writeFailure,
+} from "./errors.ts";
+import { linearize } from "./linearize.ts";
+import type { CommandOptions, RequestOptions, Written } from "./types.ts";
+import { checkIdempotencyKey } from "./validation.ts";
+
+export type CommandsOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  /** For requests without a timeout of their own. */
+  readonly requestTimeoutMs?: number;
+};
+
+export type Executed = {
+  readonly outcome: Exclude<FirstOutcome, { kind: "refused" }>;
+  readonly replayed: { readonly replayed?: true };
+};
+
+const REPLAYED = { replayed: true } as const;
+const NOT_REPLAYED = {};
+const RETRY_MS = 20;
+
+export class Commands {
+  readonly timeoutMsMax: number;
+  readonly #replica: Replica;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  #acknowledged: Revision = 0;
+
+  constructor({ replica, clock, requestTimeoutMs = limits.requestTimeoutMs }: CommandsOptions) {
+    this.#replica = replica;
+    this.#clock = clock;
+    this.#timeoutMs = requestTimeoutMs;
+    this.timeoutMsMax = Math.max(requestTimeoutMs, limits.requestTimeoutMsMax);
+  }
+
+  /**
+   * The last revision that clients of this node may know. A follower learns the outcome of an action
+   * before it has applied it, while clients of etcd expect a node to know their writes.
+   */
+  get known(): Revision {
+    return Math.max(this.#acknowledged, this.#replica.state.applied);
+  }
+
+  /** On the scale of Clock.now(). */
+  deadline(options: RequestOptions = {}): number {
+    return this.#clock.now() + Math.min(options.timeoutMs ?? this.#timeoutMs, this.timeoutMsMax);
+  }
+
+  /** The same options for a further step of a request, which has to end at `deadlineAt`. */
+  until<T extends RequestOptions>(deadlineAt: number, options: T): T {
+    return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
+  }
+
+  hasLevel(level: number): boolean {
+    return this.#replica.state.level >= level;
+  }
+
+  /**
+   * Linearizes, and refuses if the cluster lacks `level` then. A new cluster raises its level a moment
+   * after its first election, so that is waited for.
+   */
+  async refuseLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
+    while (true) {
+      const isNew = !this.hasLevel(level) && this.#replica.origin === null;
+      const failed = await linearize(this.#replica, deadlineAt);
+      if (failed !== null || this.hasLevel(level)) return failed;
+      if (!isNew || this.#clock.now() + RETRY_MS >= deadlineAt) return UPGRADE_INCOMPLETE;
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+
+  /** A command with an idempotency key is executed once, however often the caller sends it. */
+  async execute(caller: Caller, command: Command, options: CommandOptions): Answer<Executed> {
+    let named = command;
+    const { idempotencyKey } = options;
+    if (idempotencyKey !== undefined) {
+      const refused = checkIdempotencyKey(idempotencyKey);
+      if (refused !== null) return err(refused);
+      named = { ...command, request: requestName(caller, idempotencyKey) };
+    }
+    const executed = await this.#replica.execute(named, this.deadline(options));
+    if (!executed.ok) return err(writeFailure(executed.error));
+    const { value } = executed;
+    if (value.kind === "requestReused") {
+      return err(refusal("idempotencyKeyReused", "Another request was sent with this key."));
+    }
+    const outcome = value.kind === "repeated" ? value.first : value;
+    const replayed = value.kind === "repeated" ? REPLAYED : NOT_REPLAYED;
+    if (outcome.kind === "refused") return err({ ...REFUSALS[outcome.reason], ...replayed });
+    return ok({ outcome, replayed });
+  }
+
+  /** Sends the action again after an election, if that is safe, because clients of etcd do not. */
+  async act(
+    caller: Caller,
+    action: Action,
+    options: CommandOptions,
+  ): Answer<Written & { readonly result: ActionResult }> {
+    const deadlineAt = this.deadline(options);
+    const refused = this.hasLevel(ACTIONS_LEVEL)
+      ? null
+      : await this.refuseLevel(ACTIONS_LEVEL, deadlineAt);
+    if (refused !== null) return err(refused);
+    while (true) {
+      const executed = await this.execute(caller, { action }, this.until(deadlineAt, options));
+      if (executed.ok) {
+        const { outcome, replayed } = executed.value;
+        assert(outcome.kind === "done", "an action is done or refused");
+        this.#acknowledged = Math.max(this.#acknowledged, outcome.revision);
+        return ok({ revision: outcome.revision, result: outcome.result, ...replayed });
+      }
+      const { code, effect } = executed.error;
+      const isSafe = code === "leaderChanged" && (effect === "none" || action.kind === "renew");
+      if (!isSafe || this.#clock.now() + RETRY_MS >= deadlineAt) return executed;
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+}
+
+/**
+ * Includes the caller, so that one cannot read the result of another's request. Names have no line
+ * break, so two callers cannot have the same request name.
+ */
+export function requestName({ name }: Caller, idempotencyKey: string): string {
+  return `${name ?? ""}\n${idempotencyKey}`;
+}
