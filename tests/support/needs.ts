@@ -3,6 +3,8 @@
  * their reasons, and fails if a test is ignored without one.
  */
 
+import { existsSync } from "node:fs";
+import { ROOT } from "../../tools/paths.ts";
 import { NOT_ON_THIS_MACHINE, skipLine } from "../../tools/test_output.ts";
 
 /** Returns why a test cannot run, or undefined if it can. */
@@ -24,10 +26,16 @@ export function program(what: string, ...command: [string, ...string[]]): Need {
 }
 
 export function succeeds(command: string, ...args: string[]): boolean {
+  return outputOf(command, ...args) !== undefined;
+}
+
+/** Undefined if the command fails. */
+function outputOf(command: string, ...args: string[]): string | undefined {
   try {
-    return new Deno.Command(command, { args, stdin: "null" }).outputSync().success;
+    const { success, stdout } = new Deno.Command(command, { args, stdin: "null" }).outputSync();
+    return success ? new TextDecoder().decode(stdout) : undefined;
   } catch {
-    return false; // It is not installed.
+    return undefined; // It is not installed.
   }
 }
 
@@ -61,3 +69,22 @@ export const CURL = program("curl", "curl", "--version");
 export const GIT = program("git", "git", "--version");
 export const SCRIPT = program("script (Debian: bsdutils)", "script", "--version");
 export const NPM_REGISTRY = program("the npm registry", "npm", "ping", "--fetch-retries=0");
+
+/** `ETCD_BIN`, or the program that bench/etcd/install.ts has unpacked, or the one in the PATH. */
+export function etcdProgram(): string {
+  const unpacked = `${ROOT}/dist/etcd/usr/bin/etcd`;
+  return Deno.env.get("ETCD_BIN") ?? (existsSync(unpacked) ? unpacked : "etcd");
+}
+
+/** Other versions have other error texts. */
+export const ETCD = need(
+  "etcd 3.5.16 in the PATH or in ETCD_BIN (Debian 13: etcd-server)",
+  () => /^etcd Version: 3\.5\.16$/m.test(outputOf(etcdProgram(), "--version") ?? ""),
+);
+export const ETCDCTL = program("etcdctl (Debian: etcd-client)", "etcdctl", "version");
+export const PYTHON_ETCD3 = program("python3-etcd3", "/usr/bin/python3", "-c", "import etcd3");
+export const KUBE_APISERVER = program(
+  "kube-apiserver (conda-forge: kubernetes-server)",
+  "kube-apiserver",
+  "--version",
+);
