@@ -15,13 +15,13 @@ import * as m from "./messages.ts";
 import { watch } from "./watch.ts";
 
 /** `paths` has the name of the method, and then its paths in the gateway. */
-type Method<In, Out> = Pick<Endpoint, "permission" | "wrapsValues"> & {
+type Method<In, Out> = Pick<Endpoint, "permission"> & {
   readonly paths: readonly [grpc: string, ...json: string[]];
   readonly input: In;
   readonly output: Out;
 };
 
-const COMMON = { authorization: cluster.authorization, translate: etcdError };
+const COMMON = { authorization: cluster.authorization, translate: etcdError, wrapsValues: true };
 
 const methods: Endpoint[] = [];
 const gateway: Endpoint[] = [];
@@ -49,7 +49,6 @@ function addStream<In extends Schema, Out extends Schema>(
 
 const READ = { permission: "read" } as const;
 const WRITE = { permission: "write" } as const;
-const PUTS = { permission: "write", wrapsValues: true } as const;
 const KNOWN = { permission: "own" } as const;
 const PUBLIC = { permission: "public" } as const;
 
@@ -57,14 +56,20 @@ add(
   { ...READ, paths: ["KV/Range", "kv/range"], input: m.RANGE_REQUEST, output: m.RANGE_RESPONSE },
   kv.range,
 );
-add({ ...PUTS, paths: ["KV/Put", "kv/put"], input: m.PUT_REQUEST, output: m.PUT_RESPONSE }, kv.put);
+add(
+  { ...WRITE, paths: ["KV/Put", "kv/put"], input: m.PUT_REQUEST, output: m.PUT_RESPONSE },
+  kv.put,
+);
 add({
   ...WRITE,
   paths: ["KV/DeleteRange", "kv/deleterange"],
   input: m.DELETE_REQUEST,
   output: m.DELETE_RESPONSE,
 }, kv.deleteRange);
-add({ ...PUTS, paths: ["KV/Txn", "kv/txn"], input: m.TXN_REQUEST, output: m.TXN_RESPONSE }, kv.txn);
+add(
+  { ...WRITE, paths: ["KV/Txn", "kv/txn"], input: m.TXN_REQUEST, output: m.TXN_RESPONSE },
+  kv.txn,
+);
 add({
   ...WRITE,
   paths: ["KV/Compact", "kv/compaction"],
