@@ -17,7 +17,10 @@ for (const setting of settings()) {
   Deno.test(`keva.toml.example has the unit, default and bounds of ${setting.name}`, () => {
     // Throws unless the comment ends with those of the schema.
     const { value } = explanationOf(setting, example);
-    const isSentence = ["timing.heartbeat_ms", "cluster.replace_after"].includes(setting.name) ||
+    const isSentence =
+      ["timing.heartbeat_ms", "cluster.replace_after", "storage.history_bytes"].includes(
+        setting.name,
+      ) ||
       ["path", "address", "place", "URL", "name"].includes(setting.unit);
     if (!isSentence) assert.equal(value, setting.defaultValue);
   });

@@ -53,6 +53,7 @@ http2Test("gRPC: invalid calls, and the deadline", {}, async (client, { replica,
       ["0", { body: KEY_A, ":authority": "#initially=[127.0.0.1:2379]" }],
     ] as const
   ) assert.equal((await call(client, "api.KV/Set", sent)).fields["grpc-status"], status);
+  replica.deadlinesMs.length = 0;
   const sentAt = clock.now();
   await call(client, "api.KV/Set", { body: KEY_A, "grpc-timeout": "20S" });
   assert.deepEqual(replica.deadlinesMs.map((at) => Math.round((at - sentAt) / 1_000)), [20]);

@@ -1,8 +1,9 @@
 /** Protocol Buffers, with the examples of its guide to the encoding. */
 
 import assert from "node:assert/strict";
-import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
-import { concat, err, ok } from "../../../src/base/mod.ts";
+import { decodeMessage, encodeMessage, Encoding } from "../../../src/api/protobuf/codec.ts";
+import { RECURSIONS_MAX, type Schema } from "../../../src/api/protobuf/schema.ts";
+import { concat, EMPTY, err, ok } from "../../../src/base/mod.ts";
 
 const SCHEMA = {
   a: [1, "int"],
@@ -51,4 +52,61 @@ Deno.test("protobuf: invalid messages are refused", () => {
     "0000": "a field has no valid number",
   };
   for (const [hex, reason] of Object.entries(reasons)) assert.deepEqual(decoded(hex), err(reason));
+});
+
+Deno.test("protobuf: 64-bit numbers are exact", () => {
+  const schema = { id: [1, "bigint"] } as const;
+  for (
+    const [hex, id] of [
+      ["0801", 1n],
+      ["088180808080808010", 2n ** 53n + 1n],
+      ["08ffffffffffffffff7f", 2n ** 63n - 1n],
+      ["08ffffffffffffffffff01", -1n],
+      ["0880808080808080808001", -(2n ** 63n)],
+    ] as const
+  ) {
+    assert.equal(concat(encodeMessage(schema, { id })).toHex(), hex);
+    assert.deepEqual(decodeMessage(schema, Uint8Array.fromHex(hex)), ok({ id }));
+  }
+});
+
+Deno.test("protobuf: the last field of a oneof counts, even if it is empty", () => {
+  const schema = { a: [1, "int", "oneof"], b: [2, {}, "oneof"] } as const;
+  assert.equal(concat(encodeMessage(schema, { a: 0 })).toHex(), "0800");
+  const decode = (hex: string) => decodeMessage(schema, Uint8Array.fromHex(hex));
+  assert.deepEqual(decode(""), ok({ a: undefined, b: undefined }));
+  assert.deepEqual(decode("08051200"), ok({ a: undefined, b: {} }));
+  assert.deepEqual(decode("12000800"), ok({ a: 0, b: undefined }));
+});
+
+Deno.test("protobuf: recursion is bounded", () => {
+  const schema: Schema = { inner: [1, () => schema, "oneof"] };
+  const nested = (depth: number): object => depth === 0 ? {} : { inner: nested(depth - 1) };
+  const decode = (depth: number) =>
+    decodeMessage(schema, concat(encodeMessage(schema, nested(depth))));
+  assert.ok(decode(RECURSIONS_MAX).ok);
+  assert.deepEqual(decode(RECURSIONS_MAX + 1), err("it has more than 128 nested messages"));
+});
+
+Deno.test("protobuf: long lists give the same bytes, and are read as these are needed", async () => {
+  const schema = {
+    inner: [1, { items: [2, "bytes", Infinity], n: [3, "int"] }],
+    m: [2, "int"],
+  } as const;
+  const pages = [0, 1, 30_000, 70_000, 5].map((length) =>
+    Array(3).fill(new Uint8Array(length).fill(7))
+  );
+  let read = 0;
+  const items = async function* () {
+    for (const page of pages) yield (read++, page);
+  };
+  const encoding = new Encoding(schema, { inner: { items, n: 1 }, m: 2 });
+  await encoding.measure();
+  read = 0;
+  const pieces = encoding.pieces(EMPTY);
+  const first = (await pieces.next()).value as Uint8Array;
+  assert.equal(read, 3);
+  const whole = concat(encodeMessage(schema, { inner: { items: pages.flat(), n: 1 }, m: 2 }));
+  assert.equal(encoding.length, whole.length);
+  assert.deepEqual(concat([first, ...await Array.fromAsync(pieces)]), whole);
 });
