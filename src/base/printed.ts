@@ -94,3 +94,9 @@ function isInsideCharacter(byte: number): boolean {
 export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
+
+/** The reverse of `leaseText`. It also takes capital letters, `0x` and fewer digits; else null. */
+export function parseLeaseText(text: string): bigint | null {
+  const digits = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
+  return digits === undefined ? null : BigInt.asIntN(64, BigInt(`0x${digits}`));
+}

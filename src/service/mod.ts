@@ -27,7 +27,13 @@ export { numberOf } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./administration.ts";
-export { type ErrorCode, refusal, retryAfterSeconds, type ServiceError } from "./errors.ts";
+export {
+  type ErrorCode,
+  refusal,
+  REFUSALS,
+  retryAfterSeconds,
+  type ServiceError,
+} from "./errors.ts";
 export {
   Authentication,
   makeOperatorToken,

@@ -11,6 +11,8 @@
  *     ! fail CODE EFFECT         what the replica answers from now on; "! heal" ends it
  *     ! full                     the replica has no room for records
  *     ! away ID                  a second member, which cannot be reached
+ *     ! level N                  raise the level of the cluster
+ *     ! forget                   the history keeps only the latest change from now on
  *     ! needed                   the node is needed, and cannot be drained
  *     ! break                    the replica throws from now on
  *     ! advance MS               let time pass
@@ -115,6 +117,12 @@ class Script {
         replica.failure = { code, effect, reason: "The replica says why.", leader: "n2" };
         break;
       }
+      case "level":
+        await replica.raiseLevel(Number(words[0]), 0);
+        break;
+      case "forget":
+        replica.state.history.bytesMax = 0;
+        break;
       case "needed":
         replica.drainAnswer = err("The replica says why.");
         break;
@@ -197,13 +205,16 @@ for (const name of scripts) {
 
 /**
  * Tested in server_test.ts, key_ring_test.ts and policies_test.ts, because they need several
- * connections, keys of nodes, or Casbin.
+ * connections, keys of nodes, or Casbin. Only etcd's API can give `itemMissing`, and `leaseLimit`
+ * needs thousands of items, as in client/leases_test.ts.
  */
 const ELSEWHERE: ErrorCode[] = [
   "tooManyConnections",
   "memoryLimit",
   "keysInvalid",
   "policyLoading",
+  "itemMissing",
+  "leaseLimit",
 ];
 
 Deno.test("serveHttp() conversations show every error code", () => {

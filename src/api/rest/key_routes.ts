@@ -1,12 +1,13 @@
 /** GET, PUT, POST and DELETE of one key. Most requests go here, so this code is kept fast. */
 
 import * as z from "zod";
-import { err, ok, type Result } from "../../base/mod.ts";
+import { err, leaseText, ok, type Result } from "../../base/mod.ts";
 import type {
   Caller,
   Consistency,
+  Item,
+  PastOptions,
   ReadAnswer,
-  ReadOptions,
   Service,
   WriteOptions,
   Written,
@@ -14,12 +15,23 @@ import type {
 import { conditionHeaders, entityTag, namesRevision, writeConditions } from "./conditions.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
-import { EXPIRES, expiresHeader, lifetimeOf, ttl } from "./lifetime.ts";
+import { versionFields, versions } from "./item_fields.ts";
+import {
+  EXPIRES,
+  expiresHeader,
+  LEASE_ERRORS,
+  leaseParameter,
+  lifetimeOf,
+  ttl,
+} from "./lifetime.ts";
 import {
   base64urlParameter,
   consistency,
+  flagOf,
   invalid,
   readOptions,
+  revision,
+  REVISION_ERRORS,
   timeout,
   timeoutOf,
 } from "./parameters.ts";
@@ -44,6 +56,12 @@ const key = textParameter(
 const key64 = base64urlParameter("The key", "Z3JlZXRpbmc");
 const writeHeaders = { ...conditionHeaders, ...idempotencyHeader };
 const done = { done: z.literal("true"), revision: z.int().min(0) };
+const writeErrors = [
+  ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
+  ...["conditionInvalid", "conditionFailed", "contentTypeInvalid", "valueTooLarge"] as const,
+  ...["encodingUnsupported", "notImplemented"] as const,
+];
+const lease = leaseParameter("The lease at whose end the item is deleted");
 
 const put = {
   path: KEY_PATH,
@@ -53,15 +71,11 @@ const put = {
   permission: "write",
   handle: putKey,
   key,
-  query: { timeout, ttl, key64 },
+  query: { timeout, ttl, lease, key64 },
   headers: { ...writeHeaders, ...expiresHeader },
   body: { type: "application/octet-stream", schema: null, example: "hello" },
   responses: success("It is stored.", json(z.strictObject({ ...done, created: z.boolean() }))),
-  errors: [
-    ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
-    ...["conditionInvalid", "conditionFailed", "contentTypeInvalid", "valueTooLarge"] as const,
-    ...["encodingUnsupported", "notImplemented"] as const,
-  ],
+  errors: [...writeErrors, ...LEASE_ERRORS],
 } as const satisfies Omit<Route, "method" | "id">;
 
 export const keyRoutes: readonly Route[] = [
@@ -70,7 +84,8 @@ export const keyRoutes: readonly Route[] = [
     path: KEY_PATH,
     id: "read",
     summary: "The item under a key",
-    description: "The stored bytes with their content type; the ETag is the revision.",
+    description: "The stored bytes with their content type; the ETag is the revision. Other " +
+      "headers: Keva-Expires, Keva-Lease and, with versions, Keva-Created-Revision and Keva-Version.",
     permission: "read",
     handle: readKey,
     key,
@@ -81,6 +96,8 @@ export const keyRoutes: readonly Route[] = [
         schema: { type: "string", enum: ["204", "404"], default: "204" },
         example: "404",
       },
+      revision,
+      versions,
       timeout,
       key64,
     },
@@ -90,7 +107,7 @@ export const keyRoutes: readonly Route[] = [
       204: { description: "There is no item.", content: {} },
       304: { description: "The item has the revision named in If-None-Match.", content: {} },
     },
-    errors: [...KEY_ERRORS, ...READ_ERRORS, "keyMissing", "conditionFailed"],
+    errors: [...KEY_ERRORS, ...READ_ERRORS, ...REVISION_ERRORS, "keyMissing", "conditionFailed"],
   },
   { method: "PUT", id: "put", ...put },
   { method: "POST", id: "putByPost", ...put },
@@ -109,7 +126,7 @@ export const keyRoutes: readonly Route[] = [
       "There is no item any more.",
       json(z.strictObject({ ...done, existed: z.boolean() })),
     ),
-    errors: put.errors,
+    errors: writeErrors,
   },
 ];
 
@@ -117,9 +134,14 @@ const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 const LINEARIZABLE: ReadQuery = {
   options: { consistency: "linearizable" },
   missingStatus: 204,
+  versions: false,
 };
 
-type ReadQuery = { readonly options: ReadOptions; readonly missingStatus: 204 | 404 };
+type ReadQuery = {
+  readonly options: PastOptions;
+  readonly missingStatus: 204 | 404;
+  readonly versions: boolean;
+};
 type Preconditions = { readonly ifMatch: string | null; readonly ifNoneMatch: string | null };
 
 async function readKey(
@@ -134,7 +156,7 @@ async function readKey(
   const ifNoneMatch = request.header("if-none-match");
   const answer = await service.read(caller, target.key, query.value.options);
   if (!answer.ok) return problemResponse(answer.error);
-  return itemResponse(answer.value, query.value.missingStatus, { ifMatch, ifNoneMatch });
+  return itemResponse(answer.value, query.value, { ifMatch, ifNoneMatch });
 }
 
 async function putKey(
@@ -183,7 +205,7 @@ function written({ revision, replayed }: Written, body: string, tagged: boolean)
 
 function itemResponse(
   answer: ReadAnswer,
-  missingStatus: 204 | 404,
+  { missingStatus, versions }: ReadQuery,
   preconditions: Preconditions,
 ): Response {
   const { item, consistency } = answer;
@@ -205,11 +227,18 @@ function itemResponse(
     "Keva-Revision": String(revision),
     "Keva-Consistency": consistency,
     ...item.expiresMs !== undefined && { [EXPIRES]: String(item.expiresMs) },
+    ...item.lease !== undefined && { "Keva-Lease": leaseText(item.lease) },
+    ...versions && versionHeaders(item),
   };
   if (ifNoneMatch !== null && namesRevision(ifNoneMatch, revision, true)) {
     return { status: 304, headers, body: null };
   }
   return { status: 200, headers, body: item.value };
+}
+
+function versionHeaders(item: Item): Record<string, string> {
+  const { createdRevision, version } = versionFields(item);
+  return { "Keva-Created-Revision": String(createdRevision), "Keva-Version": String(version) };
 }
 
 function missingResponse(status: 204 | 404, consistency: Consistency): Response {
@@ -224,7 +253,10 @@ function readQuery(parameters: Parameters, service: Service): Result<ReadQuery, 
   if (!options.ok) return options;
   const missing = parameters.get("missing") ?? "204";
   if (missing !== "204" && missing !== "404") return invalid("missing", missing, "204 or 404");
-  return ok({ options: options.value, missingStatus: missing === "404" ? 404 : 204 });
+  const versions = flagOf(parameters, "versions");
+  if (!versions.ok) return versions;
+  const missingStatus = missing === "404" ? 404 : 204;
+  return ok({ options: options.value, missingStatus, versions: versions.value });
 }
 
 function writeOptions(

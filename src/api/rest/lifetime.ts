@@ -1,10 +1,11 @@
 /**
- * When an item expires: `?ttl=` in seconds after the write, or the header `Keva-Expires` with the
- * time in milliseconds since 1970, by the cluster's clock. Responses have the same header.
+ * When an item expires: `?ttl=` in seconds after the write, `?lease=` with a lease, or the header
+ * `Keva-Expires` with the time in milliseconds since 1970, by the cluster's clock. Responses have the
+ * same header.
  */
 
-import { limits, ok, type Result } from "../../base/mod.ts";
-import type { Lifetime } from "../../service/mod.ts";
+import { limits, ok, parseLeaseText, type Result } from "../../base/mod.ts";
+import type { LeaseId, Lifetime } from "../../service/mod.ts";
 import type { HttpError } from "../http/errors.ts";
 import { invalid, wrong } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
@@ -27,6 +28,17 @@ export const expiresHeader: ParameterDocs = {
   },
 };
 
+/** Of a write that names a lease. */
+export const LEASE_ERRORS = ["leaseMissing", "leaseLimit", "upgradeIncomplete"] as const;
+
+export function leaseParameter(what: string): ParameterDoc {
+  return {
+    description: `${what}: up to 16 hexadecimal digits.`,
+    schema: { type: "string", pattern: "^(0[xX])?[0-9A-Fa-f]{1,16}$" },
+    example: "400000000000002a",
+  };
+}
+
 const SECONDS = /^[0-9]{1,9}(?:\.[0-9]{1,3})?$/;
 /** A number holds integers of up to 15 digits exactly. */
 const TIME = /^[1-9][0-9]{0,14}$/;
@@ -37,17 +49,29 @@ export function lifetimeOf(
 ): Result<{ readonly lifetime?: Lifetime }, HttpError> {
   const ttl = parameters.get("ttl");
   const expires = request.header("keva-expires");
-  if (ttl === undefined && expires === null) return ok({});
-  if (expires === null) return afterSeconds(ttl as string);
-  if (ttl !== undefined) {
-    return wrong("ttl and Keva-Expires exclude each other.");
+  const lease = parameters.get("lease");
+  if (lease !== undefined) {
+    if (ttl !== undefined || expires !== null) return wrong("lease excludes ttl and Keva-Expires.");
+    const id = leaseIdOf("lease", lease);
+    return id.ok ? ok({ lifetime: { lease: id.value } }) : id;
   }
+  if (ttl !== undefined) {
+    if (expires !== null) return wrong("ttl and Keva-Expires exclude each other.");
+    const afterMs = ttlMsOf(ttl);
+    return afterMs.ok ? ok({ lifetime: { afterMs: afterMs.value } }) : afterMs;
+  }
+  if (expires === null) return ok({});
   if (TIME.test(expires)) return ok({ lifetime: { atMs: Number(expires) } });
   return wrong(`Keva-Expires is ${quote(expires)}; it must be milliseconds since 1970.`);
 }
 
-function afterSeconds(text: string): Result<{ readonly lifetime: Lifetime }, HttpError> {
-  const afterMs = SECONDS.test(text) ? Math.round(Number(text) * 1000) : 0;
-  if (afterMs > 0 && afterMs <= limits.ttlMsMax) return ok({ lifetime: { afterMs } });
-  return invalid("ttl", text, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
+export function ttlMsOf(seconds: string): Result<number, HttpError> {
+  const ttlMs = SECONDS.test(seconds) ? Math.round(Number(seconds) * 1000) : 0;
+  if (ttlMs > 0 && ttlMs <= limits.ttlMsMax) return ok(ttlMs);
+  return invalid("ttl", seconds, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
+}
+
+export function leaseIdOf(name: string, text: string): Result<LeaseId, HttpError> {
+  const id = parseLeaseText(text);
+  return id === null ? invalid(name, text, "1 to 16 hexadecimal digits") : ok(id);
 }

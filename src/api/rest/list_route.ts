@@ -3,8 +3,8 @@
  * each line) if the client prefers it.
  *
  * If a page is not the last one, `next64` in the JSON and the header `Keva-Next` contain what to
- * send as `after64` for the next page. A page shows the items as of one revision; the next page may
- * show a later one.
+ * send as `after64` for the next page. A page shows the items as of one revision. The next page shows
+ * the newest one, unless the client sends `revision`.
  */
 
 import * as z from "zod";
@@ -14,12 +14,13 @@ import type {
   ListAnswer,
   Listed,
   ListRequest,
-  ReadOptions,
+  PastOptions,
   Service,
 } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import type { HttpError } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
+import { itemFields, versionFields, versions } from "./item_fields.ts";
 import {
   bytesOf,
   bytesParameters,
@@ -29,6 +30,8 @@ import {
   invalid,
   prefix,
   readOptions,
+  revision,
+  REVISION_ERRORS,
   timeout,
   wrong,
 } from "./parameters.ts";
@@ -48,6 +51,9 @@ const page = z.strictObject({
     revision: count.optional(),
     contentType: z.string().optional(),
     expiresMs: count.optional(),
+    lease: z.string().optional(),
+    createdRevision: count.optional(),
+    version: count.optional(),
     bytes: count.optional(),
     value: z.string().optional(),
     valueBase64: z.base64().optional(),
@@ -60,7 +66,8 @@ export const listRoute: Route = {
   path: "/v1/storage/keys",
   id: "list",
   summary: "The items under a prefix, in pages",
-  description: "The items in a range of keys, a page at a time, each page as of one revision. As " +
+  description: "The items in a range of keys, a page at a time, each page as of one revision. " +
+    "For one state on all pages, send the revision of the first with the others. As " +
     "application/x-ndjson, where Accept prefers it, each line is an item.",
   permission: "read",
   handle: listKeys,
@@ -84,12 +91,14 @@ export const listRoute: Route = {
     },
     reverse: flagParameter("From the last key to the first."),
     values: flagParameter("Values too; excludes keys_only."),
-    keys_only: flagParameter("Keys and nothing else; excludes values."),
+    keys_only: flagParameter("Keys and nothing else; excludes values and versions."),
+    versions,
+    revision,
     consistency,
     timeout,
   },
   responses: success("A page.", { ...json(page), "application/x-ndjson": null }),
-  errors: READ_ERRORS,
+  errors: [...READ_ERRORS, ...REVISION_ERRORS],
 };
 
 const LIMIT = /^[1-9][0-9]{0,8}$/;
@@ -104,8 +113,8 @@ const NDJSON_NAMES = [
 ] as const;
 
 /** How much of each item the page contains. */
-type Detail = "key" | "item" | "value";
-type Asked = { readonly list: ListRequest; readonly detail: Detail; readonly read: ReadOptions };
+type Detail = { readonly keysOnly: boolean; readonly values: boolean; readonly versions: boolean };
+type Asked = { readonly list: ListRequest; readonly detail: Detail; readonly read: PastOptions };
 
 async function listKeys(
   request: Request,
@@ -149,16 +158,20 @@ async function pageResponse(
 }
 
 function fieldsOf({ key, item }: Listed, detail: Detail): Record<string, unknown> {
-  if (detail === "key") return { key };
-  const { revision, contentType, value, expiresMs } = item;
-  const about = { key, revision, contentType, expiresMs, bytes: value.length };
-  return detail === "item" ? about : { ...about, value };
+  if (detail.keysOnly) return { key };
+  return {
+    key,
+    ...itemFields(item),
+    ...detail.versions && versionFields(item),
+    bytes: item.value.length,
+    ...detail.values && { value: item.value },
+  };
 }
 
 function askedFor(parameters: Parameters, service: Service): Result<Asked, HttpError> {
   const detail = detailOf(parameters);
   if (!detail.ok) return detail;
-  const list = listRequest(parameters, detail.value === "value");
+  const list = listRequest(parameters, detail.value.values);
   if (!list.ok) return list;
   const read = readOptions(parameters, service);
   return read.ok ? ok({ list: list.value, detail: detail.value, read: read.value }) : read;
@@ -203,6 +216,10 @@ function detailOf(parameters: Parameters): Result<Detail, HttpError> {
   if (!values.ok) return values;
   const keysOnly = flagOf(parameters, "keys_only");
   if (!keysOnly.ok) return keysOnly;
-  if (values.value && keysOnly.value) return wrong("values and keys_only exclude each other.");
-  return ok(keysOnly.value ? "key" : values.value ? "value" : "item");
+  const versions = flagOf(parameters, "versions");
+  if (!versions.ok) return versions;
+  if (keysOnly.value && (values.value || versions.value)) {
+    return wrong(`${values.value ? "values" : "versions"} and keys_only exclude each other.`);
+  }
+  return ok({ keysOnly: keysOnly.value, values: values.value, versions: versions.value });
 }

@@ -1,12 +1,14 @@
 /** Query parameters that several routes have: how they are described, and how they are parsed. */
 
 import { err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
-import type { Consistency, ReadOptions, Service } from "../../service/mod.ts";
+import type { Consistency, PastOptions, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { type ParameterDoc, type ParameterDocs, textParameter } from "../http/route.ts";
 import { type Parameters, quote } from "../http/target.ts";
 
 const SECONDS = /^[0-9]{1,6}(?:\.[0-9]{1,3})?$/;
+/** A number holds integers of up to 15 digits exactly. */
+export const REVISION = /^[1-9][0-9]{0,14}$/;
 
 export const timeout: ParameterDoc = {
   description: "How long the node may take, in seconds.",
@@ -20,15 +22,29 @@ export const consistency: ParameterDoc = {
   example: "stale",
 };
 
-/** `?consistency=` and `?timeout=`. */
+export const revision: ParameterDoc = {
+  description: "Read the state of this revision, if the node still has the changes since then.",
+  schema: { type: "integer", minimum: 1 },
+  example: 1,
+};
+
+export const REVISION_ERRORS = ["revisionCompacted", "revisionFuture"] as const;
+
+/** `?consistency=`, `?revision=` and `?timeout=`. */
 export function readOptions(
   parameters: Parameters,
   service: Service,
-): Result<ReadOptions, HttpError> {
+): Result<PastOptions, HttpError> {
   const consistency = consistencyOf(parameters);
   if (!consistency.ok) return consistency;
   const timeout = timeoutOf(parameters, service);
-  return timeout.ok ? ok({ consistency: consistency.value, ...timeout.value }) : timeout;
+  if (!timeout.ok) return timeout;
+  const options = { consistency: consistency.value, ...timeout.value };
+  const revision = parameters.get("revision");
+  if (revision === undefined) return ok(options);
+  return REVISION.test(revision)
+    ? ok({ ...options, revision: Number(revision) })
+    : invalid("revision", revision, "a revision above 0");
 }
 
 export function consistencyOf(parameters: Parameters): Result<Consistency, HttpError> {

@@ -2,10 +2,11 @@
  * Converts a transaction in JSON to a request of the service. An error names the place in the JSON.
  */
 
-import { EMPTY, err, ok, type Result, utf8 } from "../../base/mod.ts";
+import { EMPTY, err, ok, parseLeaseText, type Result, utf8 } from "../../base/mod.ts";
 import {
   checkOperationCount,
   type KeyCheck,
+  type Lifetime,
   type TransactRequest,
   type WantedStep,
 } from "../../service/mod.ts";
@@ -89,13 +90,23 @@ function stepOf(step: JsonStep): WantedStep {
         key,
         value: bytesOf(step, "value"),
         contentType: step.contentType,
-        ...step.ttl !== undefined && { lifetime: { afterMs: Math.round(step.ttl * 1000) } },
+        ...lifetimeOf(step),
       };
     case "append":
       return { kind: "append", key, value: bytesOf(step, "value") };
     default:
       return { kind: step.op, key, operand: int64Of(step.value) };
   }
+}
+
+function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetime?: Lifetime } {
+  if (lease === undefined) {
+    return ttl === undefined ? {} : { lifetime: { afterMs: Math.round(ttl * 1000) } };
+  }
+  if (ttl !== undefined) throw new Wrong("ttl and lease exclude each other.");
+  const id = parseLeaseText(lease);
+  if (id === null) throw new Wrong("lease must be 1 to 16 hexadecimal digits.");
+  return { lifetime: { lease: id } };
 }
 
 /** To delete every key, a client must send an empty prefix: a step without a range is a mistake. */

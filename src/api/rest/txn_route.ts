@@ -10,6 +10,7 @@ import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
 import { jsonBody, pauseIfLong } from "../http/json_body.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import { refusedHeader } from "./key_routes.ts";
+import { LEASE_ERRORS } from "./lifetime.ts";
 import { timeout, timeoutOf } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
@@ -75,7 +76,7 @@ export const transactRoute: Route = {
   },
   responses: success("One of the branches was done.", json(answer)),
   errors: [
-    ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
+    ...[...KEY_ERRORS, ...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS, ...LEASE_ERRORS],
     ...["bodyInvalid", "stepFailed", "valueTooLarge", "contentTypeInvalid"] as const,
     ...["encodingUnsupported", "notImplemented"] as const,
   ],

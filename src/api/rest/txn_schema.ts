@@ -29,6 +29,7 @@ const stepSchema = z.discriminatedUnion("op", [
     ...value,
     contentType: z.string().default(""),
     ttl: z.number().min(0.001).max(limits.ttlMsMax / 1000).optional(),
+    lease: z.string().optional(),
   }),
   z.strictObject({ op: z.literal("delete"), ...key }),
   z.strictObject({

@@ -22,6 +22,7 @@ import type {
 import { Accept } from "../http/accept.ts";
 import { explain, type HttpError } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
+import { itemFields } from "./item_fields.ts";
 import {
   bytesOf,
   consistency,
@@ -29,6 +30,7 @@ import {
   flagOf,
   flagParameter,
   prefix,
+  REVISION,
   wrong,
 } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
@@ -79,8 +81,6 @@ const RETRY_LINE = "retry: 1000\n";
  * timeout.
  */
 const WAITS_MAX = 2;
-/** A number holds integers of up to 15 digits exactly. */
-const REVISION = /^[1-9][0-9]{0,14}$/;
 const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
 
 async function watchKeys(
@@ -224,10 +224,8 @@ function isRetryable(error: ServiceError): boolean {
 
 function dataOf(event: WatchEvent): Record<string, unknown> {
   switch (event.kind) {
-    case "put": {
-      const { value, contentType, revision, expiresMs } = event.item;
-      return { key: event.key, revision, contentType, expiresMs, value };
-    }
+    case "put":
+      return { key: event.key, ...itemFields(event.item), value: event.item.value };
     case "delete":
       return { key: event.key, revision: event.at.revision };
     case "closed":

@@ -8,6 +8,7 @@ import { distkvRoutes } from "../distkv/routes.ts";
 import { dkvRoutes } from "../dkv/routes.ts";
 import { healthRoutes } from "../rest/health_routes.ts";
 import { keyRoutes } from "../rest/key_routes.ts";
+import { leaseRoutes } from "../rest/lease_routes.ts";
 import { listRoute } from "../rest/list_route.ts";
 import { memberRoutes } from "../rest/member_routes.ts";
 import { openApiDocument } from "./openapi.ts";
@@ -25,6 +26,7 @@ export const routes: readonly Route[] = [
   transactRoute,
   requestRoute,
   watchRoute,
+  ...leaseRoutes,
   backupRoute,
   ...clusterRoutes,
   ...drainRoutes,

@@ -1,0 +1,18 @@
+/** What lists and watches say about an item, besides its key and value. */
+
+import { leaseText } from "../../base/mod.ts";
+import type { Item } from "../../service/mod.ts";
+import { flagParameter } from "./parameters.ts";
+
+export const versions = flagParameter(
+  "Also the revision at which an item was created, and its version: the number of its writes.",
+);
+
+export function itemFields(item: Item): Record<string, unknown> {
+  const { revision, contentType, expiresMs, lease } = item;
+  return { revision, contentType, expiresMs, lease: lease && leaseText(lease) };
+}
+
+export function versionFields(item: Item): { createdRevision: number; version: number } {
+  return { createdRevision: item.created ?? item.revision, version: item.version ?? 1 };
+}
