@@ -8,9 +8,10 @@ import { type Plan, planOf } from "./plan.ts";
 import { hasExperiments, type TargetName, TARGETS } from "./target.ts";
 
 export const USAGE =
-  `deno task bench [--quick] [--only PATTERN] [--targets LIST | --against FILE] [--json FILE]
+  `deno task bench [--quick] [--grpc] [--only PATTERN] [--targets LIST | --against FILE] [FLAG…]
 
   --quick         only the rows with a goal, in fewer and shorter rounds
+  --grpc          other rows, in which the same client uses etcd's API on Keva and on etcd
   --only PATTERN  the rows and experiments whose name matches a regular expression, as in
                   --only 'writes, 64|reads of'; experiments run only if they are named
   --targets LIST  what is measured (default keva,etcd; without etcd if it is not available);
@@ -44,6 +45,7 @@ export type Options = {
 export function optionsOf(args: string[]): Options | undefined {
   const flags = parseFlags(args, {
     quick: "switch",
+    grpc: "switch",
     only: "text",
     targets: "text",
     against: "text",
@@ -61,15 +63,21 @@ export function optionsOf(args: string[]): Options | undefined {
   const only = flags.only === undefined ? undefined : new RegExp(flags.only, "i");
   const plan = planOf({
     quick,
+    isGrpc: flags.grpc,
     ...(only !== undefined && { only }),
     ...(keys !== undefined && { keys }),
     ...(rounds !== undefined && { rounds }),
     ...(seconds !== undefined && { measureMs: seconds * 1000 }),
   });
-  const experiments = only === undefined ? [] : EXPERIMENTS.filter(({ name }) => only.test(name));
+  const experiments = only === undefined || flags.grpc
+    ? []
+    : EXPERIMENTS.filter(({ name }) => only.test(name));
   const names: TargetName[] = against !== undefined
     ? ["keva", "other"]
     : targets?.split(",").map(targetName) ?? ["keva", "etcd"];
+  if (flags.grpc && !names.every(hasExperiments)) {
+    throw new Error("--grpc allows only keva and etcd in --targets");
+  }
   if (experiments.length > 0 && !names.some(hasExperiments)) {
     throw new Error(`"${experiments[0]!.name}" needs keva or etcd in --targets`);
   }

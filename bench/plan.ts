@@ -5,6 +5,8 @@ import { type Data, type Workload, workloadName } from "./workload.ts";
 
 export type Plan = {
   readonly rows: readonly Row[];
+  /** Whether the rows use etcd's API on every target. */
+  readonly isGrpc: boolean;
   /** The rounds of each row. The result is their median. */
   readonly rounds: number;
   /** The time before each measurement, for opening connections. */
@@ -14,6 +16,7 @@ export type Plan = {
 
 export type PlanOptions = {
   readonly quick: boolean;
+  readonly isGrpc?: boolean;
   /** Selects rows by name. */
   readonly only?: RegExp;
   readonly keys?: number;
@@ -25,14 +28,18 @@ export type PlanOptions = {
 const THOROUGH = { rounds: 5, warmupMs: 400, measureMs: 2_400 };
 /** Takes less than three minutes with two targets. Shows only large differences. */
 const QUICK = { rounds: 3, warmupMs: 300, measureMs: 1_200 };
+/** Takes about three minutes with two targets. */
+const GRPC = { rounds: 5, warmupMs: 400, measureMs: 1_200 };
 
-export function planOf({ quick, only, keys, rounds, measureMs }: PlanOptions): Plan {
-  const base = quick ? QUICK : THOROUGH;
-  const rows = allRows(keys ?? KEYS).filter((row) =>
+export function planOf(options: PlanOptions): Plan {
+  const { quick, isGrpc = false, only, keys, rounds, measureMs } = options;
+  const base = quick ? QUICK : isGrpc ? GRPC : THOROUGH;
+  const rows = allRows(keys ?? KEYS, isGrpc).filter((row) =>
     only === undefined ? !quick || hasGoal(row) : only.test(workloadName(row.workload))
   );
   return {
     rows,
+    isGrpc,
     rounds: rounds ?? base.rounds,
     warmupMs: base.warmupMs,
     measureMs: measureMs ?? base.measureMs,
@@ -40,9 +47,9 @@ export function planOf({ quick, only, keys, rounds, measureMs }: PlanOptions): P
 }
 
 /** The names of all rows that the plan does not have. */
-export function leftOut({ rows }: Plan): string[] {
+export function leftOut({ rows, isGrpc }: Plan): string[] {
   const names = new Set(rows.map(({ workload }) => workloadName(workload)));
-  return allRows(KEYS).map(({ workload }) => workloadName(workload)).filter((name) =>
+  return allRows(KEYS, isGrpc).map(({ workload }) => workloadName(workload)).filter((name) =>
     !names.has(name)
   );
 }

@@ -3,9 +3,9 @@
 import type { Goal, Series } from "./comparison.ts";
 import type { Sample } from "./measure.ts";
 import type { Usage } from "./usage.ts";
-import { type Data, VALUE_BYTES, type Workload, workloadName } from "./workload.ts";
+import { type Data, VALUE_BYTES, WATCHES, type Workload, workloadName } from "./workload.ts";
 
-export type Measure = "perSecond" | "p50Ms" | "p99Ms" | "cpuMicros";
+export type Measure = "perSecond" | "events" | "p50Ms" | "p99Ms" | "cpuMicros";
 
 type Compared = { readonly measure: Measure; readonly goals: readonly Goal[] };
 
@@ -19,6 +19,7 @@ export const KEYS = 100_000;
 const KIB = 1024;
 const OF_1_KIB: Data = { keys: 10_000, valueBytes: KIB };
 const OF_16_KIB: Data = { keys: 1_000, valueBytes: 16 * KIB };
+const OF_4_KIB: Data = { keys: 10_000, valueBytes: 4 * KIB };
 
 /** Enough to have a free client for every request at the rates below. */
 const PACED_CLIENTS = 128;
@@ -31,8 +32,11 @@ const LATENCIES: Row["compared"] = [
 
 const PARALLEL_WRITES = rate(atLeast(1.9), atLeast(0.85, "floor"));
 
-/** All rows. `keys` is the number of keys with values of the default length. */
-export function allRows(keys: number): Row[] {
+/**
+ * The rows for each system's own API, or for etcd's. `keys` is the number of keys with values of the
+ * default length.
+ */
+export function allRows(keys: number, isGrpc: boolean): Row[] {
   const usual: Workload = {
     data: { keys, valueBytes: VALUE_BYTES },
     readShare: 0,
@@ -44,6 +48,19 @@ export function allRows(keys: number): Row[] {
     workload: { ...usual, ...changes },
     compared,
   });
+  if (isGrpc) {
+    const [even, ahead] = [rate(atLeast(1)), rate(atLeast(1.5))];
+    return [
+      row({ grpc: "key", clients: 1 }, even),
+      row({ grpc: "key" }, ahead),
+      row({ grpc: "key", readShare: 1, clients: 1 }, even),
+      row({ grpc: "key", readShare: 1 }, ahead),
+      row({ grpc: "prefix", readShare: 1, data: { ...OF_1_KIB, grouped: true } }, ahead),
+      row({ grpc: "compare", data: OF_4_KIB, clients: 1 }, even),
+      row({ grpc: "compare", data: OF_4_KIB }, ahead),
+      row({ grpc: "watch", hot: true, clients: 8 }, { measure: "events", goals: [atLeast(1)] }),
+    ];
+  }
   return [
     row({ clients: 1 }, rate(atLeast(0.7, "floor"))),
     row({ clients: 16 }, PARALLEL_WRITES),
@@ -104,6 +121,7 @@ export function memorySeries(
 
 const UNIT: Readonly<Record<Measure, string>> = {
   perSecond: "per s",
+  events: "events per s",
   p50Ms: "p50 ms",
   p99Ms: "p99 ms",
   cpuMicros: "CPU µs each",
@@ -111,6 +129,7 @@ const UNIT: Readonly<Record<Measure, string>> = {
 
 const VALUE: Readonly<Record<Measure, (sample: Sample) => number>> = {
   perSecond: ({ perSecond }) => perSecond,
+  events: ({ perSecond }) => perSecond * WATCHES,
   p50Ms: ({ p50Ms }) => p50Ms,
   p99Ms: ({ p99Ms }) => p99Ms,
   cpuMicros: ({ cpuSecondsPer1000 }) => cpuSecondsPer1000 * 1000,

@@ -29,7 +29,7 @@ export async function run(
       const memory = await fillAll(plan, targets);
       samples.push(...await runRounds(plan, targets));
       return memory;
-    });
+    }, { isGrpc: plan.isGrpc });
     series.push(...plan.rows.flatMap((row) => seriesOf(row, samples)), ...memory);
   }
   for (const experiment of experiments) {

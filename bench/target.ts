@@ -58,6 +58,8 @@ export type Shape = {
   readonly settings?: string;
   /** One node instead of three. */
   readonly alone?: true;
+  /** Whether the clients use etcd's API. For Keva only. */
+  readonly isGrpc?: boolean;
 };
 
 /** A program of which clusters can be created. */

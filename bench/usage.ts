@@ -26,6 +26,11 @@ export function usageOf(pid: number): Usage {
   };
 }
 
+/** The highest `rssBytes` so far. */
+export function peakBytesOf(pid: number): number {
+  return bytesOf(Deno.readTextFileSync(`/proc/${pid}/status`), "VmHWM");
+}
+
 function bytesOf(status: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) * 1024;
 }

@@ -7,6 +7,8 @@ export type Data = {
   readonly keys: number;
   /** Two sets with different lengths have no common keys. */
   readonly valueBytes: number;
+  /** Whether each `GROUP_KEYS` keys have a prefix of `PREFIX_BYTES` in common. */
+  readonly grouped?: true;
 };
 
 export type Workload = {
@@ -21,9 +23,17 @@ export type Workload = {
   readonly perSecond: number | null;
   /** Whether each write has an idempotency key. For Keva only. */
   readonly once?: true;
+  /**
+   * What a request through etcd's API does. `key`: it reads or writes one key. `prefix`: it reads the
+   * key's group. `compare`: it writes if the key has the revision of its last write. `watch`: it
+   * writes, and ends when `WATCHES` watches have received the event.
+   */
+  readonly grpc?: "key" | "prefix" | "compare" | "watch";
 };
 
 export const VALUE_BYTES = 256;
+export const GROUP_KEYS = 100;
+export const WATCHES = 1_000;
 
 const KIB = 1024;
 
@@ -31,7 +41,8 @@ const KIB = 1024;
 export function workloadName(workload: Workload): string {
   const { data, readShare, clients, hot, perSecond, once } = workload;
   const size = data.valueBytes === VALUE_BYTES ? "" : ` of ${data.valueBytes / KIB} KiB`;
-  const what = `${kindOf(readShare)}${size}${hot ? " of one key" : ""}${once ? " once" : ""}`;
+  const kind = workload.grpc === undefined ? kindOf(readShare) : `gRPC ${callOf(workload)}`;
+  const what = `${kind}${size}${hot ? " of one key" : ""}${once ? " once" : ""}`;
   if (perSecond !== null) return `${what} at ${perSecond.toLocaleString("en")}/s`;
   return `${what}, ${clients} client${clients === 1 ? "" : "s"}`;
 }
@@ -43,16 +54,26 @@ function kindOf(readShare: number): string {
   return `reads and writes ${reads}/${100 - reads}`;
 }
 
+function callOf({ grpc, readShare }: Workload): string {
+  if (grpc === "prefix") return `ranges of ${GROUP_KEYS} items`;
+  if (grpc === "compare") return "compare-and-puts";
+  if (grpc === "watch") return `${WATCHES.toLocaleString("en")} watches`;
+  return readShare === 0 ? "puts" : "ranges";
+}
+
 /** The length of keys, which are visible ASCII. */
 export const KEY_BYTES = 16;
+/** It is followed by the key's number in its group, in two decimal digits. */
+export const PREFIX_BYTES = KEY_BYTES - 2;
 
 /** All keys, one after another. Like hashes, they are distributed evenly. */
-export function keysOf({ keys, valueBytes }: Data): Uint8Array {
+export function keysOf({ keys, valueBytes, grouped }: Data): Uint8Array {
   const first = BigInt(valueBytes) << 32n;
-  const text = Array.from(
-    { length: keys },
-    (_, i) => scattered(first + BigInt(i)).toString(16).padStart(16, "0"),
-  );
+  const hash = (i: number) => scattered(first + BigInt(i)).toString(16).padStart(KEY_BYTES, "0");
+  const inGroup = (i: number) =>
+    hash(Math.floor(i / GROUP_KEYS)).slice(0, PREFIX_BYTES) +
+    String(i % GROUP_KEYS).padStart(2, "0");
+  const text = Array.from({ length: keys }, (_, i) => grouped ? inGroup(i) : hash(i));
   return new TextEncoder().encode(text.join(""));
 }
 

@@ -45,17 +45,19 @@ export function encodeRequestHeaders(path: string, authority: string): Uint8Arra
 /** The frames of a call. They are prepared once; later calls change only the stream and the message. */
 export class CallFrames {
   readonly bytes: Uint8Array;
-  /** The position of the message. Its first 16 KiB are contiguous. */
+  /** The position of the first message. Its first 16 KiB are contiguous. */
   readonly messageAt: number;
   /** The bytes that count for flow control. */
   readonly flowBytes: number;
   readonly #headsAt: readonly number[];
   readonly #view: DataView;
 
-  constructor(headerBlock: Uint8Array, message: Uint8Array) {
-    const data = new Uint8Array(MESSAGE_HEAD_BYTES + message.length);
-    new DataView(data.buffer).setUint32(1, message.length);
-    data.set(message, MESSAGE_HEAD_BYTES);
+  constructor(headerBlock: Uint8Array, ...messages: Uint8Array[]) {
+    const data = concat(messages.flatMap((message) => {
+      const head = new Uint8Array(MESSAGE_HEAD_BYTES);
+      new DataView(head.buffer).setUint32(1, message.length);
+      return [head, message];
+    }));
     const frames = [
       frame({ type: FrameType.headers, flags: Flag.endHeaders }, headerBlock),
       ...dataFrames(data),

@@ -5,6 +5,7 @@
 
 import { MESSAGE_HEAD_BYTES } from "../../src/api/grpc/frames.ts";
 import {
+  bigU32At,
   Flag,
   FRAME_HEAD_BYTES,
   FRAME_PAYLOAD_BYTES_MAX,
@@ -16,6 +17,7 @@ import {
 import { HpackDecoder } from "../../src/api/http2/hpack.ts";
 import { concat } from "../../src/base/mod.ts";
 import { Connection, connectTo } from "../load/connection.ts";
+import type { Span } from "../load/session.ts";
 import { type CallFrames, frame, opening } from "./frames.ts";
 
 const UNEXPECTED_OF_HEADERS = Flag.padded | Flag.priority;
@@ -29,7 +31,9 @@ type Call = {
   readonly answer: (fault: string | null) => void;
   fault: string | null;
   /** The received parts of a message with more than one frame. */
-  readonly parts: Uint8Array[];
+  parts: Uint8Array[];
+  /** What they lack of the message, or of its head if that is incomplete. */
+  missingBytes: number;
 };
 
 export class Http2Connection extends Connection {
@@ -49,11 +53,11 @@ export class Http2Connection extends Connection {
     return new Http2Connection(await connectTo(port));
   }
 
-  /** Makes a call and checks its answer. Returns the fault, or null. Never rejects. */
+  /** Makes a call and checks each message of its answer. Returns the fault, or null. Never rejects. */
   call(frames: CallFrames, check: Check): Promise<string | null> {
     if (this.ended !== null) return Promise.resolve(this.ended);
     return new Promise((answer) => {
-      const call = { frames, check, answer, fault: "no message", parts: [] };
+      const call = { frames, check, answer, fault: "no message", parts: [], missingBytes: 0 };
       if (this.#waiting.length > 0 || frames.flowBytes > this.#sendWindow) this.#waiting.push(call);
       else this.#send(call);
     });
@@ -143,10 +147,13 @@ export class Http2Connection extends Connection {
     }
     const call = this.#calls.get(stream);
     if (call === undefined) return;
-    const isWhole = call.parts.length === 0 && end - start > MESSAGE_HEAD_BYTES &&
-      this.view.getUint32(start + 1) === end - start - MESSAGE_HEAD_BYTES;
-    if (isWhole) call.fault = call.check(this.input, start + MESSAGE_HEAD_BYTES, end);
-    else call.parts.push(this.input.slice(start, end));
+    if (call.parts.length === 0) return takeMessages(call, { bytes: this.input, start, end });
+    call.parts.push(this.input.slice(start, end));
+    call.missingBytes -= end - start;
+    if (call.missingBytes > 0) return;
+    const bytes = concat(call.parts);
+    call.parts = [];
+    takeMessages(call, { bytes, start: 0, end: bytes.length });
   }
 
   #takeTrailers(stream: number, start: number, end: number): void {
@@ -156,15 +163,26 @@ export class Http2Connection extends Connection {
     if (!fields.ok) throw new Error(fields.error);
     const status = fields.value.find(([name]) => name === "grpc-status")?.[1];
     if (status !== "0") return this.#finish(stream, `grpc-status ${status}`);
-    if (call.parts.length > 0) {
-      const message = concat(call.parts);
-      call.fault = call.check(message, MESSAGE_HEAD_BYTES, message.length);
-    }
-    this.#finish(stream, call.fault);
+    this.#finish(stream, call.parts.length > 0 ? "wrong: an incomplete message" : call.fault);
   }
 
   #finish(stream: number, fault: string | null): void {
     this.#calls.get(stream)?.answer(fault);
     this.#calls.delete(stream);
+  }
+}
+
+/** Checks the complete messages, and keeps the rest. */
+function takeMessages(call: Call, { bytes, start, end }: Span): void {
+  for (let at = start; at < end;) {
+    const messageAt = at + MESSAGE_HEAD_BYTES;
+    const next = messageAt > end ? messageAt : messageAt + bigU32At(bytes, at + 1);
+    if (next > end) {
+      call.parts.push(bytes.slice(at, end));
+      call.missingBytes = next - end;
+      return;
+    }
+    call.fault = call.check(bytes, messageAt, next);
+    at = next;
   }
 }

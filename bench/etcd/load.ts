@@ -1,32 +1,80 @@
 /**
- * The load generator for etcd. It uses the fastest way to access etcd: gRPC, with one connection to
- * each node that all its clients share.
+ * The load generator for etcd's API, on etcd and on Keva. It uses the fastest way to access etcd:
+ * gRPC, with one connection to each node that all its clients share.
  *
- * A correct answer has the gRPC status 0 and a revision. For a read it also has the value of the key.
+ * A correct answer has the gRPC status 0 and a revision; kv.ts checks the rest.
  */
 
-import { type Connect, type Place, SharedProtocol } from "../load/connection.ts";
-import { serveJobs } from "../load/process.ts";
-import type { Session } from "../load/session.ts";
-import type { Operation } from "../workload.ts";
-import { Http2Connection } from "./http2.ts";
-import { itemFault, KvCall, revisionOf } from "./kv.ts";
 import { MessageReader } from "../../src/api/protobuf/codec.ts";
+import { type Connect, type Place, SharedProtocol } from "../load/connection.ts";
+import type { Job } from "../load/job.ts";
+import { serveJobs } from "../load/process.ts";
+import type { Protocol, Session } from "../load/session.ts";
+import type { Operation, Workload } from "../workload.ts";
+import { Http2Connection } from "./http2.ts";
+import { type CallKind, compareFault, groupFault, itemFault, KvCall, revisionOf } from "./kv.ts";
+import { Watched } from "./watches.ts";
+
+const FAULT_OF = {
+  write: () => null,
+  read: itemFault,
+  prefix: groupFault,
+  compare: compareFault,
+} as const;
+
+/**
+ * The revision of each key after the fill and the compare-and-puts so far; null if one has failed.
+ * A compare-and-put waits for the earlier ones of its key, so a correct store fails no compare.
+ */
+const revisions = new Map<string, number | Promise<number | null>>();
+const decoder = new TextDecoder();
+
+type Mode = Workload["grpc"] | "fill";
 
 class GrpcSession implements Session {
   revision = 0;
   readonly #connect: Connect<Http2Connection>;
-  readonly #valueBytes: number;
-  readonly #calls: Readonly<Record<Operation, KvCall>>;
+  readonly #place: Place;
+  readonly #mode: Mode;
+  readonly #calls: Partial<Record<CallKind, KvCall>> = {};
 
-  constructor(connect: Connect<Http2Connection>, place: Place) {
+  constructor(connect: Connect<Http2Connection>, place: Place, mode: Mode) {
     this.#connect = connect;
-    this.#valueBytes = place.valueBytes;
-    this.#calls = { read: new KvCall("read", place), write: new KvCall("write", place) };
+    this.#place = place;
+    this.#mode = mode;
   }
 
-  async ask(operation: Operation, key: Uint8Array): Promise<string | null> {
-    const call = this.#calls[operation];
+  ask(operation: Operation, key: Uint8Array): Promise<string | null> {
+    if (this.#mode === "fill") return this.#fill(key);
+    if (this.#mode === "compare") return this.#compareAndPut(key);
+    return this.#call(this.#mode === "prefix" ? "prefix" : operation, key);
+  }
+
+  async #fill(key: Uint8Array): Promise<string | null> {
+    const fault = await this.#call("write", key);
+    revisions.set(decoder.decode(key), this.revision);
+    return fault;
+  }
+
+  async #compareAndPut(key: Uint8Array): Promise<string | null> {
+    const name = decoder.decode(key);
+    const earlier = revisions.get(name) ?? null;
+    const { promise, resolve } = Promise.withResolvers<number | null>();
+    revisions.set(name, promise);
+    const expected = await earlier;
+    if (expected !== null) this.#prepared("compare").expected = expected;
+    // A failed write may have happened. A put makes the revision known again, but does not count.
+    const fault = await this.#call(expected === null ? "write" : "compare", key);
+    resolve(fault === null ? this.revision : null);
+    return expected === null ? fault ?? "an earlier write of the key failed" : fault;
+  }
+
+  #prepared(kind: CallKind): KvCall {
+    return this.#calls[kind] ??= new KvCall(kind, this.#place);
+  }
+
+  async #call(kind: CallKind, key: Uint8Array): Promise<string | null> {
+    const call = this.#prepared(kind);
     call.key = key;
     try {
       const connection = await this.#connect();
@@ -34,7 +82,7 @@ class GrpcSession implements Session {
         const message = new MessageReader(bytes, start, end);
         this.revision = revisionOf(message);
         if (this.revision === 0) return "wrong: no revision";
-        return operation === "read" ? itemFault(message, key, this.#valueBytes) : null;
+        return FAULT_OF[kind](message, key, this.#place.valueBytes);
       });
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
@@ -42,8 +90,13 @@ class GrpcSession implements Session {
   }
 }
 
-if (import.meta.main) {
-  await serveJobs(() =>
-    new SharedProtocol(Http2Connection.connect, (connect, place) => new GrpcSession(connect, place))
+export function grpcProtocol({ job, ports }: Job): Protocol {
+  const mode = job.kind === "round" ? job.workload.grpc : job.kind === "fill" ? "fill" : "key";
+  const protocol = new SharedProtocol(
+    Http2Connection.connect,
+    (connect, place) => new GrpcSession(connect, place, mode),
   );
+  return mode === "watch" ? new Watched(protocol, ports) : protocol;
 }
+
+if (import.meta.main) await serveJobs(grpcProtocol);

@@ -50,10 +50,10 @@ class KevaTarget implements Target {
   #lacksKeys: boolean;
   #lacksToken: boolean;
   #token: string | undefined;
-  readonly #generator = new LoadProcess(new URL("./load.ts", import.meta.url).href);
+  readonly #generator: LoadProcess;
   readonly greeting = new TextEncoder().encode("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
 
-  constructor({ name, binary, directory, settings = "", alone }: KevaOptions) {
+  constructor({ name, binary, directory, settings = "", alone, isGrpc }: KevaOptions) {
     this.name = name;
     this.directory = directory;
     this.#cluster = new Cluster(directory, {
@@ -61,6 +61,8 @@ class KevaTarget implements Target {
       nodes: alone ? 1 : 3,
       settings: `${MANY_CLIENTS}${settings}`,
     });
+    const script = isGrpc ? "../etcd/load.ts" : "./load.ts";
+    this.#generator = new LoadProcess(new URL(script, import.meta.url).href);
     this.#lacksKeys = settings.includes(KEYED);
     this.#lacksToken = settings.includes(GUARDED);
   }

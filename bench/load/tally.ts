@@ -52,8 +52,10 @@ export class Tally {
     this.#latenciesMs[this.#operations++] = now - dueAt;
   }
 
+  /** A wrong answer also counts before and after the round, because it must fail the benchmark. */
   failed(fault: string): void {
-    if (this.#isCounting) this.#errors[fault] = (this.#errors[fault] ?? 0) + 1;
+    if (!this.#isCounting && !fault.startsWith("wrong")) return;
+    this.#errors[fault] = (this.#errors[fault] ?? 0) + 1;
   }
 
   #gapEnds(now: number): void {

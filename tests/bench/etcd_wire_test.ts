@@ -2,12 +2,16 @@
 
 import assert from "node:assert/strict";
 import { CallFrames, frame, opening } from "../../bench/etcd/frames.ts";
-import { bytesField, itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
-import { MessageReader } from "../../src/api/protobuf/codec.ts";
+import { itemFault, KvCall, revisionOf } from "../../bench/etcd/kv.ts";
+import { encodeMessage, MessageReader } from "../../src/api/protobuf/codec.ts";
 import { concat, hex, utf8 } from "../../src/base/mod.ts";
 
 function unhex(text: string): Uint8Array {
   return Uint8Array.from(text.match(/[0-9a-f]{2}/g) ?? [], (byte) => parseInt(byte, 16));
+}
+
+function bytesField(number: number, content: Uint8Array): Uint8Array {
+  return concat(encodeMessage({ content: [number, "bytes"] } as const, { content }));
 }
 
 Deno.test("frame() writes length, type, flags and stream", () => {
@@ -39,11 +43,6 @@ Deno.test("CallFrames splits long messages into several frames, of which the las
   assert.equal(hex(call.bytes.subarray(10, 19)), "004000" + "00" + "00" + "00000007");
   assert.equal(hex(call.bytes.subarray(second, second + 9)), "000005" + "00" + "01" + "00000007");
   assert.equal(call.bytes.length, second + 9 + 5);
-});
-
-Deno.test("bytesField() writes tag, length and content", () => {
-  assert.equal(hex(bytesField(1, Uint8Array.of(9))), "0a0109");
-  assert.equal(hex(bytesField(2, new Uint8Array(300)).subarray(0, 3)), "12ac02");
 });
 
 Deno.test("MessageReader finds fields in order, numbers beyond 32 bits, and inner messages", () => {

@@ -103,6 +103,22 @@ Deno.test("an answer may come byte by byte, or in several frames", () =>
     assert.deepEqual(seen, ["07", "01".repeat(20_000)]);
   }));
 
+Deno.test("a stream's messages are checked one by one, wherever its frames end", () =>
+  withPeer(async ({ connection, send }) => {
+    const data = Uint8Array.of(0, 0, 0, 0, 2, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 9);
+    for (let size = 1; size <= data.length; size++) {
+      const seen: string[] = [];
+      const call = connection.call(callOf(1), seeing(seen));
+      const stream = 2 * size - 1;
+      for (let at = 0; at < data.length; at += size) {
+        await send(frame({ type: FrameType.data, stream }, data.subarray(at, at + size)));
+      }
+      await send(trailers(stream));
+      assert.equal(await call, null);
+      assert.deepEqual(seen, ["0708", "", "09"], `frames of ${size} bytes`);
+    }
+  }));
+
 const FAULTS: [what: string, fault: string, sent: Uint8Array][] = [
   ["a status of failure", "grpc-status 9", trailers(1, STATUS_9)],
   ["no message", "no message", trailers(1)],

@@ -51,6 +51,23 @@ Deno.test("--only selects rows by name, also those that --quick leaves out", () 
   assert.deepEqual(dataOf(plan).map(({ valueBytes }) => valueBytes), [1024, 16_384]);
 });
 
+Deno.test("--grpc selects other rows, each with a goal, and no experiments", () => {
+  const { plan, experiments } = optionsOf(["--grpc", "--only", "."])!;
+  assert.deepEqual(namesOf(plan), [
+    "gRPC puts, 1 client",
+    "gRPC puts, 64 clients",
+    "gRPC ranges, 1 client",
+    "gRPC ranges, 64 clients",
+    "gRPC ranges of 100 items of 1 KiB, 64 clients",
+    "gRPC compare-and-puts of 4 KiB, 1 client",
+    "gRPC compare-and-puts of 4 KiB, 64 clients",
+    "gRPC 1,000 watches of one key, 8 clients",
+  ]);
+  assert.ok(plan.rows.every(hasGoal));
+  assert.deepEqual([experiments, leftOut(plan)], [[], []]);
+  assert.ok(planMs(plan) * TARGETS <= 2.25 * MINUTE_MS);
+});
+
 Deno.test("experiments run only if they are named", () => {
   const namesOf = (...args: string[]): string[] | undefined =>
     optionsOf(args)?.experiments.map(({ name }) => name);
@@ -77,6 +94,7 @@ Deno.test("optionsOf() refuses wrong flags in one sentence", () => {
       ["--targets", "nats", "--only", "durability"],
       /^"durability" needs keva or etcd in --targets$/,
     ],
+    [["--grpc", "--targets", "keva,floor"], /^--grpc allows only keva and etcd in --targets$/],
     [["--rounds", "1.5"], /^--rounds is "1.5"; allowed: whole numbers above 0$/],
     [["--keys", "0"], /^--keys is "0"; allowed: whole numbers above 0$/],
   ];
