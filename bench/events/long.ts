@@ -54,7 +54,7 @@ async function waitsOf(target: Target): Promise<number[]> {
  * Asks for a tiny answer again and again until `writing` is over. Counts only the time in which the
  * node worked, not the time in which it waited for a core.
  */
-async function longestWait(
+export async function longestWait(
   { greeting, ports }: Target,
   { pid }: TargetNode,
   at: number,

@@ -8,6 +8,7 @@ import { commands } from "./commands.ts";
 import { deleted } from "./deleted.ts";
 import { diskBytes, durability } from "./disk.ts";
 import type { Experiment } from "./experiment.ts";
+import { extremes } from "./extremes.ts";
 import { failover } from "./failover.ts";
 import { fiveMillion, million } from "./growth.ts";
 import { idle } from "./idle.ts";
@@ -46,5 +47,6 @@ export const EXPERIMENTS: readonly Experiment[] = [
   closed,
   deleted,
   long,
+  extremes,
   commands,
 ];
