@@ -21,7 +21,7 @@ export {
   writeOutcome,
 } from "./command.ts";
 export { describeCommand } from "./describe.ts";
-export type { Change, Cursor } from "./history.ts";
+export type { Change, Cursor, EntryBatch, EntryQuery } from "./history.ts";
 export type { Image } from "./image.ts";
 export { checkImage, ImageCopy, ImageLoader, loadImage } from "./image_loader.ts";
 export { KvState } from "./store.ts";

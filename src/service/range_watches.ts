@@ -32,6 +32,7 @@ import type { Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { Commands } from "./commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
+import { type NamedRange, nameOf, SharedBatches } from "./shared_batches.ts";
 import { checkKeys } from "./validation.ts";
 import type { Waker } from "./waker.ts";
 import { isSame, type Watchable, watchableBy } from "./watchable.ts";
@@ -61,9 +62,8 @@ export type StreamEvent<W> =
   /** The watch has ended. `revision` is the first one at which a new one can begin. */
   | { kind: "compacted"; watch: W; revision: Revision };
 
-type Watch<W> = {
+type Watch<W> = NamedRange & {
   readonly own: W;
-  readonly range: KeyRange;
   /** Of all keys in the range. */
   readonly prefix: Uint8Array;
   /** Changes up to this revision are not for it, or have been returned. */
@@ -85,7 +85,7 @@ const LOST = -1;
 
 export class RangeWatches {
   readonly #options: RangeWatchesOptions;
-  readonly #all = { count: 0 };
+  readonly #all = { count: 0, batches: new SharedBatches() };
 
   constructor(options: RangeWatchesOptions) {
     this.#options = options;
@@ -113,8 +113,8 @@ export class RangeWatches {
 type StreamOptions = RangeWatchesOptions & {
   readonly caller: Caller;
   readonly needsLeader: boolean;
-  /** The watches of all streams. */
-  readonly all: { count: number };
+  /** Of the watches of all streams. */
+  readonly all: { count: number; readonly batches: SharedBatches };
 };
 
 export class WatchStream<W extends RangeWatchRequest> {
@@ -155,6 +155,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     const watch: Watch<W> = {
       own,
       range,
+      name: nameOf(range),
       prefix: own.keys instanceof Uint8Array ? own.keys : commonPrefix(range),
       cursor: isCompacted ? LOST : own.from === 0 ? known : own.from - 1,
       resumesAt: 0,
@@ -253,7 +254,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
-    const { state } = this.#options.replica;
+    const { replica: { state }, all } = this.#options;
     const { includes } = this.#visible;
     let [countMax, bytesMax]: [number, number] = [
       limits.streamChangesPerTurnMax,
@@ -263,8 +264,8 @@ export class WatchStream<W extends RangeWatchRequest> {
     for (const watch of this.#due.values().take(this.#due.size)) {
       if (countMax <= 0 || bytesMax <= 0) return;
       this.#due.delete(watch);
-      const { own, range, cursor } = watch;
-      const batch = state.history.entriesSince(cursor, { range, upTo, countMax, bytesMax });
+      const { own, cursor } = watch;
+      const batch = all.batches.read(state, watch, { upTo, countMax, bytesMax });
       if (batch === null) {
         const revision = Math.max(state.compacted, state.history.floor + 1, watch.resumesAt);
         events.push({ kind: "compacted", watch: own, revision });

@@ -30,13 +30,13 @@ export function headerOf(service: Service, revision?: Revision): Header {
   };
 }
 
-/** A number for a member, the same on all nodes: 63 bits of FNV-1a. */
+/** A number for a member, the same on all nodes: 53 bits of FNV-1a, which also JavaScript keeps exact. */
 export function idOf(origin: string | null, member: string): bigint {
   let hash = FNV_OFFSET;
   for (const byte of utf8(`${origin} ${member}`)) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV_PRIME);
   }
-  return hash >> 1n;
+  return hash >> 11n;
 }
 
 export function keyValueOf(key: Uint8Array, item: Item): KeyValue {

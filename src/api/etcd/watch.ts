@@ -1,6 +1,6 @@
 /** etcd's service Watch: one stream on which a client creates and cancels many watches. */
 
-import { compareBytes, ok } from "../../base/mod.ts";
+import { compareBytes, limits, ok } from "../../base/mod.ts";
 import type {
   Change,
   RangeWatchRequest,
@@ -9,13 +9,15 @@ import type {
   WatchStream,
 } from "../../service/mod.ts";
 import type { Conversing, MessageStream, Reply } from "../grpc/method.ts";
+import { preEncoded } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
 import { etcdError } from "./errors.ts";
-import type { EVENT, WATCH_CREATE, WATCH_REQUEST, WATCH_RESPONSE } from "./messages.ts";
+import { EVENT, type WATCH_CREATE, type WATCH_REQUEST, type WATCH_RESPONSE } from "./messages.ts";
 import { keysOf, natural } from "./operations.ts";
 import { headerOf, keyValueOf, listOf } from "./responses.ts";
 
 type Request = Decoded<typeof WATCH_REQUEST>;
+type Event = Encodable<typeof EVENT>;
 type Response = Encodable<typeof WATCH_RESPONSE>;
 
 type Watch = RangeWatchRequest & {
@@ -156,7 +158,8 @@ class Conversation implements MessageStream<Response> {
     if (changes.length === 0) return;
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
-      const events = listOf(part, (change) => eventOf(change, watch), service);
+      const events = sharedEvents(part, watch) ??
+        listOf(part, (change) => eventOf(change, watch), service);
       responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
     }
   }
@@ -170,7 +173,20 @@ const REASON_PREFIXES: Readonly<Record<string, string>> = {
   unauthenticated: "rpc error: code = Unauthenticated desc = ",
 };
 
-function eventOf(change: Change, { wantsPrevious }: Watch): Encodable<typeof EVENT> {
+/** For the changes that several watches have got: their events without and with previous items. */
+const shared = new WeakMap<readonly Change[], (Event[] | undefined)[]>();
+
+/** Undefined for the first watch that gets these changes, because it may be the only one. */
+function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undefined {
+  const known = shared.get(changes);
+  if (known === undefined) return void shared.set(changes, []);
+  if (changes.length > limits.rangeItemsPerTurnMax) return undefined;
+  return known[Number(watch.wantsPrevious)] ??= changes.map((change) =>
+    preEncoded(EVENT, eventOf(change, watch))
+  );
+}
+
+function eventOf(change: Change, { wantsPrevious }: Watch): Event {
   const { key, revision, deleted } = change;
   const previous = wantsPrevious ? change.previous : null;
   return {

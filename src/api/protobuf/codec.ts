@@ -3,7 +3,16 @@
  * by piece, without a copy of its long fields.
  */
 
-import { ByteWriter, DecodeError, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
+import {
+  ByteWriter,
+  DecodeError,
+  err,
+  fromUtf8,
+  ok,
+  pooledBytes,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
 import {
   type Column,
   type Decoded,
@@ -53,8 +62,8 @@ class Decoding {
       const column = table.byNumber[reader.number];
       if (column === undefined) continue;
       const { name, countMax } = column;
-      const isPacked = countMax > 0 && isVarint(column) && reader.wireType === DELIMITED;
-      if (!isPacked && reader.wireType !== (isVarint(column) ? VARINT : DELIMITED)) {
+      const isPacked = countMax > 0 && column.isVarint && reader.wireType === DELIMITED;
+      if (!isPacked && reader.wireType !== (column.isVarint ? VARINT : DELIMITED)) {
         throw new DecodeError(`the field ${name} has another type`);
       }
       if (countMax === 0) {
@@ -97,10 +106,6 @@ class Decoding {
     if (!text.ok) throw new DecodeError("a string is not UTF-8");
     return text.value;
   }
-}
-
-function isVarint({ type }: Column): boolean {
-  return type === "int" || type === "bool" || type === "bigint";
 }
 
 /** Goes through the fields of a message without copying it. Throws DecodeError. */
@@ -201,6 +206,16 @@ export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>
   return writer.pieces();
 }
 
+const ENCODED = Symbol("encoded");
+
+/** The same message for use inside of many others, which then only copy its bytes. */
+export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): Encodable<S> {
+  const encoding = new Encoding(schema, message);
+  const bytes = pooledBytes(encoding.length);
+  encoding.writeTo(bytes, 0);
+  return { ...message as Values, [ENCODED]: bytes } as Encodable<S>;
+}
+
 /** A varint, bytes, or a long list. Parts are collected first, because a length comes before its content. */
 type Part = number | Uint8Array | { readonly column: Column; readonly list: LongList };
 
@@ -299,8 +314,8 @@ class Parts {
 
   #add(column: Column, value: unknown): number {
     const { all } = this;
-    const tag = 8 * column.number + (isVarint(column) ? VARINT : DELIMITED);
-    if (isVarint(column)) {
+    const tag = 8 * column.number + (column.isVarint ? VARINT : DELIMITED);
+    if (column.isVarint) {
       const number = Number(value);
       const part = typeof value === "bigint" && !Number.isSafeInteger(number)
         ? longVarint(value)
@@ -310,9 +325,12 @@ class Parts {
     }
     const lengthAt = all.push(tag, 0) - 1;
     let length: number;
-    if (column.type === "message") length = this.addFields(column.table(), value as Values);
+    const content = column.type === "message"
+      ? (value as { [ENCODED]?: Uint8Array })[ENCODED]
+      : value;
+    if (content === undefined) length = this.addFields(column.table(), value as Values);
     else {
-      const bytes = typeof value === "string" ? utf8(value) : value as Uint8Array;
+      const bytes = typeof content === "string" ? utf8(content) : content as Uint8Array;
       all.push(bytes);
       length = bytes.length;
     }
@@ -348,7 +366,7 @@ class Pieces {
 }
 
 function varintBytes(value: number): number {
-  if (value < 0) return VARINT_BYTES_MAX;
+  if (value < 0x80) return value < 0 ? VARINT_BYTES_MAX : 1;
   let count = 1;
   for (; value >= 0x80; value /= 0x80) count++;
   return count;
@@ -356,6 +374,11 @@ function varintBytes(value: number): number {
 
 function writeVarint(bytes: Uint8Array, start: number, value: number): number {
   let at = start;
+  if (value >= 0 && value < 2 ** 31) { // in integers, which is faster
+    for (; value >= 0x80; value >>>= 7) bytes[at++] = value | 0x80;
+    bytes[at] = value;
+    return at + 1;
+  }
   for (let left = varintBytes(value); left > 1; left--) {
     bytes[at++] = value & 0x7f | 0x80;
     value = Math.floor(value / 0x80);

@@ -58,6 +58,7 @@ export type Column = {
   readonly name: string;
   readonly number: number;
   readonly type: keyof Scalars | "message";
+  readonly isVarint: boolean;
   /** Of an enumeration, whose type is `int`. */
   readonly names: Enumeration | undefined;
   /** Of a message. */
@@ -71,6 +72,10 @@ export type Column = {
 export type Table = {
   readonly columns: readonly Column[];
   readonly byNumber: readonly (Column | undefined)[];
+  /** A message without fields, but with nothing in place of its lists and inner messages. */
+  readonly defaults: Values;
+  /** The columns of these. */
+  readonly containers: readonly Column[];
 };
 
 /** Messages of recursive fields in one message, at any depth. This bounds the stack and the work. */
@@ -85,7 +90,15 @@ export function tableOf(schema: Schema): Table {
   const columns = Object.entries(schema).map(([name, field]) => columnOf(name, field));
   const byNumber: Column[] = [];
   for (const column of columns) byNumber[column.number] = column;
-  const table = { columns, byNumber };
+  const defaults = Object.fromEntries(
+    columns.map((
+      { name, type, isOneof },
+    ) => [name, isOneof || type === "message" ? undefined : DEFAULTS[type]]),
+  );
+  const containers = columns.filter(({ type, countMax, isOneof }) =>
+    countMax > 0 || (type === "message" && !isOneof)
+  );
+  const table = { columns, byNumber, defaults, containers };
   tables.set(schema, table);
   return table;
 }
@@ -97,6 +110,7 @@ function columnOf(name: string, [number, type, countMax]: Field): Column {
     name,
     number,
     type: typeof type === "string" ? type : names ? "int" : "message",
+    isVarint: names !== undefined || type === "int" || type === "bool" || type === "bigint",
     names,
     table: () => table ??= tableOf(typeof type === "function" ? type() : type as Schema),
     isRecursive: typeof type === "function",
@@ -105,11 +119,10 @@ function columnOf(name: string, [number, type, countMax]: Field): Column {
   };
 }
 
-export function defaultsOf({ columns }: Table): Values {
-  const values: Values = {};
-  for (const { name, type, table, countMax, isOneof } of columns) {
-    if (countMax > 0 || isOneof) values[name] = isOneof ? undefined : [];
-    else values[name] = type === "message" ? defaultsOf(table()) : DEFAULTS[type];
+export function defaultsOf({ defaults, containers }: Table): Values {
+  const values = { ...defaults };
+  for (const { name, table, countMax } of containers) {
+    values[name] = countMax > 0 ? [] : defaultsOf(table());
   }
   return values;
 }
