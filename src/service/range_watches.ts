@@ -301,7 +301,8 @@ export class WatchStream<W extends RangeWatchRequest> {
     for (const watch of this.#quiet.values().take(limits.watchChangesPerTurnMax)) {
       this.#quiet.delete(watch);
       const position = watch.stopListening === null ? watch.cursor : revision;
-      if (watch.cursor > revision || position === LOST) continue;
+      // A watch that is lost, or begins at the first revision and has read nothing, has no position.
+      if (watch.cursor > revision || position < 1) continue;
       events.push({ kind: "progress", watch: watch.own, revision: position });
     }
   }

@@ -1,0 +1,94 @@
+/** Leases on whole nodes: they end on time, and their holders can renew them after an election. */
+
+import assert from "node:assert/strict";
+import { limits, utf8 } from "../../src/base/mod.ts";
+import type { Action } from "../../src/kv/mod.ts";
+import { SimCluster } from "../support/sim_cluster.ts";
+import { valueOf } from "../support/value_of.ts";
+import { withLimits } from "../support/with_limits.ts";
+
+/** The duration of a tick and of the command that ends leases. */
+const LATE_MS_MAX = 250;
+
+async function act(cluster: SimCluster, action: Action): Promise<void> {
+  const node = cluster.node(await cluster.leader());
+  const outcome = await cluster.wait(node.execute({ action }, cluster.clock.now() + 5_000));
+  assert.equal(valueOf(outcome).kind, "done");
+}
+
+/** Returns the time at which the lease has ended on some node. */
+async function endOf(cluster: SimCluster, id: bigint): Promise<number> {
+  await cluster.clock.until(() =>
+    cluster.running.some((node) => cluster.node(node).state.leases.get(id) === undefined)
+  );
+  return cluster.clock.now();
+}
+
+/** Returns the time of the election. */
+async function outage(cluster: SimCluster, ms: number): Promise<number> {
+  await cluster.converged();
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.clock.advance(ms);
+  for (const id of cluster.ids) await cluster.start(id);
+  await cluster.leader();
+  const electedAt = cluster.clock.now();
+  await cluster.ready();
+  return electedAt;
+}
+
+function assertSoonAfter(actualMs: number, wantedMs: number): void {
+  assert.ok(actualMs >= wantedMs && actualMs < wantedMs + LATE_MS_MAX, `${actualMs} ms`);
+}
+
+Deno.test("leases: one ends soon after its time to live, counted from its renewal", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 4_000 });
+  await cluster.clock.advance(3_000);
+  const renewedAt = cluster.clock.now();
+  await act(cluster, { kind: "renew", ids: [1n] });
+  assertSoonAfter(await endOf(cluster, 1n) - renewedAt, 4_000);
+});
+
+Deno.test("leases: after an election they last half their time to live, or 10 s", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  for (const [id, ttlMs] of [[1n, 60_000], [2n, 6_000], [3n, 6_000]] as const) {
+    await act(cluster, { kind: "grant", id, ttlMs });
+  }
+  const electedAt = await outage(cluster, 120_000);
+  await cluster.clock.advance(electedAt + 2_500 - cluster.clock.now());
+  const renewedAt = cluster.clock.now();
+  await act(cluster, { kind: "renew", ids: [3n] });
+  assertSoonAfter(await endOf(cluster, 2n) - electedAt, 3_000);
+  assertSoonAfter(await endOf(cluster, 3n) - renewedAt, 6_000);
+  assertSoonAfter(await endOf(cluster, 1n) - electedAt, limits.leaseGraceMs);
+});
+
+Deno.test("leases: elections do not give them a new time to live", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const grantedAt = cluster.clock.now();
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 60_000 });
+  for (let count = 0; count < 3; count++) await outage(cluster, 10_000);
+  assertSoonAfter(await endOf(cluster, 1n) - grantedAt, 60_000);
+});
+
+Deno.test("leases: many that expire at once end in several entries, each with all its items", async () => {
+  await withLimits({ leasesPerCommandMax: 3, expiriesPerCommandMax: 2 }, async () => {
+    const cluster = await SimCluster.started({ nodes: 1 });
+    const itemCounts = [3, 1, 1, 0, 0, 0, 0, 0];
+    for (const [at, count] of itemCounts.entries()) {
+      const lease = BigInt(at + 1);
+      await act(cluster, { kind: "grant", id: lease, ttlMs: 2_000 });
+      for (let item = 0; item < count; item++) {
+        const key = utf8(`${lease}.${item}`);
+        await act(cluster, { kind: "set", key, value: key, lease, returnsPrevious: false });
+      }
+    }
+    await outage(cluster, 10_000);
+    const { state } = cluster.node("n1");
+    const before = state.now;
+    await cluster.clock.until(() => state.leases.size === 0);
+    const { changes = [] } = state.history.since(before, { countMax: 9, bytesMax: 99 }) ?? {};
+    assert.deepEqual(changes.map(({ revision }) => revision - before.revision), [1, 1, 1, 2, 2]);
+    assert.equal(state.applied - before.revision, 4);
+  });
+});
