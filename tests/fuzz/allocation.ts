@@ -16,6 +16,11 @@ class Counted extends Real {
     }
     super(...given as unknown as [number]);
   }
+
+  /** Arrays that were made before, or by the runtime, are byte arrays too. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof Real;
+  }
 }
 
 let limit = Infinity;

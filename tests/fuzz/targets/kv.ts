@@ -5,6 +5,7 @@ import {
   type Command,
   decodeCommand,
   decodeOutcome,
+  describeCommand,
   encodeCommand,
   ImageLoader,
   KvState,
@@ -13,9 +14,10 @@ import {
 import { decodeReply, encodeReplies, type Reply } from "../../../src/node/writes/reply.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { decodeMembership, encodeMembership } from "../../../src/raft/codec.ts";
+import { level3Run, LEVEL_3_COMMANDS } from "../../kv/level_3_samples.ts";
 import { encodeOutcome } from "../../kv/outcome_bytes.ts";
 import type { Target } from "../target.ts";
-import { expect, expectSame } from "./check.ts";
+import { expect, expectPrintable, expectSame } from "./check.ts";
 
 const hash = nativeHash();
 
@@ -92,7 +94,7 @@ const KEEP_BOM = { ignoreBOM: true };
 export const commands: Target = {
   name: "commands",
   smokeCases: 12_500,
-  seeds: () => COMMANDS.map(encodeCommand),
+  seeds: () => [...COMMANDS, ...LEVEL_3_COMMANDS].map(encodeCommand),
   run(input) {
     const decoded = decodeCommand(input);
     if (!decoded.ok) return decoded.error;
@@ -115,10 +117,32 @@ export const commands: Target = {
   },
 };
 
+/** Commands on a state of level 3 that has leases and items. */
+export const actions: Target = {
+  name: "actions",
+  smokeCases: 2_500,
+  allocationBytesBase: 8 * 1024 * 1024, // Two states and an image have buffers of fixed size.
+  seeds: () => LEVEL_3_COMMANDS.map(encodeCommand),
+  run(input) {
+    const decoded = decodeCommand(input);
+    if (!decoded.ok) return decoded.error;
+    expectPrintable(describeCommand(input), "the description");
+    const { state } = level3Run();
+    const outcome = state.apply(state.applied + 1, input);
+    expect(decodeOutcome(encodeOutcome(outcome)).ok, () => "the outcome cannot be decoded");
+    const again = loadImage(packed(state), state.digest());
+    expect(again.ok, () => `the image cannot be loaded: ${again.ok || again.error}`);
+    return `${
+      "reason" in outcome ? outcome.reason : outcome.kind
+    } ${state.size} ${state.leases.size}`;
+  },
+};
+
 export const outcomes: Target = {
   name: "outcomes",
   smokeCases: 15_000,
   seeds: () => [
+    ...level3Run().outcomes.map(encodeOutcome),
     encodeOutcome({ kind: "applied", revision: 9, existed: [true, false] }),
     encodeOutcome({ kind: "checkFailed", check: 1, revision: 2 ** 40 }),
     encodeOutcome({ kind: "recordsFull" }),
@@ -200,7 +224,7 @@ export const images: Target = {
   name: "images",
   smokeCases: 5_000,
   allocationBytesBase: 4 * 1024 * 1024, // Blocks are written into buffers of fixed size.
-  seeds: () => [[], ["a"], ["a", "b", "colour"]].map((keys) => packed(stateOf(keys))),
+  seeds: () => [...[[], ["a"], ["a", "b", "colour"]].map(stateOf), level3Run().state].map(packed),
   run(input) {
     const loaded = loadImage(input);
     if (!loaded.ok) return loaded.error;
@@ -246,6 +270,6 @@ function loadImage(input: Uint8Array, digest?: string): Result<KvState, string> 
   }
   const finished = loader.finish(digest ?? "");
   if (finished.ok || digest !== undefined) return finished;
-  const actual = /gives ([0-9a-f]{16})$/.exec(finished.error)?.[1];
+  const actual = /but has ([0-9a-f]{16})$/.exec(finished.error)?.[1];
   return actual === undefined ? finished : loader.finish(actual);
 }

@@ -2,10 +2,11 @@
 
 import type { Target } from "../target.ts";
 import { config } from "./config.ts";
+import { etcdJson, etcdMessages } from "./etcd.ts";
 import { requests, targets } from "./http.ts";
 import { headerBlocks, http2Frames, protobuf } from "./http2.ts";
 import { authorisedKeys, privateKeys } from "./keys.ts";
-import { commands, images, memberships, outcomes, replies } from "./kv.ts";
+import { actions, commands, images, memberships, outcomes, replies } from "./kv.ts";
 import { calls, invitations } from "./members.ts";
 import { greetings, peerFrames, peerMessages } from "./peers.ts";
 import { policies } from "./policies.ts";
@@ -15,6 +16,7 @@ import { directory, snapshots, wal } from "./storage.ts";
 export const TARGETS: readonly Target[] = [
   memberships,
   commands,
+  actions,
   outcomes,
   images,
   wal,
@@ -31,6 +33,8 @@ export const TARGETS: readonly Target[] = [
   http2Frames,
   headerBlocks,
   protobuf,
+  etcdMessages,
+  etcdJson,
   config,
   authorisedKeys,
   privateKeys,
