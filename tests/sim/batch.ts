@@ -2,6 +2,7 @@
  * Runs many seeds on all cores, and summarises the results.
  */
 
+import { NO_CHECKS, sumOf, type Tally } from "./etcd/parts.ts";
 import { drawSwarm } from "./swarm.ts";
 import type { Done, Job } from "./worker.ts";
 
@@ -28,6 +29,7 @@ export type Summary = {
   expired: number;
   events: number;
   checks: number;
+  etcd: Tally;
 };
 
 export async function runBatch(options: BatchOptions): Promise<Summary> {
@@ -41,6 +43,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     expired: 0,
     events: 0,
     checks: 0,
+    etcd: NO_CHECKS,
   };
   const seeds = options.seeds[Symbol.iterator]();
   const done = (one: Done) => {
@@ -53,6 +56,7 @@ export async function runBatch(options: BatchOptions): Promise<Summary> {
     summary.expired += one.expired;
     summary.events += one.events;
     summary.checks += one.checks;
+    summary.etcd = sumOf(summary.etcd, one.etcd);
     options.onDone(one);
     if (summary.seeds % SEEDS_PER_REPORT === 0) console.log(`  so far: ${summaryText(summary)}`);
   };
@@ -97,6 +101,7 @@ const NOTHING = {
   voterChanges: 0,
   expired: 0,
   operations: 0,
+  etcd: NO_CHECKS,
   hash: "",
   trace: null,
 } as const;
@@ -115,10 +120,10 @@ function ask(worker: Worker, job: Job): Promise<Done> {
 export function summaryText(summary: Summary): string {
   const { seeds, failures, virtualHours, operations, faults, expired, events, checks } = summary;
   const number = (value: number) => Math.round(value).toLocaleString("en");
+  const etcd = Object.entries(summary.etcd).map(([name, count]) => `${number(count)} ${name}`);
   return `${number(seeds)} seeds, ${number(failures)} failed: ${virtualHours.toFixed(1)} ` +
     `cluster-hours, ${number(operations)} operations, ${number(faults)} faults, ` +
     `${number(summary.voterChanges)} changes of voters, ` +
-    `${number(expired)} expired items, ${number(events)} events, ${
-      number(checks)
-    } invariant checks`;
+    `${number(expired)} expired items, ${number(events)} events, ` +
+    `${number(checks)} invariant checks; etcd's API: ${etcd.join(", ")}`;
 }

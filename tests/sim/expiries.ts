@@ -91,11 +91,19 @@ export class Expiries {
   }
 
   check(): void {
-    if (this.#options.swarm.expiring === 0) return;
-    for (const id of this.#options.cluster.running) {
-      this.#followLeader(this.#options.cluster.node(id));
-      this.#look(id, this.#options.cluster.node(id));
+    const { cluster, swarm } = this.#options;
+    if (swarm.expiring + swarm.etcdClients === 0) return;
+    for (const id of cluster.running) {
+      this.#followLeader(cluster.node(id));
+      if (swarm.expiring > 0) this.#look(id, cluster.node(id));
     }
+  }
+
+  /** Whether a lifetime that was asked for at the real time `since` may be over now. */
+  hasLasted(since: number, lifetimeMs: number): boolean {
+    const ageMs = this.#options.cluster.clock.now() - since;
+    const regainedMs = this.#regained.reduce((sum, { at, ms }) => at >= since ? sum + ms : sum, 0);
+    return ageMs + regainedMs + ROUNDING_MS >= lifetimeMs || since <= this.#timeLostAt;
   }
 
   #followLeader(node: Node): void {
@@ -198,12 +206,8 @@ export class Expiries {
     const [count, afterMs] = writtenIn(value);
     const writtenAt = this.#writtenAt.get(count) as number;
     const ageMs = this.#options.cluster.clock.now() - writtenAt;
-    const regainedMs = this.#regained.reduce(
-      (sum, { at, ms }) => at >= writtenAt ? sum + ms : sum,
-      0,
-    );
     assert.ok(
-      ageMs + regainedMs + ROUNDING_MS >= afterMs || writtenAt <= this.#timeLostAt,
+      this.hasLasted(writtenAt, afterMs),
       `${key} expired at ${revision} after ${ageMs} ms, but its lifetime is ${afterMs} ms`,
     );
     items.delete(key);

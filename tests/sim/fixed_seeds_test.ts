@@ -1,6 +1,7 @@
 /** Seeds that have failed before, the first short ones, and a check that a seed determines everything. */
 
 import assert from "node:assert/strict";
+import { NO_CHECKS, sumOf } from "./etcd/parts.ts";
 import { runSeed } from "./run.ts";
 import { quickSeeds, seedTest, verdictOf } from "./seed_tests.ts";
 
@@ -16,4 +17,10 @@ Deno.test("simulator: two runs of one seed are identical", async () => {
     assert.equal(first.hash, second.hash, `seed ${seed}`);
     assert.equal(first.events, second.events, `seed ${seed}`);
   }
+});
+
+Deno.test("simulator: the first short seeds run every check of etcd's API", async () => {
+  let tally = NO_CHECKS;
+  for (const seed of seeds) tally = sumOf(tally, (await verdictOf(seed)).etcd);
+  assert.deepEqual(Object.entries(tally).filter(([, count]) => count === 0), []);
 });

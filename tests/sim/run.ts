@@ -14,6 +14,8 @@ import { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
 import { DenoKvClient } from "./deno_kv.ts";
 import { Drains } from "./drains.ts";
+import { Etcd } from "./etcd/etcd.ts";
+import { NO_CHECKS, type Tally } from "./etcd/parts.ts";
 import { Expiries } from "./expiries.ts";
 import { bearFullDisks } from "./full_disks.ts";
 import { Invariants } from "./invariants.ts";
@@ -41,6 +43,8 @@ export type Verdict = {
   readonly expired: number;
   /** Operations that the linearizability check has included. The others had no effect. */
   readonly operations: number;
+  /** How often each check of etcd's API has run. */
+  readonly etcd: Tally;
   /** Equal for two runs of the same seed. */
   readonly hash: string;
   readonly trace: string;
@@ -56,6 +60,8 @@ export type RunOptions = {
  * time.
  */
 const LIVENESS_MS = 60_000;
+/** How long clients of etcd's API go on after the upgrade. */
+const UPGRADED_MS = 2_000;
 /** A backup that has failed is tried again after a pause. */
 const BACKUP_MS = 180_000;
 /** All backups of the last minute, and the newest one. */
@@ -99,6 +105,7 @@ class Run {
   readonly #watchers: Watchers;
   readonly #counters: Counters;
   readonly #denoKv: DenoKvClient;
+  readonly #etcd: Etcd | null;
   readonly #expiries: Expiries;
   readonly #tellers: Tellers;
   readonly #drains: Drains;
@@ -155,6 +162,7 @@ class Run {
         this.#upgrades.nodeEnded(id);
         this.#members.nodeEnded(id);
         this.#denoKv.nodeEnded(id);
+        this.#etcd?.nodeEnded(id);
       },
       onRemoved: (id) => this.#guard(() => this.#members.removed(id)),
       lastDurable: (id) => this.#audit.lastDurable(id),
@@ -216,11 +224,19 @@ class Run {
       random: random.fork(),
       onWrong: (error) => this.wrong(error),
     });
+    this.#etcd = swarm.etcdClients === 0 ? null : new Etcd({
+      ...parts,
+      random: random.fork(),
+      expiries: this.#expiries,
+      onAcknowledged,
+      onWrong: (error) => this.wrong(error),
+    });
     this.#cluster.clock.onSettled = () =>
       this.#guard(() => {
         this.#invariants.check();
         this.#expiries.check();
         this.#members.check();
+        this.#etcd?.check();
       });
   }
 
@@ -237,6 +253,7 @@ class Run {
     this.#upgrades.start();
     this.#members.start();
     this.#denoKv.start();
+    this.#etcd?.start();
     await this.#advance(this.#swarm.safetyMs);
   }
 
@@ -253,6 +270,7 @@ class Run {
     this.#counters.finish();
     this.#members.finish();
     this.#denoKv.finish();
+    this.#etcd?.finish();
     const cluster = this.#cluster;
     let endMs = cluster.clock.now() + LIVENESS_MS;
     while (this.#members.doing !== null) {
@@ -280,18 +298,15 @@ class Run {
     await this.#fullDisks();
     endMs = cluster.clock.now() + LIVENESS_MS;
     const isComplete = this.#nemesis.lost.size === 0;
-    if (isComplete) {
-      await this.#served(
-        "the end of the upgrade",
-        endMs,
-        () => cluster.wait(this.#upgrades.complete()),
-      );
-    }
+    if (isComplete) await this.#upgrade(endMs);
     await this.#until("an address book", endMs, () =>
       cluster.running.every((id) => {
         const { level = 1, bookRevision } = cluster.node(id).status();
         return bookRevision !== undefined || (level === 1 && !isComplete);
       }));
+    const etcd = this.#etcd;
+    await this.#until("leases end, and watches catch up", endMs, () => etcd?.isQuiet ?? true);
+    etcd?.conclude();
     await this.#until("the removal of expired items", endMs, () => this.#expiries.isTidy);
     await cluster.converged();
     assert.equal(new Set(cluster.digests()).size, 1, "the states of the nodes differ");
@@ -303,6 +318,17 @@ class Run {
     await this.#wrongData();
     this.#throwBroken();
     await this.#backups.restore(cluster.node(cluster.running[0] as string).applied);
+  }
+
+  /** Few seeds raise the level while there are faults, so etcd's clients work during this upgrade too. */
+  async #upgrade(endMs: number): Promise<void> {
+    const etcd = this.#swarm.oldNodes > 0 ? this.#etcd : null;
+    const complete = () => this.#cluster.wait(this.#upgrades.complete());
+    etcd?.resume();
+    await this.#served("the end of the upgrade", endMs, complete);
+    if (etcd === null) return;
+    await this.#advance(UPGRADED_MS);
+    etcd.finish();
   }
 
   async #backedUp(): Promise<void> {
@@ -394,6 +420,7 @@ class Run {
       faults: this.#nemesis.injected,
       expired: this.#expiries.expired,
       operations: history.filter(({ outcome }) => outcome.kind !== "none").length,
+      etcd: this.#etcd?.tally ?? NO_CHECKS,
       hash: this.#trace.hash,
       trace: this.#trace.text,
     };

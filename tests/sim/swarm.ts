@@ -55,7 +55,18 @@ export type SwarmLimits = Pick<
   | "walRoomBytes"
   | "walRoomFrameBytesMax"
   | "watchChangesPerTurnMax"
+  | EtcdLimit
 >;
+
+/** Limits that only clients of etcd's API reach. */
+type EtcdLimit =
+  | "leaseItemsMax"
+  | "leasesMax"
+  | "leasesPerCommandMax"
+  | "rangeChangesPerTurnMax"
+  | "rangeItemsPerTurnMax"
+  | "rangeWatchProgressMs"
+  | "streamChangesPerTurnMax";
 
 export type Swarm = {
   readonly seed: number;
@@ -101,6 +112,8 @@ export type Swarm = {
   readonly memberChanges: boolean;
   /** After this time a spare replaces a silent voter; 0: never. */
   readonly replaceAfterMs: number;
+  /** The number of clients of etcd's API. If there are any, there is also a watcher. */
+  readonly etcdClients: number;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -148,12 +161,26 @@ export function drawSwarm(seed: number): Swarm {
   const turnBytesMax = pick([512, 262_144]);
   const memberChanges = random.chance(1, 2);
   const replaceAfterMs = memberChanges ? pick([0, 0, 2 * electionTimeoutMs]) : 0;
-  return { ...swarm, memberChanges, replaceAfterMs, limits: { ...swarm.limits, turnBytesMax } };
+  const etcdClients = pick([0, 0, 0, 1, 2, 2]);
+  const all = { ...swarm.limits, turnBytesMax, ...drawEtcdLimits(pick) };
+  return { ...swarm, memberChanges, replaceAfterMs, etcdClients, limits: all };
+}
+
+function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<EtcdLimit, number> {
+  return {
+    leaseItemsMax: pick([2, 10_000]),
+    leasesMax: pick([3, 100_000]),
+    leasesPerCommandMax: pick([3, 1_000]),
+    rangeChangesPerTurnMax: pick([5, 4_096]),
+    rangeItemsPerTurnMax: pick([2, 1_000]),
+    rangeWatchProgressMs: pick([1_000, 5_000]),
+    streamChangesPerTurnMax: pick([1, 40, 16_384]),
+  };
 }
 
 function drawLimits(
   pick: (choices: readonly number[]) => number,
-): Omit<Swarm["limits"], "turnBytesMax"> {
+): Omit<Swarm["limits"], "turnBytesMax" | EtcdLimit> {
   return {
     appendEntriesMax: pick([1, 3, 4_096]),
     digestIntervalEntries: 32,

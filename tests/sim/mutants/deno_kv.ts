@@ -11,15 +11,15 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
     ...of("kv/transaction.ts"),
-    find: "combine(this.#get(step.key), step)",
+    find: "combine(draft.get(step.key), step)",
     replace: "combine(null, step)",
   },
   {
     name: "deno-stamp-of-earlier-entry",
     story: "A key gets the versionstamp of the write before.",
     ...of("kv/transaction.ts"),
-    find: "versionstampOf(this.#revision)",
-    replace: "versionstampOf(this.#revision - 1)",
+    find: "versionstampOf(draft.revision)",
+    replace: "versionstampOf(draft.revision - 1)",
   },
   {
     name: "deno-step-at-level-1",
@@ -32,7 +32,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-stale-ranges",
     story: "Ranges are read without asking the leader.",
     ...of("service/service.ts"),
-    find: "const failed = await linearize(this.#replica, this.#deadline({}));",
+    find: "const failed = await linearize(this.#replica, this.#commands.deadline());",
     replace: "const failed = null;",
   },
   {

@@ -2,6 +2,7 @@
 
 import { CORE_MUTANTS } from "./core.ts";
 import { DENO_KV_MUTANTS } from "./deno_kv.ts";
+import { ETCD_MUTANTS } from "./etcd.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { PROTOCOL_MUTANTS } from "./protocol.ts";
@@ -16,5 +17,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICA_MUTANTS,
   ...MEMBER_MUTANTS,
   ...DENO_KV_MUTANTS,
+  ...ETCD_MUTANTS,
   ...WORST_DAY_MUTANTS,
 ];

@@ -215,8 +215,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "revision-counts-per-key",
     story: "Revisions count the writes of a key, so that they repeat after it was deleted.",
     ...of("kv/store.ts"),
-    find: "contentType, revision: this.applied, expiresMs }",
-    replace: "contentType, revision: (this.get(key)?.revision ?? 0) + 1, expiresMs }",
+    find: "[this.applied, leaseOf(lifetime)]",
+    replace: "[(this.get(key)?.revision ?? 0) + 1, leaseOf(lifetime)]",
   },
   {
     name: "image-shares-slots",
@@ -238,7 +238,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
     ...of("kv/history.ts"),
-    find: "    if (!whole) return null;\n",
+    find: "    if (!this.#isWholeBehind(cursor)) return null;\n",
     replace: "",
   },
   {
@@ -310,8 +310,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story:
       "The leader uses only the time of the last command, which does not advance without writes.",
     ...of("node/expirer.ts"),
-    find: "return kv.nextExpiryMs <= time.nowMs();",
-    replace: "return kv.nextExpiryMs <= kv.timeMs;",
+    find: "kv.nextExpiryMs <= time.nowMs()",
+    replace: "kv.nextExpiryMs <= kv.timeMs",
   },
   {
     name: "backup-of-uncommitted-state",

@@ -1,0 +1,117 @@
+/**
+ * Gives each entry to the model when the first node applies it, and compares the two. So the model
+ * has every revision that a client can know, also those of writes that were never answered.
+ */
+
+import assert from "node:assert/strict";
+import { latin1Text, utf8 } from "../../../src/base/mod.ts";
+import {
+  ACTIONS_LEVEL,
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  type KvState,
+  leaseOf,
+  levelSetBy,
+  type Outcome,
+} from "../../../src/kv/mod.ts";
+import { assertSame, type Expected, expectedOf, RevisionModel } from "../../kv/revision_model.ts";
+import { valueOf } from "../../support/value_of.ts";
+
+export type RefereeOptions = {
+  /** The entry that the model has just applied has ended this lease. */
+  readonly onEnded: (id: bigint, hasExpired: boolean) => void;
+  readonly onWrong: (error: unknown) => void;
+};
+
+export type Applied = { readonly revision: number; readonly expected: Expected };
+
+/** The model has only the keys with this prefix. */
+export const PREFIX = "e/";
+const RANGE = { start: utf8(PREFIX), end: utf8("e0") };
+/** The kind of a command, and the time that its leader has written into it. */
+const HEAD_BYTES = 9;
+
+export class Referee {
+  readonly model = new RevisionModel();
+  readonly #options: RefereeOptions;
+  readonly #followed = new WeakSet<KvState>();
+  /** By the bytes of their commands. */
+  readonly #entries = new Map<string, Applied[]>();
+  #active = true;
+
+  constructor(options: RefereeOptions) {
+    this.#options = options;
+  }
+
+  /** Call it for the state of each node before that applies an entry. */
+  follow(state: KvState): void {
+    if (this.#followed.has(state)) return;
+    this.#followed.add(state);
+    const [apply, applyOther] = [state.apply.bind(state), state.applyOther.bind(state)];
+    state.apply = (index, payload) => {
+      const outcome = apply(index, payload);
+      this.#ifNew(index, () => this.#compare(state, payload, outcome));
+      return outcome;
+    };
+    state.applyOther = (index) => {
+      applyOther(index);
+      this.#ifNew(index, () => this.model.apply(null));
+    };
+  }
+
+  stop(): void {
+    this.#active = false;
+  }
+
+  /** The entries with this command so far. */
+  entriesOf(command: Command): readonly Applied[] {
+    return this.#entries.get(textOf(encodeCommand(command))) ?? [];
+  }
+
+  #ifNew(index: number, take: () => void): void {
+    const { applied } = this.model;
+    if (!this.#active || index <= applied) return;
+    try {
+      assert.equal(index, applied + 1, `the model has missed the entries from ${applied + 1} on`);
+      take();
+    } catch (error) {
+      this.#options.onWrong(error);
+    }
+  }
+
+  #compare(state: KvState, payload: Uint8Array, outcome: Outcome): void {
+    const { model } = this;
+    const command = valueOf(decodeCommand(payload));
+    const raises = outcome.kind === "applied" && levelSetBy(payload) > model.level;
+    if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
+    assert.ok(
+      model.level >= ACTIONS_LEVEL || !isOfLevel3(command),
+      `entry ${state.applied} is of level 3, but the cluster has level ${model.level}`,
+    );
+    const leases = [...model.leases.keys()];
+    const expected = model.apply(command, command.timeMs);
+    // The model does not know the items of other clients.
+    if (raises && model.level === ACTIONS_LEVEL && state.size > 0) model.compacted = model.applied;
+    assert.deepEqual(expectedOf(outcome), expected, `entry ${model.applied} has a wrong outcome`);
+    assertSame(state, model, RANGE);
+    const [text, entry] = [textOf(payload), { revision: model.applied, expected }];
+    this.#entries.set(text, [...this.#entries.get(text) ?? [], entry]);
+    const hasExpired = "action" in command && command.action.kind === "expireLeases";
+    for (const id of leases) if (!model.leases.has(id)) this.#options.onEnded(id, hasExpired);
+  }
+}
+
+function textOf(command: Uint8Array): string {
+  return latin1Text(command.subarray(HEAD_BYTES));
+}
+
+function concernsModel(command: Command): boolean {
+  const [first] = "mutations" in command ? command.mutations : [];
+  return "action" in command || (first?.kind === "put" && latin1Text(first.key).startsWith(PREFIX));
+}
+
+function isOfLevel3(command: Command): boolean {
+  if (!("mutations" in command)) return "action" in command;
+  return command.mutations.some((one) => one.kind === "put" && leaseOf(one.lifetime) !== undefined);
+}

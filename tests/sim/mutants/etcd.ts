@@ -1,0 +1,129 @@
+/** Mistakes in what etcd's API needs, most of them of a kind that etcd has had. */
+
+import type { Swarm } from "../swarm.ts";
+import type { Mutant } from "./mutant.ts";
+
+const WATCHES = "service/range_watches.ts";
+
+function of(file: string, suits = (_: Swarm) => true): Pick<Mutant, "file" | "net" | "suits"> {
+  const usesEtcd = ({ etcdClients, oldNodes }: Swarm) => etcdClients > 0 && oldNodes === 0;
+  return { file: `src/${file}`, net: "sim", suits: (swarm) => usesEtcd(swarm) && suits(swarm) };
+}
+
+function readsInSteps({ limits }: Swarm): boolean {
+  return limits.streamChangesPerTurnMax < 100;
+}
+
+function restarts({ faults, snapshotEntries }: Swarm): boolean {
+  return snapshotEntries <= 100 && (faults.includes("crash") || faults.includes("kill"));
+}
+
+export const ETCD_MUTANTS: readonly Mutant[] = [
+  {
+    name: "etcd-progress-overtakes-events",
+    story: "A request for progress is answered while watches still have earlier events to send.",
+    ...of(WATCHES, readsInSteps),
+    find: "    if (this.#due.values().some(({ cursor }) => cursor < revision)) return;\n",
+    replace: "",
+  },
+  {
+    name: "etcd-future-watch-gets-old-events",
+    story: "A watch from a revision that its node has not reached begins at the present one.",
+    ...of(WATCHES),
+    find: "watch.cursor = Math.max(cursor, batch.upTo);",
+    replace: "watch.cursor = batch.upTo;",
+  },
+  {
+    name: "etcd-future-watch-gets-old-progress",
+    story: "A watch from a revision that its node has not reached gets the progress of the node.",
+    ...of(WATCHES),
+    find: "if (!isEarly) events.push(",
+    replace: "events.push(",
+  },
+  {
+    name: "etcd-unread-stream-loses-events",
+    story: "A watch whose client did not read continues with the oldest change that is left.",
+    ...of(
+      WATCHES,
+      ({ limits, watcherRestMsMax }) => watcherRestMsMax > 0 && limits.historyBytes < 1e5,
+    ),
+    find: "const { own, cursor } = watch;",
+    replace:
+      "if (watch.cursor !== LOST) watch.cursor = Math.max(watch.cursor, state.history.floor);\n" +
+      "const { own, cursor } = watch;",
+  },
+  {
+    name: "etcd-event-twice",
+    story: "A transaction that changes a key twice causes two events.",
+    ...of("kv/history.ts"),
+    find: "const key = latin1Text(log.key(at));",
+    replace: "const key = String(at);",
+  },
+  {
+    name: "etcd-compaction-loses-deletion",
+    story: "A watch lacks the deletions of the revision that was compacted.",
+    ...of(WATCHES),
+    find: "changes = includes ? batch.changes.filter(({ key }) => includes(key)) : batch.changes;",
+    replace:
+      "changes = batch.changes.filter((one) => !one.deleted || one.revision !== state.compacted);",
+  },
+  {
+    name: "etcd-revision-differs-after-crash",
+    story: "After a restart, a node takes its snapshot for the state of all earlier revisions.",
+    // Other clients would notice it first.
+    ...of("kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
+    find: "new History(data.applied)",
+    replace: "new History(0)",
+  },
+  {
+    name: "etcd-revision-goes-back-after-crash",
+    story: "A read names the revision of the last change in the history, which a restart empties.",
+    ...of("service/operations.ts", restarts),
+    find: "ok({ revision: present.revision, result: result.value })",
+    replace: "ok({ revision: state.history.log.end && present.revision, result: result.value })",
+  },
+  {
+    name: "etcd-paused-leader-reads",
+    story: "A node that takes itself for the leader, such as a paused one, reads without asking.",
+    ...of("service/operations.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
+    find: 'if (options.consistency === "linearizable" || ',
+    replace: 'if ((options.consistency === "linearizable" && replica.leader !== replica.id) || ',
+  },
+  {
+    name: "etcd-revision-in-two-messages",
+    story: "Each event is sent in a message of its own.",
+    ...of("api/etcd/watch.ts"),
+    find: ": [changes];",
+    replace: ": changes.map((change) => [change]);",
+  },
+  {
+    name: "etcd-old-count-is-present",
+    story: "A read of an earlier revision counts the items that have been created since.",
+    ...of("kv/past.ts"),
+    find: " - Number(log.isCreation(at));",
+    replace: ";",
+  },
+  {
+    name: "etcd-late-expiry-ignores-renewal",
+    story: "A lease that was renewed after the leader had found it expired ends nevertheless.",
+    ...of("kv/store.ts"),
+    find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs",
+    replace: "leases.get(id) !== undefined",
+  },
+  {
+    name: "etcd-lease-never-ends",
+    story: "The leader looks for expired leases by the time of the last command.",
+    ...of("node/expirer.ts"),
+    find: "leases.due(time.nowMs())",
+    replace: "leases.due(this.#options.applier.kv.timeMs)",
+  },
+  {
+    name: "etcd-lease-at-level-1",
+    story: "An item is put into a lease while nodes of the older version take part.",
+    file: "src/service/service.ts",
+    net: "sim",
+    suits: ({ etcdClients, oldNodes }) => etcdClients > 0 && oldNodes > 0,
+    find: "(commands.hasLevel(ACTIONS_LEVEL)\n",
+    replace: "(true\n",
+  },
+];
