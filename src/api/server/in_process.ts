@@ -38,6 +38,10 @@ export class InProcessHttp {
     signal.throwIfAborted();
     const header = (name: string) => headers.get(name);
     const answer = await this.#router.handle({ method, target, body, header });
+    if (signal.aborted && answer.stream !== undefined) {
+      answer.stream.end(); // no later event would end it
+      signal.throwIfAborted();
+    }
     return this.#responseTo(method, answer, signal);
   };
 

@@ -1,7 +1,13 @@
 /** The routes through a `fetch` function, without a connection. */
 
 import assert from "node:assert/strict";
+import { InProcessHttp } from "../../../src/api/server/in_process.ts";
 import { createTestCluster, type TestCluster } from "../../../src/mod.ts";
+import { silence } from "../../../src/server/embedded_options.ts";
+import { Service } from "../../../src/service/mod.ts";
+import { FakeReplica } from "../../support/fake_replica.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+import { until } from "../../support/wait.ts";
 
 async function withNode(
   test: (cluster: TestCluster, fetch: typeof globalThis.fetch) => Promise<void>,
@@ -58,3 +64,16 @@ Deno.test("a stream ends when it is aborted or cancelled, and when the node stop
     assert.equal(await last.text(), "");
     await assert.rejects(fetch(`${URL_OF_KEY}k`), TypeError);
   }));
+
+Deno.test("a watch that is aborted while it begins does not go on", async () => {
+  const replica = new FakeReplica();
+  const service = new Service({ replica, clock: new VirtualClock() });
+  const { fetch } = new InProcessHttp({ service, log: silence });
+  const [aborted, gate] = [new AbortController(), Promise.withResolvers<void>()];
+  replica.gate = gate.promise;
+  const response = fetch("http://keva/v1/storage/watch", { signal: aborted.signal });
+  await until("the watch begins", () => replica.linearizeCalls > 0);
+  aborted.abort();
+  gate.resolve();
+  await assert.rejects(response, { name: "AbortError" });
+});
