@@ -42,6 +42,7 @@ const CLIENT_MAY_USE = [
   "setTimeout",
   "clearTimeout",
   "performance",
+  "Date",
   "AbortSignal.timeout",
 ];
 

@@ -6,9 +6,11 @@ import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { KevaError, notKeva } from "./error.ts";
-import { base64 } from "./json_fields.ts";
+import { base64, jsonBytes } from "./json_fields.ts";
+import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesParameter, keyTarget } from "./key_target.ts";
-import { list } from "./list.ts";
+import { currentRevision, list, readParameters, type RequestPage } from "./list.ts";
+import { acquire, holder, watchHolder } from "./lock.ts";
 import { watchMembers } from "./members.ts";
 import { Nodes } from "./nodes.ts";
 import { type Answer, type Fetch, type Request, Stamp, Transport } from "./transport.ts";
@@ -21,12 +23,21 @@ import type {
   DrainAnswer,
   FinishedUpgrade,
   GetOptions,
+  GrantOptions,
+  Holder,
   Invitation,
   Item,
   JsonItem,
+  KeepOptions,
+  KeptLease,
   KeysView,
+  Lease,
+  LeaseOptions,
+  LeaseView,
   Listed,
   ListOptions,
+  Lock,
+  LockOptions,
   MemberList,
   MemberUpdate,
   NewToken,
@@ -75,6 +86,7 @@ export type KevaClientOptions = {
 
 const TIMEOUT_MS = 5_000;
 const MEMBERS = "/v1/members";
+const LEASES = "/v1/leases";
 const BYTES = "application/octet-stream";
 const TEXT = "text/plain; charset=utf-8";
 const JSON_TYPE = "application/json";
@@ -104,20 +116,23 @@ export class KevaClient {
 
   /** The item, or null if the key does not exist. Linearizable unless `consistency` is `stale`. */
   async get(key: Bytes, options: GetOptions = {}): Promise<Item | null> {
-    const parameters: Record<string, string> = options.consistency === "stale"
-      ? { consistency: "stale" }
-      : {};
-    const target = withParameters(keyTarget(bytesOf(key)), parameters);
+    const target = withParameters(keyTarget(bytesOf(key)), readParameters(options));
     const request = { method: "GET", target, sendsTimeout: true } as const;
     const { response, body } = await this.#send(request, options);
     if (response.status === 204) return null;
     const { headers } = response;
     const expires = headers.get("keva-expires");
+    const lease = headers.get("keva-lease");
     return {
       value: body,
       contentType: headers.get("content-type") ?? "",
       ...expires !== null && { expiresMs: Number(expires) },
+      ...lease !== null && { lease },
       revision: Number(headers.get("keva-revision")),
+      ...options.versions === true && {
+        createdRevision: Number(headers.get("keva-created-revision")),
+        version: Number(headers.get("keva-version")),
+      },
       consistency: headers.get("keva-consistency") === "stale" ? "stale" : "linearizable",
     };
   }
@@ -126,9 +141,10 @@ export class KevaClient {
     const contentType = options.contentType ?? (typeof value === "string" ? TEXT : BYTES);
     const answer = await this.#write("PUT", key, {
       headers: { "content-type": contentType, ...expiry(options), ...conditions(options) },
-      parameters: options.ttlMs === undefined
-        ? {}
-        : { ttl: String(Math.round(options.ttlMs) / 1000) },
+      parameters: {
+        ...options.ttlMs !== undefined && { ttl: seconds(options.ttlMs) },
+        ...options.lease !== undefined && { lease: encodeURIComponent(options.lease) },
+      },
       body: bytesOf(value),
       options,
     });
@@ -150,7 +166,11 @@ export class KevaClient {
   }
 
   /** Stores a value as JSON. */
-  async putJson(key: Bytes, value: unknown, options: WriteOptions = {}): Promise<PutAnswer> {
+  async putJson(
+    key: Bytes,
+    value: unknown,
+    options: Omit<PutOptions, "contentType"> = {},
+  ): Promise<PutAnswer> {
     const text = JSON.stringify(value) as string | undefined;
     if (text === undefined) {
       const message = "this value cannot be converted to JSON";
@@ -168,12 +188,15 @@ export class KevaClient {
 
   /**
    * Items in the order of their keys. They are read page by page. Each page is a consistent
-   * snapshot, but later pages may contain writes that happened after the first page was read.
+   * snapshot. Without the option `revision`, later pages may contain later writes.
    */
   list(options: ListOptions = {}): AsyncGenerator<Listed, void, void> {
-    return list(async (target) => {
-      return json(await this.#send({ method: "GET", target, sendsTimeout: true }, options));
-    }, options);
+    return list(this.#pageRequests(options), options);
+  }
+
+  /** The newest revision. Reads with it as their option `revision` all show the same state. */
+  revision(options: CallOptions = {}): Promise<number> {
+    return currentRevision(this.#pageRequests(options));
   }
 
   /**
@@ -207,6 +230,86 @@ export class KevaClient {
     const target = withParameters("/v1/storage/watch", parameters);
     const after = options.after ?? (from === undefined ? undefined : String(from - 1));
     return watch(this.#transport, { target, initial, after, timeoutMs, signal });
+  }
+
+  /** Makes a lease. Unless it is renewed, it ends after `ttlMs` and its items are deleted. */
+  async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<Lease> {
+    const { id, idempotencyKey = randomKey() } = options;
+    const chosen = id === undefined ? {} : { id: encodeURIComponent(id) };
+    const target = withParameters(LEASES, { ttl: seconds(ttlMs), ...chosen });
+    const request = { method: "POST", target, sendsTimeout: true, idempotencyKey } as const;
+    return leaseIn(json(await this.#send(request, options)));
+  }
+
+  /** Starts the time to live of a lease again. Fails with `leaseMissing` if it has ended. */
+  async renewLease(id: string, options: CallOptions = {}): Promise<Lease> {
+    return leaseIn(json(await this.#changeLease("POST", id, options)));
+  }
+
+  /** Renews a lease now, and then in the background until it is lost or `stop` is called. */
+  async keepLease(id: string, options: CallOptions & KeepOptions = {}): Promise<KeptLease> {
+    const sinceSent = new Stopwatch();
+    const lease = await this.renewLease(id, options);
+    return new LeaseKeeper(this, { ...options, lease, sinceSent });
+  }
+
+  /** Ends a lease and deletes its items. False if it had ended before. */
+  async revokeLease(id: string, options: CallOptions = {}): Promise<boolean> {
+    try {
+      await this.#changeLease("DELETE", id, options);
+      return true;
+    } catch (error) {
+      // An attempt whose answer was lost may have revoked it.
+      if (isLeaseMissing(error)) return error.effect === "unknown";
+      throw error;
+    }
+  }
+
+  /** The lease, or null if it has ended. */
+  async lease(id: string, options: LeaseOptions = {}): Promise<LeaseView | null> {
+    const target = withParameters(leaseTarget(id), options.keys === true ? { keys: "true" } : {});
+    try {
+      const fields = json(await this.#send({ method: "GET", target, sendsTimeout: true }, options));
+      const items = fields["items"] as readonly Record<string, unknown>[] | undefined;
+      const keys = items?.map((item) => jsonBytes(item, "key") as Uint8Array);
+      return {
+        ...leaseIn(fields),
+        remainingMs: Number(fields["remainingMs"]),
+        ...keys && { keys },
+      };
+    } catch (error) {
+      if (isLeaseMissing(error)) return null;
+      throw error;
+    }
+  }
+
+  /** All leases, in the order in which they expire. */
+  async leases(options: CallOptions = {}): Promise<readonly Lease[]> {
+    const answer = await this.#send({ method: "GET", target: LEASES, sendsTimeout: true }, options);
+    return json(answer)["leases"] as readonly Lease[];
+  }
+
+  /**
+   * Waits until this caller alone holds the lock `name`. Callers get it in the order in which they
+   * came, also those that use etcd's API. Stop the work when the lock's `signal` aborts.
+   */
+  async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
+    return await acquire(this, bytesOf(name), options);
+  }
+
+  /** Waits until this caller leads. An election is a lock whose `value` says who holds it. */
+  elect(name: Bytes, value: Bytes, options: Omit<LockOptions, "value"> = {}): Promise<Lock> {
+    return this.lock(name, { ...options, value });
+  }
+
+  /** The leader of an election or the holder of a lock; null if there is none. */
+  holder(name: Bytes, options: CallOptions = {}): Promise<Holder | null> {
+    return holder(this, bytesOf(name), options);
+  }
+
+  /** The holder now and after changes, until the signal aborts. Brief holders may be left out. */
+  watchHolder(name: Bytes, options: CallOptions = {}): AsyncGenerator<Holder | null, void, void> {
+    return watchHolder(this, bytesOf(name), options);
   }
 
   /**
@@ -378,6 +481,16 @@ export class KevaClient {
     return json(await this.#send(request, options)) as T;
   }
 
+  #changeLease(method: "POST" | "DELETE", id: string, options: CallOptions): Promise<Answer> {
+    const target = leaseTarget(id);
+    return this.#send({ method, target, sendsTimeout: true, isRepeatable: true }, options);
+  }
+
+  #pageRequests(options: CallOptions): RequestPage {
+    return async (target) =>
+      json(await this.#send({ method: "GET", target, sendsTimeout: true }, options));
+  }
+
   #requestDrain(method: "POST" | "DELETE", node: string, options: CallOptions): Promise<Answer> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
     return requestDrain(this.#transport, { method, node, timeoutMs, signal });
@@ -417,6 +530,22 @@ function jsonRequest(value: unknown): Pick<Request, "headers" | "body"> {
 
 function bytesOf(data: Bytes): Uint8Array {
   return typeof data === "string" ? utf8(data) : data;
+}
+
+function seconds(ms: number): string {
+  return String(Math.round(ms) / 1000);
+}
+
+function leaseTarget(id: string): string {
+  return `${LEASES}/${encodeURIComponent(id)}`;
+}
+
+function leaseIn({ id, ttlMs, expiresMs }: Record<string, unknown>): Lease {
+  return { id: String(id), ttlMs: Number(ttlMs), expiresMs: Number(expiresMs) };
+}
+
+function isLeaseMissing(error: unknown): error is KevaError {
+  return error instanceof KevaError && error.code === "leaseMissing";
 }
 
 function expiry({ expiresMs }: PutOptions): Record<string, string> {

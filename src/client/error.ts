@@ -21,7 +21,7 @@ export type KevaErrorDetails = {
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
  * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
- * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`.
+ * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `leaseLost`, `lockBusy`.
  */
 export class KevaError extends Error {
   override readonly name = "KevaError";

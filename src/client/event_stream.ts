@@ -2,7 +2,7 @@
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { notKeva } from "./error.ts";
-import { expiryIn, jsonBytes } from "./json_fields.ts";
+import { jsonBytes, lifetimeIn } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
 /** Returns null for kinds of events that this version does not know. */
@@ -46,7 +46,7 @@ export function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEve
     case "put": {
       const [key, value] = [bytesIn(fields, "key"), bytesIn(fields, "value")];
       const contentType = String(fields["contentType"] ?? "");
-      return { kind, key, value, contentType, ...expiryIn(fields), ...common };
+      return { kind, key, value, contentType, ...lifetimeIn(fields), ...common };
     }
     case "delete":
       return { kind, key: bytesIn(fields, "key"), ...common };

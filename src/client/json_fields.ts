@@ -1,4 +1,4 @@
-/** Fields of the JSON that nodes send: bytes as text or base64, and expiry times. */
+/** Fields of the JSON that nodes send: bytes as text or base64, and lifetimes. */
 
 import { latin1Bytes, latin1Text, utf8 } from "../base/mod.ts";
 
@@ -11,8 +11,11 @@ export function jsonBytes(fields: Record<string, unknown>, name: string): Uint8A
   return typeof encoded === "string" ? latin1Bytes(atob(encoded)) : undefined;
 }
 
-/** When the item expires. Empty if it does not. */
-export function expiryIn({ expiresMs }: Record<string, unknown>): { readonly expiresMs?: number } {
+/** When the item expires, or its lease. Empty if it is permanent. */
+export function lifetimeIn(
+  { expiresMs, lease }: Record<string, unknown>,
+): { readonly expiresMs?: number; readonly lease?: string } {
+  if (typeof lease === "string") return { lease };
   return typeof expiresMs === "number" ? { expiresMs } : {};
 }
 

@@ -1,7 +1,7 @@
-/** Reads a list page by page. Each page shows the state at the time when it was read. */
+/** Reads a list page by page. Without a revision, each page shows the newest state. */
 
-import { notKeva } from "./error.ts";
-import { expiryIn, jsonBytes } from "./json_fields.ts";
+import { KevaError, notKeva } from "./error.ts";
+import { jsonBytes, lifetimeIn } from "./json_fields.ts";
 import { bytesParameter } from "./key_target.ts";
 import type { Listed, ListOptions } from "./types.ts";
 
@@ -19,10 +19,7 @@ export async function* list(
   let parameters = parametersOf(options);
   while (left > 0) {
     const limit = String(Math.min(left, options.pageItems ?? PAGE_ITEMS_MAX));
-    const query = Object.entries({ ...parameters, limit }).map(([name, value]) =>
-      `${name}=${value}`
-    );
-    const { items, next64 } = await requestPage(`${LIST_ROUTE}?${query.join("&")}`);
+    const { items, next64, revision } = await pageOf(requestPage, { ...parameters, limit });
     for (const item of items as readonly Record<string, unknown>[]) {
       left--;
       yield listed(item);
@@ -30,11 +27,43 @@ export async function* list(
     if (next64 === undefined) return;
     const { after: _, after64: __, ...rest } = parameters;
     parameters = { ...rest, after64: String(next64) };
+    if (options.revision === "now") parameters["revision"] ??= String(revision);
   }
 }
 
+async function pageOf(
+  requestPage: RequestPage,
+  parameters: Record<string, string>,
+): Promise<Record<string, unknown>> {
+  const query = Object.entries(parameters).map(([name, value]) => `${name}=${value}`);
+  try {
+    return await requestPage(`${LIST_ROUTE}?${query.join("&")}`);
+  } catch (error) {
+    // The revision may come from a node that is ahead of this one, which then has to catch up.
+    const { consistency, ...linearizable } = parameters;
+    const isBehind = error instanceof KevaError && error.code === "revisionFuture";
+    if (isBehind && consistency !== undefined) return await pageOf(requestPage, linearizable);
+    throw error;
+  }
+}
+
+export async function currentRevision(requestPage: RequestPage): Promise<number> {
+  return Number((await pageOf(requestPage, { keys_only: "true", limit: "1" }))["revision"]);
+}
+
+/** Those that `get` has too. None is sent unless it is set, because older nodes refuse some. */
+export function readParameters(
+  { consistency, revision, versions }: Pick<ListOptions, "consistency" | "revision" | "versions">,
+): Record<string, string> {
+  return {
+    ...consistency === "stale" && { consistency },
+    ...revision !== undefined && revision !== "now" && { revision: String(revision) },
+    ...versions === true && { versions: "true" },
+  };
+}
+
 function parametersOf(options: ListOptions): Record<string, string> {
-  const { prefix, start, end, after, reverse, values, consistency } = options;
+  const { prefix, start, end, after, reverse, values } = options;
   return {
     ...bytesParameter("prefix", prefix?.length === 0 ? undefined : prefix),
     ...bytesParameter("start", start),
@@ -42,16 +71,18 @@ function parametersOf(options: ListOptions): Record<string, string> {
     ...bytesParameter("after", after),
     ...reverse === true && { reverse: "true" },
     ...values === true && { values: "true" },
-    ...consistency === "stale" && { consistency },
+    ...readParameters(options),
   };
 }
 
 function listed(item: Record<string, unknown>): Listed {
-  const { revision, contentType, bytes } = item;
+  const { revision, contentType, createdRevision, version, bytes } = item;
   const about = {
     revision: Number(revision),
     contentType: String(contentType),
-    ...expiryIn(item),
+    ...lifetimeIn(item),
+    ...version !== undefined &&
+      { createdRevision: Number(createdRevision), version: Number(version) },
     bytes: Number(bytes),
   };
   const key = jsonBytes(item, "key");

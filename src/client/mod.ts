@@ -5,7 +5,7 @@
  * if these are known; try the next node where that is safe; report for each failure whether the
  * request may have taken effect.
  * Invariants: a write is repeated only with an idempotency key, or if it certainly had no effect;
- * every call ends at its deadline; the code needs only `fetch`, timers and random bytes, so that it
+ * every request ends at its deadline; the code needs only `fetch`, timers and random bytes, so that it
  * runs in browsers and Node too.
  * May import: base; wire types.
  */

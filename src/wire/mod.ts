@@ -8,5 +8,6 @@
  */
 
 export type * from "./access.ts";
+export type * from "./leases.ts";
 export type * from "./members.ts";
 export type * from "./status.ts";

@@ -10,6 +10,7 @@ import {
   type RequestOptions,
   type Service,
 } from "../../service/mod.ts";
+import type { Lease as LeaseJson } from "../../wire/mod.ts";
 import type { HttpError } from "../http/errors.ts";
 import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
@@ -225,7 +226,7 @@ function askedFor(
 
 type Fields = Record<string, unknown>;
 
-function fieldsOf({ id, ttlMs, expiresMs }: Lease): Fields {
+function fieldsOf({ id, ttlMs, expiresMs }: Lease): LeaseJson {
   return { id: leaseText(id), ttlMs, expiresMs };
 }
 

@@ -1,0 +1,129 @@
+/**
+ * Renews a lease in the background, and says when it can no longer be relied on.
+ *
+ * Invariant: the cluster does not let the lease expire before `remainingMs` has passed. The cluster
+ * counts from when it executes a renewal, so this counts from when the renewal was sent.
+ */
+
+import { pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
+
+/** The clocks of two machines run at slightly different speeds. */
+const SAFE_SHARE = 0.99;
+/** So that three renewals in a row may fail, or one may wait for an election. */
+const RENEWALS_PER_LIFETIME = 4;
+const RETRY_MS = 100;
+/** Timers stand still while a machine sleeps, so none is longer than this. */
+const TIMER_MS_MAX = 1_000;
+const RENEWAL_TIMEOUT_MS_MAX = 10_000;
+
+/** The monotonic clock stops while a machine sleeps, and the other can be set back, so both count. */
+export class Stopwatch {
+  readonly #monotonicMs = performance.now();
+  readonly #wallMs = Date.now();
+
+  get elapsedMs(): number {
+    return Math.max(performance.now() - this.#monotonicMs, Date.now() - this.#wallMs);
+  }
+}
+
+export type Renewing = { renewLease(id: string, options: CallOptions): Promise<Lease> };
+
+type KeeperOptions = KeepOptions & {
+  readonly lease: Lease;
+  /** Started before the request that returned `lease` was sent. */
+  readonly sinceSent: Stopwatch;
+};
+
+export class LeaseKeeper implements KeptLease {
+  readonly id: string;
+  /** The time between renewals. */
+  readonly intervalMs: number;
+  readonly #ttlMs: number;
+  readonly #noticeMs: number;
+  readonly #ending = new AbortController();
+  readonly #work: Promise<unknown>;
+  #sinceSent: Stopwatch;
+  /** Of the renewals since the last one that succeeded. */
+  #failure: KevaError | undefined;
+
+  constructor(client: Renewing, { lease, sinceSent, noticeMs, onRenewed }: KeeperOptions) {
+    this.id = lease.id;
+    this.#ttlMs = lease.ttlMs;
+    this.#noticeMs = noticeMs ?? lease.ttlMs / 10;
+    this.#sinceSent = sinceSent;
+    this.intervalMs = (lease.ttlMs - this.#noticeMs) / RENEWALS_PER_LIFETIME;
+    this.#work = Promise.all([this.#renewAlways(client, onRenewed), this.#watchTime()]);
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get remainingMs(): number {
+    return Math.max(0, SAFE_SHARE * this.#ttlMs - this.#sinceSent.elapsedMs);
+  }
+
+  isHeld(): boolean {
+    if (!this.signal.aborted && this.remainingMs <= this.#noticeMs) {
+      const why = this.#failure === undefined ? "" : ` (${this.#failure.message})`;
+      this.end(leaseLost(`the lease ${this.id} was not renewed in time${why}`, this.#failure));
+    }
+    return !this.signal.aborted;
+  }
+
+  /** Stops renewing. Only the first reason counts. */
+  end(reason: KevaError): void {
+    this.#ending.abort(reason);
+  }
+
+  async stop(): Promise<void> {
+    const message = `the lease ${this.id} is no longer renewed`;
+    this.end(new KevaError({ code: "aborted", effect: "none", message, next: "" }));
+    await this.#work;
+  }
+
+  async #watchTime(): Promise<void> {
+    while (this.isHeld()) {
+      await pause(Math.min(this.remainingMs - this.#noticeMs, TIMER_MS_MAX), this.signal);
+    }
+  }
+
+  async #renewAlways(client: Renewing, onRenewed: KeepOptions["onRenewed"]): Promise<void> {
+    while (this.isHeld()) {
+      const dueInMs = this.intervalMs - this.#sinceSent.elapsedMs;
+      if (dueInMs > 0) await pause(Math.min(dueInMs, TIMER_MS_MAX), this.signal);
+      else if (await this.#renew(client)) onRenewed?.();
+      else await pause(RETRY_MS, this.signal);
+    }
+  }
+
+  async #renew(client: Renewing): Promise<boolean> {
+    const sinceSent = new Stopwatch();
+    const timeoutMs = Math.min(
+      Math.ceil(this.remainingMs - this.#noticeMs),
+      RENEWAL_TIMEOUT_MS_MAX,
+    );
+    try {
+      await client.renewLease(this.id, { timeoutMs, signal: this.signal });
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      this.#failure = error;
+      if (error.code === "leaseMissing") {
+        this.end(leaseLost(`the lease ${this.id} has expired or was revoked`, error));
+      }
+      return false;
+    }
+    // This process may have been frozen, and others may have relied on the time that has passed.
+    if (!this.isHeld()) return false;
+    this.#sinceSent = sinceSent;
+    this.#failure = undefined;
+    return true;
+  }
+}
+
+export function leaseLost(message: string, cause?: KevaError): KevaError {
+  const next = "Stop the work that depends on it.";
+  return new KevaError({ code: "leaseLost", effect: "none", message, next, cause });
+}

@@ -1,0 +1,256 @@
+/**
+ * Locks and elections, with the keys that etcd's clients use for them, so that both exclude each
+ * other. Each contender stores `NAME/LEASE` with its lease. The keys under `NAME/` are a queue in
+ * the order of their creation, and the first one holds the lock.
+ *
+ * Invariant: only a linearizable list decides who is first. No key can be created before an
+ * existing one, so the first stays first until its key is deleted.
+ */
+
+import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
+import { Deadline, pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import { LeaseKeeper, leaseLost, type Renewing, Stopwatch } from "./kept_lease.ts";
+import type {
+  Bytes,
+  CallOptions,
+  GetOptions,
+  Holder,
+  Item,
+  Lease,
+  Listed,
+  ListOptions,
+  Lock,
+  LockOptions,
+  PutAnswer,
+  PutOptions,
+} from "./types.ts";
+import { ifAvailable, isPassing, wakeUps, type Watching } from "./wake_ups.ts";
+
+/** The methods of `KevaClient` that locks use. */
+type Client = Renewing & Watching & {
+  get(key: Bytes, options: GetOptions): Promise<Item | null>;
+  put(key: Bytes, value: Bytes, options: PutOptions): Promise<PutAnswer>;
+  list(options: ListOptions): AsyncIterable<Listed>;
+  grantLease(ttlMs: number, options: CallOptions): Promise<Lease>;
+  revokeLease(id: string, options: CallOptions): Promise<boolean>;
+};
+
+const TTL_MS = 15_000;
+/** In less time, no request could renew a lease. */
+const USABLE_MS_MIN = 100;
+const RETRY_MS = 250;
+/** How often a key is read if no watch reports a change. */
+const LOOK_INTERVAL_MS_MAX = 5_000;
+/** The longest delay of a timer. */
+const WAIT_MS_MAX = 2 ** 31 - 1;
+
+/** A waiter whose lease or key is lost goes to the end of the queue. */
+export async function acquire(client: Client, name: Uint8Array, given: LockOptions): Promise<Lock> {
+  const options = { ...given, ttlMs: given.ttlMs ?? TTL_MS };
+  const prefix = prefixOf(name);
+  if (!(options.ttlMs - (options.noticeMs ?? 0) >= USABLE_MS_MIN)) {
+    const message = `ttlMs must be at least ${USABLE_MS_MIN} ms more than noticeMs`;
+    throw new KevaError({ code: "parameterInvalid", effect: "none", message, next: "Raise it." });
+  }
+  const { signal, waitMs = Infinity } = options;
+  const patience = new Deadline(Math.min(waitMs, WAIT_MS_MAX), signal);
+  if (waitMs > WAIT_MS_MAX) patience.lift();
+  try {
+    for (let hasJoined = false;; await pause(RETRY_MS, patience.signal)) {
+      let place: Place | undefined;
+      try {
+        const sinceSent = new Stopwatch();
+        const lease = await client.grantLease(options.ttlMs, callOptions(options));
+        place = new Place(
+          client,
+          prefix,
+          new LeaseKeeper(client, { ...options, lease, sinceSent }),
+        );
+        await place.join(options);
+        hasJoined = true;
+        await place.untilFirst(options, patience);
+        return place;
+      } catch (error) {
+        await place?.release().catch(() => {}); // otherwise its lease expires
+        if (!(error instanceof KevaError)) throw error;
+        const isLost = error.code === "leaseLost" || error.code === "leaseMissing";
+        if (patience.signal.aborted || !(isLost || hasJoined && isPassing(error))) throw error;
+      }
+    }
+  } finally {
+    patience.clear();
+  }
+}
+
+/** A place in the queue of a lock. Callers get it when it is the first. */
+class Place implements Lock {
+  readonly key: Uint8Array;
+  fencingToken = 0;
+  readonly #client: Client;
+  readonly #prefix: Uint8Array;
+  readonly #keeper: LeaseKeeper;
+  #keyWatch: Promise<void> | undefined;
+
+  constructor(client: Client, prefix: Uint8Array, keeper: LeaseKeeper) {
+    this.#client = client;
+    this.#prefix = prefix;
+    this.#keeper = keeper;
+    this.key = concat([prefix, utf8(keeper.id)]);
+  }
+
+  get lease(): string {
+    return this.#keeper.id;
+  }
+
+  get signal(): AbortSignal {
+    return this.#keeper.signal;
+  }
+
+  get remainingMs(): number {
+    return this.#keeper.remainingMs;
+  }
+
+  isHeld(): boolean {
+    return this.#keeper.isHeld();
+  }
+
+  async setValue(value: Bytes, options: CallOptions = {}): Promise<void> {
+    const item = await this.#client.get(this.key, { ...options, versions: true });
+    if (!this.#isOwn(item)) this.#keyLost();
+    if (item === null || !this.isHeld()) throw this.signal.reason;
+    const { lease } = this;
+    await this.#client.put(this.key, value, { ...options, lease, ifRevision: item.revision });
+  }
+
+  async release(options: CallOptions = {}): Promise<void> {
+    await Promise.all([this.#keeper.stop(), this.#keyWatch]);
+    await this.#client.revokeLease(this.lease, options);
+  }
+
+  async join(options: LockOptions): Promise<void> {
+    const put = { ...callOptions(options), lease: this.lease, ifRevision: 0 };
+    this.fencingToken = (await this.#client.put(this.key, options.value ?? "", put)).revision;
+  }
+
+  async untilFirst(options: LockOptions, patience: Deadline): Promise<void> {
+    const waiting = new AbortController();
+    const end = (): void => waiting.abort();
+    const signals = [patience.signal, this.signal];
+    for (const signal of signals) signal.addEventListener("abort", end);
+    try {
+      while (true) {
+        const isLastLook = patience.signal.aborted || options.waitMs === 0;
+        const look = this.#ahead(callOptions(options));
+        const ahead = await (isLastLook ? look : ifAvailable(look));
+        if (!this.isHeld()) throw this.signal.reason;
+        if (ahead === null) break;
+        if (ahead === undefined) await pause(RETRY_MS, waiting.signal);
+        else if (isLastLook) throw lockBusy(ahead.key);
+        else if (!patience.signal.aborted) {
+          options.onWait?.(ahead);
+          const isThere = (item: Item | null) => item?.createdRevision === ahead.createdRevision;
+          await this.#readWhile(isThere, { key: ahead.key, signal: waiting.signal });
+        }
+      }
+    } finally {
+      for (const signal of signals) signal.removeEventListener("abort", end);
+    }
+    this.#keyWatch = this.#readWhile((item) => this.#isOwn(item), this).then(
+      () => this.#keyLost(),
+      (error) => this.#keyLost(error),
+    );
+  }
+
+  /** The key directly before this one, so that a release wakes only one waiter; null: none. */
+  async #ahead(options: CallOptions): Promise<Listed | null> {
+    let [ahead, isListed]: [Listed | null, boolean] = [null, false];
+    const queue = this.#client.list({ ...options, prefix: this.#prefix, versions: true });
+    for await (const item of queue) {
+      if (bytesEqual(item.key, this.key)) isListed = this.#isOwn(item);
+      const created = createdAt(item);
+      if (created < this.fencingToken && (ahead === null || created > createdAt(ahead))) {
+        ahead = item;
+      }
+    }
+    if (!isListed) {
+      // A list leaves out what the caller may not read, but this is refused then.
+      await this.#client.get(this.key, options);
+      this.#keyLost();
+    }
+    return ahead;
+  }
+
+  async #readWhile(
+    holds: (item: Item | null) => boolean,
+    { key, signal }: { readonly key: Uint8Array; readonly signal: AbortSignal },
+  ): Promise<void> {
+    const intervalMs = Math.min(this.#keeper.intervalMs, LOOK_INTERVAL_MS_MAX);
+    for await (const _ of wakeUps(this.#client, { prefix: key, intervalMs, signal })) {
+      const item = await ifAvailable(this.#client.get(key, { versions: true, signal }));
+      if (item !== undefined && !holds(item)) return;
+    }
+  }
+
+  #isOwn(item: Item | Listed | null): boolean {
+    return item?.createdRevision === this.fencingToken && item.lease === this.lease;
+  }
+
+  #keyLost(refusal?: KevaError): void {
+    const what = refusal ? `cannot be read (${refusal.message})` : "was deleted or replaced";
+    this.#keeper.end(leaseLost(`the key ${printedKey(this.key)} ${what}`, refusal));
+  }
+}
+
+export async function holder(
+  client: Client,
+  name: Uint8Array,
+  options: CallOptions,
+): Promise<Holder | null> {
+  let first: Listed | undefined;
+  const queue = { prefix: prefixOf(name), values: true, versions: true, revision: "now" } as const;
+  for await (const item of client.list({ ...options, ...queue })) {
+    if (first === undefined || createdAt(item) < createdAt(first)) first = item;
+  }
+  if (first === undefined) return null;
+  return { key: first.key, value: first.value as Uint8Array, fencingToken: createdAt(first) };
+}
+
+export async function* watchHolder(
+  client: Client,
+  name: Uint8Array,
+  options: CallOptions,
+): AsyncGenerator<Holder | null, void, void> {
+  let last = await holder(client, name, options);
+  yield last;
+  const { signal } = options;
+  const queue = { prefix: prefixOf(name), intervalMs: LOOK_INTERVAL_MS_MAX, signal };
+  for await (const _ of wakeUps(client, queue)) {
+    const now = await ifAvailable(holder(client, name, options));
+    if (now !== undefined && !isSame(now, last)) yield last = now;
+  }
+}
+
+function isSame(a: Holder | null, b: Holder | null): boolean {
+  if (a === null || b === null) return a === b;
+  return a.fencingToken === b.fencingToken && bytesEqual(a.value, b.value);
+}
+
+function prefixOf(name: Uint8Array): Uint8Array {
+  if (name.length > 0) return concat([name, utf8("/")]);
+  const message = "the name of the lock is empty";
+  throw new KevaError({ code: "keyEmpty", effect: "none", message, next: "Give it a name." });
+}
+
+function createdAt({ createdRevision, revision }: Listed): number {
+  return createdRevision ?? revision;
+}
+
+function callOptions({ timeoutMs, signal }: CallOptions): CallOptions {
+  return { ...timeoutMs !== undefined && { timeoutMs }, ...signal && { signal } };
+}
+
+function lockBusy(ahead: Uint8Array): KevaError {
+  const message = `the lock is taken: ${printedKey(ahead)} came first`;
+  return new KevaError({ code: "lockBusy", effect: "none", message, next: "Try again later." });
+}

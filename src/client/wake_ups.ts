@@ -1,0 +1,76 @@
+/** For code that waits until a linearizable read shows something: when to read again. */
+
+import { pause } from "./deadline.ts";
+import { KevaError } from "./error.ts";
+import type { WatchEvent, WatchOptions } from "./types.ts";
+
+export type Watching = { watch(options: WatchOptions): AsyncIterable<WatchEvent> };
+
+type WakeUpOptions = {
+  readonly prefix: Uint8Array;
+  readonly intervalMs: number;
+  readonly signal: AbortSignal | undefined;
+};
+
+/**
+ * Yields when a watch of `prefix` has begun, after changes, and at least every `intervalMs`. A watch
+ * alone is not enough: its node may be frozen or cut off, or the caller may lack the permission.
+ */
+export async function* wakeUps(
+  client: Watching,
+  { prefix, intervalMs, signal }: WakeUpOptions,
+): AsyncGenerator<void, void, void> {
+  const ending = new AbortController();
+  let waking = new AbortController();
+  const wake = (): void => waking.abort();
+  const watched = watchFor(client, { prefix, intervalMs, signal: ending.signal }, wake);
+  signal?.addEventListener("abort", wake);
+  try {
+    while (!signal?.aborted) {
+      await pause(intervalMs, waking.signal);
+      waking = new AbortController();
+      if (!signal?.aborted) yield;
+    }
+  } finally {
+    signal?.removeEventListener("abort", wake);
+    ending.abort();
+    await watched;
+  }
+}
+
+async function watchFor(
+  client: Watching,
+  { prefix, intervalMs, signal }: WakeUpOptions & { readonly signal: AbortSignal },
+  wake: () => void,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      for await (const { kind, id } of client.watch({ prefix, initial: true, signal })) {
+        if (id !== undefined && kind !== "progress") wake(); // initial items have no id
+      }
+    } catch (error) {
+      if (!isPassing(error)) return;
+      await pause(intervalMs, signal);
+    }
+  }
+}
+
+/** The result of a read, or undefined if the cluster cannot answer at the moment. */
+export async function ifAvailable<T>(read: Promise<T>): Promise<T | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (isPassing(error)) return;
+    throw error;
+  }
+}
+
+/**
+ * Whether a request that has worked before may work again. A node that dies can also break a TLS
+ * handshake, so only a refusal of the request itself is final.
+ */
+export function isPassing(error: unknown): boolean {
+  if (!(error instanceof KevaError)) return false;
+  const { status, code } = error;
+  return status === undefined || status >= 500 || status === 429 || code === "revisionCompacted";
+}
