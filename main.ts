@@ -1,9 +1,11 @@
 /** The program `keva`: runs the command line with the real ports. Client threads start here too. */
 
 import manifest from "./deno.json" with { type: "json" };
-import { type Context, reportCrash, run } from "./src/cli/mod.ts";
+import { type Context, reportCrash, run, startsPrograms } from "./src/cli/mod.ts";
 import {
   giveUpChildren,
+  guardedPrograms,
+  guardIfAsked,
   gunzip,
   isThread,
   launchIfFirstProcess,
@@ -27,6 +29,8 @@ if (isThread) {
 
 async function runCommand(): Promise<void> {
   await launchIfFirstProcess();
+  await guardIfAsked();
+  const prepareProgram = guardedPrograms(); // before the variables are changed below
   // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
   Deno.env.set("DENO_TLS_CA_STORE", "");
   // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
@@ -34,8 +38,7 @@ async function runCommand(): Promise<void> {
   Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
   const process = thisProcess();
-  // Only `keva dev` has child processes.
-  if (process.args[0] !== "dev") await giveUpChildren();
+  if (!startsPrograms(process.args)) await giveUpChildren();
   const ports = realPorts();
 
   const context: Context = {
@@ -47,6 +50,7 @@ async function runCommand(): Promise<void> {
     tlsFetch,
     outside: outside(),
     gunzip,
+    prepareProgram,
     startNode: async (options) =>
       (await server()).KevaNode.start({ ...options, threads: threadsRunning(import.meta.url) }),
   };

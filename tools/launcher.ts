@@ -4,7 +4,7 @@
  */
 
 import { MAIN_MODULE } from "./bundle.ts";
-import { FOREIGN_VARIABLES, variablesFor } from "./npm/deno_options.js";
+import { FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor } from "./npm/deno_options.js";
 
 /** The folder that belongs to the launcher at `path`. */
 export function libraryOf(path: string): string {
@@ -34,6 +34,8 @@ export async function writeLauncher(
 function script(flags: readonly string[]): string {
   const variables = Object.entries(variablesFor(flags))
     .map(([name, value]) => `export ${name}='${value}'`);
+  const former = [...FOREIGN_VARIABLES, "DENO_DIR", ...Object.keys(variablesFor(flags))]
+    .map((name) => `export ${FORMER_PREFIX}${name}="\${${name}+=$${name}}"`);
   return `#!/bin/sh
 # Runs Keva on Deno. Both are in the folder ${libraryOf("keva")} next to this file.
 keva_path=$0
@@ -47,6 +49,7 @@ if [ ! -x "$keva_library/deno" ]; then
     "$keva_library/deno" >&2
   exit 1
 fi
+${former.join("\n")}
 unset ${FOREIGN_VARIABLES.join(" ")}
 export DENO_DIR="$keva_library/cache"
 ${variables.join("\n")}

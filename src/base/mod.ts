@@ -25,6 +25,7 @@ export * from "./path.ts";
 export * from "./pem.ts";
 export * from "./ports.ts";
 export * from "./printed.ts";
+export * from "./program.ts";
 export * from "./queue.ts";
 export * from "./result.ts";
 export * from "./secret.ts";

@@ -6,9 +6,11 @@ import type {
   FileReader,
   Log,
   Output,
+  PrepareProgram,
   Refresh,
   Result,
   SecureNetwork,
+  SignalName,
   TlsCredentials,
   TlsNetwork,
   TlsTrust,
@@ -122,12 +124,13 @@ export type Context = {
   /** Opens a log on standard error. */
   openLog(settings: LogSettings): Log;
   /** Calls `run` for each such signal until the returned function is called. */
-  onSignal(name: "SIGINT" | "SIGTERM" | "SIGHUP", run: () => void): () => void;
+  onSignal(name: SignalName, run: () => void): () => void;
   /**
    * Starts this program again with other arguments. `line` is called for each line of its output.
    */
   spawn(
     options: { readonly args: readonly string[]; readonly line: (text: string) => void },
   ): Child;
+  readonly prepareProgram: PrepareProgram;
   exit(code: number): never;
 };

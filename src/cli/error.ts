@@ -17,6 +17,13 @@ export class CommandError extends Error {
   }
 }
 
+/** Ends the command without a message, as with the exit code of a program that it has run. */
+export class QuietExit extends Error {
+  constructor(readonly exitCode: number) {
+    super(`exit code ${exitCode}`);
+  }
+}
+
 /** For wrong arguments. */
 export function usageError(message: string): CommandError {
   return new CommandError(message, EXIT_USAGE);

@@ -9,6 +9,7 @@ import {
   EXIT_FAILED,
   EXIT_USAGE,
   explainError,
+  QuietExit,
   usageError,
   usageText,
 } from "./error.ts";
@@ -28,6 +29,9 @@ const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
   list: async () => (await import("./commands/list.ts")).listCommand,
   txn: async () => (await import("./commands/txn.ts")).txnCommand,
   watch: async () => (await import("./commands/watch.ts")).watchCommand,
+  lease: async () => (await import("./commands/lease.ts")).leaseCommand,
+  lock: async () => (await import("./commands/lock.ts")).lockCommand,
+  elect: async () => (await import("./commands/elect.ts")).electCommand,
   export: async () => (await import("./commands/export.ts")).exportCommand,
   import: async () => (await import("./commands/import.ts")).importCommand,
   backup: async () => (await import("./commands/backup.ts")).backupCommand,
@@ -82,7 +86,7 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "kv delete": "keva delete",
   "kv export": "keva export",
   "kv import": "keva import",
-  "lease": "keva put --ttl",
+  "session": "keva lease",
   "setex": "keva put --ttl",
   "expire": "keva put --ttl",
   "setnx": "keva put --if-revision 0",
@@ -146,10 +150,16 @@ export async function run(given: Context): Promise<number> {
     return 0;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;
+    if (error instanceof QuietExit) return error.exitCode;
     const { text, exitCode } = explainError(error, isTraceEnabled(context));
     context.stderr.write(`keva: ${text.replaceAll("\n", "\nkeva: ")}\n`);
     return exitCode;
   }
+}
+
+/** Whether the command that the arguments name needs the permission to start other programs. */
+export function startsPrograms(args: readonly string[]): boolean {
+  return ["dev", "lock", "elect"].includes(withCommand(args)[0] ?? "");
 }
 
 /** Reports an uncaught exception in the same way as {@link run}, and ends the process. */

@@ -51,6 +51,9 @@ const OTHER_VARIABLES = [
   "KEVA_CERT",
   "KEVA_KEY",
   "KEVA_TRACE",
+  "KEVA_FENCING_TOKEN", // these three are set by `keva lock`
+  "KEVA_LOCK_KEY",
+  "KEVA_LOCK_LEASE",
   "KEVA_THIRD_PARTY_RUNTIME", // for the build, also in `npm start`
 ];
 

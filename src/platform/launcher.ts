@@ -10,6 +10,9 @@ const VARIABLE = "KEVA_LAUNCHER";
 /** The flags of `deno run`, which a process cannot ask for. `dist/keva` and the npm package set it. */
 const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
 
+/** See `tools/npm/deno_options.js`. */
+const FORMER_PREFIX = "_KEVA_FORMER_";
+
 const POLL_MS = 500;
 
 /**
@@ -44,6 +47,20 @@ export function thisProgram(args: readonly string[], options: Deno.CommandOption
   const flags = (Deno.env.get(FLAGS_VARIABLE) ?? "--allow-all").split(" ");
   const prefix = Deno.build.standalone ? [] : ["run", ...flags, Deno.mainModule];
   return new Deno.Command(Deno.execPath(), { ...options, args: [...prefix, ...args] });
+}
+
+/** The environment as it was before a launcher changed it for this program. */
+export function variablesOfUser(): Record<string, string> {
+  const variables = Deno.env.toObject();
+  delete variables[VARIABLE];
+  for (const [record, former] of Object.entries(variables)) {
+    if (!record.startsWith(FORMER_PREFIX)) continue;
+    const name = record.slice(FORMER_PREFIX.length);
+    delete variables[record];
+    if (former === "") delete variables[name];
+    else variables[name] = former.slice(1);
+  }
+  return variables;
 }
 
 export class Launcher {

@@ -32,6 +32,7 @@ import { systemRandom } from "./random.ts";
 export * from "./clock.ts";
 export * from "./disk.ts";
 export * from "./ed25519.ts";
+export * from "./guarded_program.ts";
 export * from "./gunzip.ts";
 export * from "./hash.ts";
 export { launchIfFirstProcess } from "./launcher.ts";

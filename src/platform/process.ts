@@ -4,13 +4,11 @@
 
 import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
-import { type Log, type Output, OutputError } from "../base/mod.ts";
+import { type Log, type Output, OutputError, type SignalName } from "../base/mod.ts";
 import { Launcher, thisProgram } from "./launcher.ts";
 import { type ClusterLevel, createLog, type LogSettings, plainLines } from "./log.ts";
 import { LogLines, sleep } from "./log_lines.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
-
-export type SignalName = "SIGINT" | "SIGTERM" | "SIGHUP";
 
 export type Child = {
   readonly pid: number;
@@ -290,7 +288,7 @@ function spawn(options: SpawnOptions): Child {
   };
 }
 
-async function eachLine(
+export async function eachLine(
   stream: ReadableStream<Uint8Array<ArrayBuffer>>,
   run: (line: string) => void,
 ): Promise<void> {

@@ -99,6 +99,7 @@ export function world(options: WorldOptions = {}): World {
     },
     lowerPriority: () => {},
     spawn: () => assert.fail("no process was to be started"),
+    prepareProgram: () => assert.fail("no program was to be run"),
     exit: (code) => {
       throw new Exit(code);
     },

@@ -18,8 +18,8 @@ export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no
 
 /**
  * The permissions that all commands together need. They cannot be limited to certain files, addresses
- * and variables, because these depend on the configuration. Only `keva dev` starts child processes;
- * `main.ts` revokes this permission for all other commands.
+ * and variables, because these depend on the configuration. Only `keva dev`, `lock` and `elect` start
+ * child processes; `main.ts` revokes this permission for all other commands.
  */
 export const PERMISSIONS = [
   "--allow-read",
@@ -38,6 +38,12 @@ export const FOREIGN_VARIABLES = [
   "NODE_OPTIONS",
   "OTEL_DENO",
 ];
+
+/**
+ * Programs under `keva lock` must get the variables of the user. So for each one that is changed or
+ * removed, a variable with this prefix has "=" and its former value, or is empty if it was not set.
+ */
+export const FORMER_PREFIX = "_KEVA_FORMER_";
 
 /**
  * The variables to set for `deno run` with these flags.

@@ -11,7 +11,7 @@ import { constants } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { FLAGS, FOREIGN_VARIABLES, variablesFor } from "./deno_options.js";
+import { FLAGS, FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor } from "./deno_options.js";
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
 
@@ -72,6 +72,9 @@ function chainToNpx() {
 const flags = [...FLAGS, "--allow-all"];
 const env = { ...process.env, ...variablesFor(flags) };
 env.KEVA_LAUNCHER = String(process.pid); // See src/platform/launcher.ts.
+for (const name of [...FOREIGN_VARIABLES, ...Object.keys(variablesFor(flags))]) {
+  env[FORMER_PREFIX + name] = name in process.env ? `=${process.env[name]}` : "";
+}
 for (const name of FOREIGN_VARIABLES) delete env[name];
 
 const child = spawn(denoOrFail(), ["run", ...flags, MAIN, ...process.argv.slice(2)], {

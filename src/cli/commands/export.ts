@@ -1,7 +1,7 @@
 /** `keva export`: writes items as lines of JSON. */
 
 import { DiskError, type DiskFile, printableText, utf8 } from "../../base/mod.ts";
-import type { Consistency, KevaClient } from "../../client/mod.ts";
+import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
 import { Counter, countOf } from "../io/counter.ts";
@@ -15,6 +15,7 @@ const EPILOGUE = `
 Each line is an object with key, value, contentType and, if the item expires, expiresMs. Binary
 keys and values are in base64 as key64 and value64. All items are from the same moment. Items that
 the caller may not read and watch are left out. The file appears only when it is complete.
+An item with a lease gets the time at which the lease would expire.
 
 With --stale, one node writes the items that it has, so it works without a majority of the nodes.
 The latest writes may be missing; "keva status" shows which node has applied the most.
@@ -42,7 +43,7 @@ export function exportCommand(context: Context) {
       const counter = new Counter(context, { verb: "exported" });
       try {
         const consistency = options.stale === true ? "stale" : "linearizable";
-        const job = { prefix, consistency, sink, counter } as const;
+        const job = { context, prefix, consistency, sink, counter } as const;
         const client = await connect(context, options);
         const revision = await writeAll(client, job);
         await sink.finish();
@@ -83,25 +84,50 @@ interface Sink {
 }
 
 type Job = {
+  readonly context: Context;
   readonly prefix: Uint8Array;
   readonly consistency: Consistency;
   readonly sink: Sink;
   readonly counter: Counter;
 };
 
+type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
+
+/** Leases are not exported. Without a time, the key of a lock would block it forever after an import. */
+function leaseEnds({ ports, stderr }: Context, keva: KevaClient): LeaseEnd {
+  let known: Promise<ReadonlyMap<string, number> | null> | undefined;
+  const read = async () => {
+    try {
+      return new Map((await keva.leases()).map(({ id, expiresMs }) => [id, expiresMs]));
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      const reason = printableText(error.message);
+      stderr.write(`keva: warning: items with a lease are written as permanent: ${reason}\n`);
+      return null;
+    }
+  };
+  return async (id) => {
+    const ends = await (known ??= read());
+    return ends === null ? {} : { expiresMs: ends.get(id) ?? ports.clock.wallTime() };
+  };
+}
+
 /**
  * Uses a watch, because its initial items are a consistent snapshot, unlike the pages of a list.
  */
 async function writeAll(keva: KevaClient, job: Job): Promise<number> {
   const { prefix, consistency, sink, counter } = job;
+  let leaseEnd = leaseEnds(job.context, keva);
   for await (const event of keva.watch({ prefix, initial: true, consistency })) {
     if (event.kind === "synced") return event.revision;
     if (event.kind === "put") {
-      const line = formatItem(event, counter.items === 0);
+      const item = event.lease ? { ...event, ...await leaseEnd(event.lease) } : event;
+      const line = formatItem(item, counter.items === 0);
       await sink.write(line);
       counter.add(line.length);
     } else if (event.kind === "reset") {
       if (!sink.restart()) throw new CommandError("the connection broke; run it again");
+      leaseEnd = leaseEnds(job.context, keva); // the new state may have newer leases
       counter.items = counter.bytes = 0;
     }
   }

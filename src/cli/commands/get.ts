@@ -8,7 +8,14 @@ import { CommandError } from "../error.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import { printItems, textLine } from "./list.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  jsonOption,
+  pastRevisionOption,
+  readOptions,
+  timeoutOption,
+  versionsOption,
+} from "../io/options.ts";
 
 const EPILOGUE = `
 The value is written to standard output unchanged, without an added line end. If the key does not
@@ -18,6 +25,7 @@ Examples:
   keva get greeting
   keva get logo.png > logo.png
   keva get greeting --consistency stale --endpoints host2:3801
+  keva get greeting --revision 4711
   keva get --json --key-hex 00ff
   keva get --prefix users/`;
 
@@ -35,23 +43,26 @@ export function getCommand(context: Context) {
     )
     .option("--prefix", "print a line for each item whose key begins with KEY")
     .addOption(jsonOption("print value (in base64), content type and revision as JSON"))
+    .addOption(pastRevisionOption())
+    .addOption(versionsOption())
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
-      const { consistency } = options;
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
         const client = await connect(context, options);
-        const items = client.list({ prefix, values: true, consistency });
+        const items = client.list({ prefix, values: true, ...readOptions(options) });
         return await printItems(context, items, options.json ? jsonLine : textLine);
       }
       const key = parseKey(text, options);
       const client = await connect(context, options);
-      const item = await client.get(key, { consistency });
+      const revision = options.revision === "now" ? undefined : options.revision;
+      const item = await client.get(key, readOptions({ ...options, revision }));
       if (item === null) {
-        throw new CommandError(`the key ${printedKey(key)} does not exist`);
+        const when = revision === undefined ? "" : ` at revision ${revision}`;
+        throw new CommandError(`the key ${printedKey(key)} does not exist${when}`);
       }
       const { stdout } = context;
       if (options.json) stdout.write(jsonLine({ key, ...item }));

@@ -7,17 +7,26 @@ import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
-import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
+import {
+  clientCommand,
+  jsonOption,
+  pastRevisionOption,
+  readOptions,
+  timeoutOption,
+  versionsOption,
+  wholeNumber,
+} from "../io/options.ts";
 
 const EPILOGUE = `
 Each line is a key, and with --values the beginning of its value. The list is read page by page,
-so later pages may contain writes that happened after the command was started. "keva export"
-writes all items of one moment.
+so later pages may contain writes that happened after the command was started. With
+--revision, all pages show one state.
 
 Examples:
   keva list
   keva list users/ --values
   keva list logs/ --reverse --limit 10
+  keva list users/ --revision now
   keva list --start a --end n --json | jq .bytes`;
 
 export function listCommand(context: Context) {
@@ -40,12 +49,14 @@ export function listCommand(context: Context) {
     .addOption(
       jsonOption("print a line of JSON for each item, keys and values in base64"),
     )
+    .addOption(pastRevisionOption())
+    .addOption(versionsOption())
     .addOption(keyBase64Option("PREFIX"))
     .addOption(keyHexOption("PREFIX"))
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
-      const { start, end, limit, reverse = false, values = false, consistency } = options;
+      const { start, end, limit, reverse = false, values = false } = options;
       const client = await connect(context, options);
       const items = client.list({
         prefix: parsePrefix(text, options),
@@ -54,7 +65,7 @@ export function listCommand(context: Context) {
         ...limit !== undefined && { limit },
         reverse,
         values,
-        consistency,
+        ...readOptions(options),
       });
       await printItems(context, items, options.json ? jsonLine : textLine);
     });

@@ -1,5 +1,6 @@
 /** `keva put`: stores a value. */
 
+import { Option } from "@commander-js/extra-typings";
 import { utf8 } from "../../base/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
@@ -10,6 +11,7 @@ import {
   clientCommand,
   idempotencyKeyOption,
   jsonOption,
+  leaseIdFrom,
   revisionOption,
   timeoutOption,
   ttlOption,
@@ -23,7 +25,8 @@ Examples:
   keva put greeting hello
   keva put logo.png --file logo.png --content-type image/png
   date | keva put now
-  keva put lock mine --if-revision 0 --ttl 30`;
+  keva put session/ann open --if-revision 0 --ttl 30
+  keva put workers/a up --lease "$(keva lease grant 30)"`;
 
 type Source = { readonly value: Uint8Array; readonly contentType: string };
 
@@ -36,6 +39,10 @@ export function putCommand(context: Context) {
     .option("-f, --file <path>", "read the value from this file")
     .option("--content-type <type>", "the type that is stored and returned with the value")
     .addOption(ttlOption())
+    .addOption(
+      new Option("--lease <id>", "the item is deleted when this lease ends")
+        .argParser(leaseIdFrom).conflicts("ttl"),
+    )
     .addOption(revisionOption())
     .addOption(idempotencyKeyOption())
     .addOption(jsonOption("print the revision as JSON"))
@@ -50,6 +57,7 @@ export function putCommand(context: Context) {
       const { revision } = await client.put(key, source.value, {
         contentType: options.contentType ?? source.contentType,
         ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
+        ...options.lease !== undefined && { lease: options.lease },
         ...writeOptions(options),
       });
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;

@@ -5,6 +5,7 @@ import { printedKey, printedValue } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
+import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
@@ -45,26 +46,21 @@ export function watchCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (text, options) => {
       const { initial = false, from, after } = options;
-      const ending = new AbortController();
-      const end = (): void => ending.abort();
-      const handlers = [context.onSignal("SIGINT", end), context.onSignal("SIGTERM", end)];
       const write = options.json ? jsonLine : textLine;
-      try {
+      await untilSignal(context, async (signal) => {
         const client = await connect(context, options);
         const events = client.watch({
           prefix: parsePrefix(text, options),
           initial,
           ...from !== undefined && { from },
           ...after !== undefined && { after },
-          signal: ending.signal,
+          signal,
         });
         for await (const event of events) {
           context.stdout.write(write(event));
           if (context.stdout.closed) break;
         }
-      } finally {
-        for (const remove of handlers) remove();
-      }
+      });
     });
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Timer } from "../../base/mod.ts";
+import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 
@@ -55,4 +56,30 @@ export class Interruption {
       for (const stop of this.#stops) stop();
     }
   }
+}
+
+/** For a command that runs until Ctrl-C, which is then no failure. */
+export async function untilSignal(
+  context: Context,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const ending = new AbortController();
+  const end = (): void => ending.abort();
+  const handlers = [context.onSignal("SIGINT", end), context.onSignal("SIGTERM", end)];
+  try {
+    await work(ending.signal);
+  } catch (error) {
+    if (!(ending.signal.aborted && error instanceof KevaError)) throw error;
+  } finally {
+    for (const remove of handlers) remove();
+  }
+}
+
+export function anyAborted(...signals: AbortSignal[]): Promise<void> {
+  return new Promise((resolve) => {
+    for (const signal of signals) {
+      if (signal.aborted) resolve();
+      else signal.addEventListener("abort", () => resolve(), { once: true });
+    }
+  });
 }

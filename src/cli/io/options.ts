@@ -1,7 +1,7 @@
 /** Options that several commands share. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { limits, parseLocation } from "../../base/mod.ts";
+import { leaseText, limits, parseLeaseText, parseLocation } from "../../base/mod.ts";
 
 export function configFileOption() {
   return new Option(
@@ -121,13 +121,46 @@ export function timeoutOption() {
 }
 
 export function ttlOption() {
-  const most = limits.ttlMsMax / 1000;
-  return new Option("--ttl <seconds>", "the item expires after this time")
-    .argParser((text) => {
-      const seconds = Number(text);
-      if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
-      throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
-    });
+  return new Option("--ttl <seconds>", "the item expires after this time").argParser(secondsFrom);
+}
+
+export function secondsFrom(text: string): number {
+  const [seconds, most] = [Number(text), limits.ttlMsMax / 1000];
+  if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
+  throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
+}
+
+export function leaseIdFrom(text: string): string {
+  const id = parseLeaseText(text.trim());
+  if (id !== null) return leaseText(id);
+  throw new InvalidArgumentError("It must be 1 to 16 hexadecimal digits.");
+}
+
+export function pastRevisionOption() {
+  return new Option(
+    "--revision <revision>",
+    "read the state of this revision; now: one state for all items",
+  ).argParser((text): number | "now" => {
+    if (text.toLowerCase() === "now") return "now";
+    if (/^\d{1,15}$/.test(text) && Number(text) > 0) return Number(text);
+    throw new InvalidArgumentError("It must be a revision above 0, or now.");
+  });
+}
+
+export function versionsOption() {
+  return new Option("--versions", "print JSON, with createdRevision and version of each item")
+    .implies({ json: true });
+}
+
+/** Converts the values of the options for reads to options of the client. */
+export function readOptions<Revision>(
+  { consistency, revision, versions }: {
+    readonly consistency: "linearizable" | "stale";
+    readonly revision?: Revision | undefined;
+    readonly versions?: true | undefined;
+  },
+): { consistency: "linearizable" | "stale"; revision?: Revision; versions?: true } {
+  return { consistency, ...revision !== undefined && { revision }, ...versions && { versions } };
 }
 
 export function revisionOption() {

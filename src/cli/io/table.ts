@@ -8,7 +8,7 @@ export function table(rows: readonly (readonly string[])[]): string {
   const [heading = [], ...body] = rows;
   const columns = heading.map((title, column) => {
     const cells = body.map((row) => row[column] ?? "");
-    const width = Math.max(title.length, ...cells.map((cell) => cell.length));
+    const width = cells.reduce((most, cell) => Math.max(most, cell.length), title.length);
     return { width, isNumber: cells.length > 0 && cells.every((cell) => NUMBER.test(cell)) };
   });
   return rows.map((row) =>

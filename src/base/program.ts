@@ -1,0 +1,40 @@
+/** The port for running a program of the user, which must not outlive a deadline. */
+
+import type { Result } from "./result.ts";
+
+/** The signals that commands handle or pass on, with their numbers on Linux. */
+export const SIGNALS = {
+  SIGHUP: 1,
+  SIGINT: 2,
+  SIGQUIT: 3,
+  SIGUSR1: 10,
+  SIGUSR2: 12,
+  SIGTERM: 15,
+  SIGWINCH: 28,
+} as const;
+
+export type SignalName = keyof typeof SIGNALS;
+
+export type ProgramFailure = { readonly isMissing: boolean; readonly reason: string };
+
+/** Every signal goes to the program and to the processes that it has started. */
+export type GuardedProgram = {
+  /**
+   * Starts it with the standard streams of this process, and with these further variables. The
+   * promise has its exit code, or 128 plus the number of the signal that ended it.
+   */
+  start(variables: Readonly<Record<string, string>>): Result<Promise<number>, ProgramFailure>;
+  /**
+   * It gets SIGKILL after this time and SIGTERM `graceMs` before, even if this process is frozen.
+   * If this process is killed, it is stopped at once. Call this before `start`.
+   */
+  setDeadline(afterMs: number): void;
+  signal(name: SignalName): void;
+  /** Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs. */
+  stop(): Promise<void>;
+};
+
+/** The result must be stopped, even if it was never started. */
+export type PrepareProgram = (
+  options: { readonly command: readonly string[]; readonly graceMs: number },
+) => Promise<Result<GuardedProgram, string>>;

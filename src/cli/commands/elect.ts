@@ -1,0 +1,72 @@
+/** `keva elect`: runs a program as the leader of an election, or shows the leader. */
+
+import { Option } from "@commander-js/extra-typings";
+import { printedKey, terminalText } from "../../base/mod.ts";
+import type { Holder } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { untilSignal } from "../io/interruption.ts";
+import { jsonLine } from "../io/json_line.ts";
+import { parseKey } from "../io/key_argument.ts";
+import { jsonOption } from "../io/options.ts";
+import { connect } from "../setup/connect.ts";
+import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../setup/holding.ts";
+
+const EPILOGUE = `${HOLDING_HELP}
+
+Examples:
+  keva elect scheduler host1:8080 -- ./scheduler
+  keva elect scheduler --show
+  keva elect scheduler --listen --json`;
+
+export function electCommand(context: Context) {
+  return holdingCommand("elect")
+    .summary("run a program as the leader of an election")
+    .description(
+      "Waits until it leads the election NAME, runs COMMAND and resigns. An election is a lock " +
+        'whose holder tells others a value, as with "etcdctl elect".',
+    )
+    .usage("[options] <name> [value] [-- command...]")
+    .argument("<name>", "the name of the election; all keys under NAME/ count as candidates")
+    .argument("[value]", "what others see while this candidate leads (default: the host name)")
+    .allowExcessArguments()
+    .option("--show", "only print the value of the leader; without one, the exit code is 1")
+    .addOption(
+      new Option("-l, --listen", "only print the value of each leader; an empty line for none")
+        .conflicts("show"),
+    )
+    .addOption(jsonOption("with --show or --listen: print key, value and fencing token as JSON"))
+    .addHelpText("after", EPILOGUE)
+    .action(async (first, second, options, { args }) => {
+      const name = parseKey(first, {});
+      if (!options.show && !options.listen) {
+        const { before, command } = splitCommand(context, args);
+        if (before.length > 2) throw usageError("write -- before the command");
+        if (options.json) throw usageError("--json needs --show or --listen");
+        const value = before[1] ?? context.hostname();
+        return await hold(context, { ...options, name, value, command });
+      }
+      if (second !== undefined) throw usageError("--show and --listen take only the name");
+      const client = await connect(context, options);
+      const line = options.json ? holderJson : holderText;
+      if (options.show) {
+        const leader = await client.holder(name);
+        if (leader === null) throw new CommandError(`${printedKey(name)} has no leader`);
+        return context.stdout.write(line(leader));
+      }
+      await untilSignal(context, async (signal) => {
+        for await (const leader of client.watchHolder(name, { signal })) {
+          context.stdout.write(line(leader));
+          if (context.stdout.closed) break;
+        }
+      });
+    });
+}
+
+function holderJson(leader: Holder | null): string {
+  return leader === null ? "null\n" : jsonLine(leader);
+}
+
+function holderText(leader: Holder | null): string {
+  return leader === null ? "\n" : `${terminalText(leader.value).replaceAll("\n", "\\n")}\n`;
+}

@@ -1,0 +1,148 @@
+/** `keva lease`: grants, renews, shows and revokes leases. */
+
+import { Argument, Command, Option } from "@commander-js/extra-typings";
+import { printableText, printedKey } from "../../base/mod.ts";
+import type { Lease } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { anyAborted, untilSignal } from "../io/interruption.ts";
+import { harmlessJson } from "../io/json_line.ts";
+import {
+  clientCommand,
+  idempotencyKeyOption,
+  jsonOption,
+  leaseIdFrom,
+  secondsFrom,
+  timeoutOption,
+  writeOptions,
+} from "../io/options.ts";
+import { table } from "../io/table.ts";
+import { connect } from "../setup/connect.ts";
+
+const EPILOGUE = `
+Example, in which the item exists as long as the last command runs, and up to 30 seconds more:
+  lease=$(keva lease grant 30)
+  keva put workers/a up --lease "$lease"
+  keva lease keep-alive "$lease"`;
+
+export function leaseCommand(context: Context) {
+  const lease = new Command("lease")
+    .summary("grant, renew, show or revoke leases")
+    .description("A lease ends unless it is renewed in time, and its items are deleted with it.")
+    .addHelpText("after", EPILOGUE);
+  for (const make of [grant, renew, keepAlive, show, list, revoke]) lease.addCommand(make(context));
+  return lease;
+}
+
+function grant(context: Context) {
+  return clientCommand("grant")
+    .summary("make a lease and print its id")
+    .description("Makes a lease and prints its id.")
+    .addArgument(new Argument("<seconds>", "its time to live").argParser(secondsFrom))
+    .addOption(
+      new Option("--id <id>", "its id (default: one that was never used)").argParser(leaseIdFrom),
+    )
+    .addOption(idempotencyKeyOption())
+    .addOption(jsonOption("print the lease as JSON"))
+    .addOption(timeoutOption())
+    .action(async (seconds, options) => {
+      const { id } = options;
+      const client = await connect(context, options);
+      const wanted = { ...writeOptions(options), ...id !== undefined && { id } };
+      const lease = await client.grantLease(seconds * 1000, wanted);
+      context.stdout.write(options.json ? harmlessJson(lease) : `${printableText(lease.id)}\n`);
+    });
+}
+
+/** A command for one lease. */
+function commandWithId(name: string) {
+  return clientCommand(name)
+    .addArgument(new Argument("<id>", "the id of the lease").argParser(leaseIdFrom))
+    .addOption(timeoutOption());
+}
+
+function renew(context: Context) {
+  return commandWithId("renew")
+    .summary("renew a lease once")
+    .description("Starts the time to live of a lease again.")
+    .action(async (id, options) => {
+      const { ttlMs } = await (await connect(context, options)).renewLease(id);
+      context.stdout.write(`renewed ${id} for ${ttlMs / 1000} s\n`);
+    });
+}
+
+function keepAlive(context: Context) {
+  return commandWithId("keep-alive")
+    .summary("renew a lease until Ctrl-C")
+    .description("Renews a lease until Ctrl-C, after which it expires. Fails if the lease is lost.")
+    .action((id, options) =>
+      untilSignal(context, async (signal) => {
+        const kept = await (await connect(context, options)).keepLease(id, { signal });
+        context.stdout.write(`keeping ${id} alive\n`);
+        await anyAborted(signal, kept.signal);
+        await kept.stop();
+        if (!signal.aborted) throw kept.signal.reason;
+      })
+    );
+}
+
+function show(context: Context) {
+  return commandWithId("show").alias("timetolive")
+    .summary("print the remaining time of a lease")
+    .description("Prints the remaining time of a lease. If it has ended, the exit code is 1.")
+    .option("--keys", "print the keys of its items too")
+    .addOption(jsonOption("print it as JSON, keys in base64"))
+    .action(async (id, options) => {
+      const client = await connect(context, options);
+      const lease = await client.lease(id, { keys: options.keys === true });
+      if (lease === null) throw missing(id);
+      const { ttlMs, remainingMs, keys } = lease;
+      const lines = [
+        `${id} has ${remainingMs / 1000} s of ${ttlMs / 1000} s left`,
+        ...(keys ?? []).map((key) => printedKey(key)),
+      ];
+      context.stdout.write(
+        options.json
+          ? harmlessJson({ ...lease, keys: keys?.map((key) => key.toBase64()) })
+          : `${lines.join("\n")}\n`,
+      );
+    });
+}
+
+function list(context: Context) {
+  return clientCommand("list")
+    .summary("list all leases")
+    .description("Lists all leases in the order in which they expire.")
+    .addOption(jsonOption("print them as JSON"))
+    .addOption(timeoutOption())
+    .action(async (options) => {
+      const leases = await (await connect(context, options)).leases();
+      const nowMs = context.ports.clock.wallTime();
+      context.stdout.write(options.json ? harmlessJson(leases) : leaseTable(leases, nowMs));
+    });
+}
+
+function revoke(context: Context) {
+  return commandWithId("revoke")
+    .summary("end a lease and delete its items")
+    .description("Ends a lease and deletes its items. If it has ended before, the exit code is 1.")
+    .action(async (id, options) => {
+      if (!await (await connect(context, options)).revokeLease(id)) throw missing(id);
+      context.stdout.write(`revoked ${id}\n`);
+    });
+}
+
+/** The remaining times are rounded, because the clocks of the machines may differ. */
+function leaseTable(leases: readonly Lease[], nowMs: number): string {
+  if (leases.length === 0) return "There are no leases.\n";
+  const rows = leases.map(({ id, ttlMs, expiresMs }) => [
+    printableText(id),
+    `${ttlMs / 1000} s`,
+    `${Math.max(0, Math.round((expiresMs - nowMs) / 1000))} s`,
+  ]);
+  return table([["ID", "TTL", "LEFT"], ...rows]);
+}
+
+function missing(id: string): CommandError {
+  return new CommandError(`the lease ${id} has expired, was revoked, or never existed`);
+}

@@ -1,0 +1,30 @@
+/** `keva lock`: runs a program while it holds a lock. */
+
+import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
+import { parseKey } from "../io/key_argument.ts";
+import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../setup/holding.ts";
+
+const EPILOGUE = `${HOLDING_HELP}
+
+Examples:
+  keva lock migrations -- ./migrate.sh --all
+  keva lock nightly --wait 0 -- sh -c './report.sh "$KEVA_FENCING_TOKEN"'`;
+
+export function lockCommand(context: Context) {
+  return holdingCommand("lock")
+    .summary("run a program while holding a lock")
+    .description(
+      "Waits for the lock NAME, runs COMMAND and releases the lock. Callers get it in the order " +
+        'in which they came, also those of "etcdctl lock".',
+    )
+    .usage("[options] <name> [-- command...]")
+    .argument("<name>", "the name of the lock; all keys under NAME/ count as its queue")
+    .allowExcessArguments()
+    .addHelpText("after", EPILOGUE)
+    .action(async (name, options, { args }) => {
+      const { before, command } = splitCommand(context, args);
+      if (before.length > 1) throw usageError("write -- before the command");
+      await hold(context, { ...options, name: parseKey(name, {}), value: "", command });
+    });
+}

@@ -1,0 +1,240 @@
+/** What `keva lock` and `keva elect` share: wait for a lock, run a program, release the lock. */
+
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import {
+  fromUtf8,
+  type GuardedProgram,
+  printableText,
+  printedKey,
+  type SignalName,
+  SIGNALS,
+} from "../../base/mod.ts";
+import { type KevaClient, KevaError, type Listed, type Lock } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, QuietExit, usageError } from "../error.ts";
+import { anyAborted } from "../io/interruption.ts";
+import { clientCommand, secondsFrom, timeoutOption } from "../io/options.ts";
+import { connect, type ConnectOptions } from "./connect.ts";
+
+const EXIT_BUSY = 75;
+const EXIT_LOST = 76;
+/** As in shells. */
+const EXIT_CANNOT_RUN = 126;
+const EXIT_NOT_FOUND = 127;
+const EXIT_SIGNALLED = 128;
+
+const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const TTL_SECONDS = 15;
+/** SIGKILL is sent this long before the lease can expire, because timers can be late. */
+const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
+
+export const HOLDING_HELP = `
+COMMAND gets the variables KEVA_FENCING_TOKEN, a number that is higher for every later holder,
+KEVA_LOCK_KEY and KEVA_LOCK_LEASE. Signals are passed on to it. If the lease cannot be renewed, or
+keva is killed or frozen, COMMAND and its children get SIGTERM and then SIGKILL, before the lease
+expires. If somebody deletes the key or revokes the lease, they are stopped when that is noticed.
+Without COMMAND, the key is printed and kept until Ctrl-C.
+
+Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if the key was lost.`;
+
+export function holdingCommand(name: string) {
+  return clientCommand(name)
+    .addOption(
+      new Option("--ttl <seconds>", "others wait this long for a holder that has died")
+        .argParser(ttlFrom).default(TTL_SECONDS),
+    )
+    .addOption(
+      new Option("--wait <seconds>", "give up after this time; 0: do not wait (default: no limit)")
+        .argParser(secondsOrZero),
+    )
+    .addOption(
+      new Option(
+        "--grace <seconds>",
+        "the time between SIGTERM and SIGKILL, at most half of --ttl (default: a third)",
+      ).argParser(secondsOrZero),
+    )
+    .addOption(timeoutOption());
+}
+
+function ttlFrom(text: string): number {
+  const seconds = secondsFrom(text);
+  if (seconds >= 1) return seconds;
+  throw new InvalidArgumentError("It must be at least 1 second.");
+}
+
+function secondsOrZero(text: string): number {
+  return /^0+(\.0+)?$/.test(text) ? 0 : secondsFrom(text);
+}
+
+/** Separates the arguments before `--` from the command after it. */
+export function splitCommand(
+  { args }: Context,
+  words: readonly string[],
+): { readonly before: readonly string[]; readonly command: readonly string[] } {
+  const at = args.indexOf("--");
+  const command = at === -1 ? [] : args.slice(at + 1);
+  // With an empty variable in its place, a script would hold the lock forever.
+  if (at !== -1 && !command[0]) throw usageError("there is no command after --");
+  const before = words.slice(0, words.length - command.length);
+  if (before.length === 0) throw usageError("the name is missing; it comes before --");
+  return { before, command };
+}
+
+export type Holding = ConnectOptions & {
+  readonly name: Uint8Array;
+  readonly value: string;
+  /** Empty: hold the lock until a signal arrives. */
+  readonly command: readonly string[];
+  /** All three in seconds. */
+  readonly ttl: number;
+  readonly wait?: number | undefined;
+  readonly grace?: number | undefined;
+};
+
+export async function hold(context: Context, holding: Holding): Promise<void> {
+  const { command, ttl, grace = ttl / 3 } = holding;
+  if (grace > ttl / 2) throw usageError(`--grace must be at most half of --ttl, which is ${ttl}`);
+  const client = await connect(context, holding);
+  const graceMs = command.length === 0 ? 0 : grace * 1000;
+  const prepared = command.length === 0 ? null : await context.prepareProgram({ command, graceMs });
+  if (prepared?.ok === false) throw cannotRun(holding, prepared.error, EXIT_CANNOT_RUN);
+  await new Holder(context, { ...holding, graceMs, program: prepared?.value }).run(client);
+}
+
+type HolderOptions = Holding & {
+  readonly graceMs: number;
+  readonly program: GuardedProgram | undefined;
+};
+
+class Holder {
+  readonly #context: Context;
+  readonly #options: HolderOptions;
+  readonly #marginMs: number;
+  /** Its reason is the name of the signal. */
+  readonly #interruption = new AbortController();
+  #lock: Lock | undefined;
+  #isRunning = false;
+  #hasWaited = false;
+
+  constructor(context: Context, options: HolderOptions) {
+    this.#context = context;
+    this.#options = options;
+    this.#marginMs = Math.min(options.ttl * 1000 * MARGIN.shareOfTtl, MARGIN.msMax);
+  }
+
+  async run(client: KevaClient): Promise<void> {
+    const { program } = this.#options;
+    const names = program ? Object.keys(SIGNALS) as SignalName[] : ENDING_SIGNALS;
+    const handlers = names.map((name) => this.#context.onSignal(name, () => this.#signalled(name)));
+    try {
+      const lock = this.#lock = await this.#acquire(client);
+      if (program === undefined) return await this.#holdUntilSignal(lock);
+      const exitCode = await this.#runProgram(lock, program);
+      if (exitCode !== 0) throw new QuietExit(exitCode);
+    } finally {
+      // In this order, so that no process of this holder runs when the next one begins.
+      await program?.stop();
+      this.#isRunning = false;
+      await this.#release();
+      for (const remove of handlers) remove();
+    }
+  }
+
+  #signalled(name: SignalName): void {
+    if (this.#isRunning) return this.#options.program?.signal(name);
+    if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
+    if (this.#interruption.signal.aborted) this.#context.exit(EXIT_SIGNALLED + SIGNALS[name]);
+    this.#interruption.abort(name);
+  }
+
+  async #acquire(client: KevaClient): Promise<Lock> {
+    const { name, value, ttl, wait, graceMs } = this.#options;
+    try {
+      return await client.lock(name, {
+        value,
+        ttlMs: ttl * 1000,
+        noticeMs: graceMs + this.#marginMs,
+        ...wait !== undefined && { waitMs: wait * 1000 },
+        signal: this.#interruption.signal,
+        onWait: (ahead) => this.#reportWait(ahead),
+        onRenewed: () => this.#setDeadline(),
+      });
+    } catch (error) {
+      this.#endIfInterrupted();
+      if (!(error instanceof KevaError) || error.code !== "lockBusy") throw error;
+      throw new CommandError(error.message, EXIT_BUSY);
+    }
+  }
+
+  /** Scripts get no line for ordinary waiting, because cron would mail it. */
+  #reportWait({ key, lease }: Listed): void {
+    const { stderr } = this.#context;
+    if (lease === undefined) {
+      const advice = "it has no lease, so delete it or choose another name";
+      stderr.write(`keva: waiting behind ${printedKey(key)}; ${advice}\n`);
+    } else if (stderr.isTerminal && !this.#hasWaited) {
+      stderr.write(`keva: waiting behind ${printedKey(key)}\n`);
+    }
+    this.#hasWaited = true;
+  }
+
+  async #holdUntilSignal(lock: Lock): Promise<void> {
+    this.#context.stdout.write(`${printedKey(lock.key)}\n`);
+    await anyAborted(lock.signal, this.#interruption.signal);
+    if (!lock.isHeld()) throw lost(lock, "");
+  }
+
+  async #runProgram(lock: Lock, program: GuardedProgram): Promise<number> {
+    this.#endIfInterrupted();
+    if (!lock.isHeld()) throw lost(lock, "; the command was not started");
+    const text = fromUtf8(lock.key);
+    this.#setDeadline();
+    const started = program.start({
+      KEVA_FENCING_TOKEN: String(lock.fencingToken),
+      KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
+      KEVA_LOCK_LEASE: lock.lease,
+    });
+    if (!started.ok) {
+      const { isMissing, reason } = started.error;
+      if (isMissing) throw cannotRun(this.#options, "there is no such program", EXIT_NOT_FOUND);
+      throw cannotRun(this.#options, reason, EXIT_CANNOT_RUN);
+    }
+    this.#isRunning = true;
+    await new Promise((resolve) => {
+      started.value.then(resolve);
+      anyAborted(lock.signal).then(resolve);
+    });
+    if (!lock.isHeld()) throw lost(lock, "; the command was stopped");
+    return await started.value;
+  }
+
+  #setDeadline(): void {
+    if (this.#lock) this.#options.program?.setDeadline(this.#lock.remainingMs - this.#marginMs);
+  }
+
+  #endIfInterrupted(): void {
+    const { aborted, reason } = this.#interruption.signal;
+    if (aborted) throw new QuietExit(EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+  }
+
+  /** A failure does not change the exit code, because the work is done and the lease expires. */
+  async #release(): Promise<void> {
+    try {
+      await this.#lock?.release();
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      const reason = printableText(error.message);
+      this.#context.stderr.write(
+        `keva: warning: the key stays until its lease expires: ${reason}\n`,
+      );
+    }
+  }
+}
+
+function lost({ signal }: Lock, consequence: string): CommandError {
+  return new CommandError(`${(signal.reason as KevaError).message}${consequence}`, EXIT_LOST);
+}
+
+function cannotRun({ command }: Holding, reason: string, exitCode: number): CommandError {
+  return new CommandError(`cannot run ${command[0]}: ${reason}`, exitCode);
+}

@@ -1,0 +1,130 @@
+/** keva lease, and the options of other commands for leases and revisions, with a real node. */
+
+import assert from "node:assert/strict";
+import { run } from "../../../src/cli/mod.ts";
+import type { TestCluster } from "../../../src/mod.ts";
+import { clientOf } from "../../client/real_client.ts";
+import { until } from "../../support/wait.ts";
+import { keva, world } from "../fake_context.ts";
+import { on, withCluster } from "../real_cluster.ts";
+
+async function printed(cluster: TestCluster, line: string): Promise<string> {
+  const { exit, stdout, stderr } = await on(cluster, line.split(" "));
+  assert.equal(exit, 0, stderr);
+  return stdout;
+}
+
+/** For commands that keep running. */
+function started(cluster: TestCluster, line: string) {
+  const given = world({ args: line.split(" "), overrides: { fetch: cluster.node("n1").fetch } });
+  return { ...given, ended: run(given.context) };
+}
+
+Deno.test("lease grants, shows, lists, renews and revokes", () =>
+  withCluster(async (cluster) => {
+    const id = "00000000000000ab";
+    assert.equal(await printed(cluster, "lease list"), "There are no leases.\n");
+    assert.equal(await printed(cluster, "lease grant 3600 --id AB"), `${id}\n`);
+    await printed(cluster, "put a x --lease 0xab");
+    assert.equal(JSON.parse(await printed(cluster, "get a --json")).lease, id);
+    assert.match(
+      await printed(cluster, "lease show ab --keys"),
+      /^0+ab has [\d.]+ s of 3600 s left\na\n$/,
+    );
+    const shown = JSON.parse(await printed(cluster, "lease timetolive ab --keys --json"));
+    assert.deepEqual([shown.id, shown.keys], [id, ["YQ=="]]);
+    assert.match(
+      await printed(cluster, "lease list"),
+      /^ID +TTL +LEFT\n0+ab +3600 s +3\d+ s\n$/,
+    );
+    assert.equal(JSON.parse(await printed(cluster, "export")).expiresMs, shown.expiresMs);
+    assert.equal(await printed(cluster, "lease renew ab"), `renewed ${id} for 3600 s\n`);
+    const keeping = started(cluster, "lease keep-alive ab");
+    await keeping.untilWritten("keeping");
+    keeping.raise("SIGINT");
+    assert.equal(await keeping.ended, 0);
+    assert.equal(await printed(cluster, "lease revoke ab"), `revoked ${id}\n`);
+    assert.equal(await printed(cluster, "list"), "");
+    for (const verb of ["show", "renew", "keep-alive", "revoke"]) {
+      const { exit, stderr } = await on(cluster, ["lease", verb, "ab"]);
+      assert.equal(exit, 1);
+      assert.match(stderr, /has expired, was revoked, or never existed/);
+    }
+  }));
+
+Deno.test("get and list read at a revision", () =>
+  withCluster(async (cluster) => {
+    await printed(cluster, "lease list"); // waits for the level at which versions are counted
+    const { revision } = await clientOf(cluster).put("a", "old");
+    await printed(cluster, "put a new");
+    await printed(cluster, "put b new");
+    assert.equal(await printed(cluster, `get a --revision ${revision}`), "old");
+    assert.equal(await printed(cluster, "get a --revision NOW"), "new");
+    assert.equal(await printed(cluster, `get a --prefix --revision ${revision}`), "a old\n");
+    assert.equal(await printed(cluster, `list --values --revision ${revision}`), "a old\n");
+    assert.equal(await printed(cluster, "list --revision now"), "a\nb\n");
+    for (const line of ["get a --versions", "list a --versions"]) {
+      const { createdRevision, version } = JSON.parse(await printed(cluster, line));
+      assert.deepEqual([createdRevision, version], [revision, 2]);
+    }
+    const { stderr } = await on(cluster, ["get", "b", "--revision", String(revision)]);
+    assert.equal(stderr, `keva: the key b does not exist at revision ${revision}\n`);
+  }));
+
+Deno.test("elect without a command leads until a signal, and --listen shows the leaders", () =>
+  withCluster(async (cluster) => {
+    assert.equal((await on(cluster, ["elect", "e", "--show"])).exit, 1);
+    const listener = started(cluster, "elect e --listen");
+    await listener.untilWritten("\n");
+    const first = started(cluster, "elect e --ttl 3600");
+    await Promise.all([first.untilWritten("e/"), listener.untilWritten("thishost\n")]);
+    assert.equal(await printed(cluster, "elect e --show"), "thishost\n");
+    assert.equal((await on(cluster, ["lock", "e", "--wait", "0", "--ttl", "3600"])).exit, 75);
+    const client = clientOf(cluster);
+    const queue = (length: number) =>
+      until("the queue", async () => (await Array.fromAsync(client.list())).length === length);
+    const second = started(cluster, "elect e bob --ttl 3600");
+    await queue(2);
+    const third = started(cluster, "elect e eve --ttl 3600");
+    await queue(3);
+    third.raise("SIGTERM");
+    first.raise("SIGINT");
+    assert.deepEqual([await first.ended, await third.ended], [0, 143]);
+    await Promise.all([second.untilWritten("e/"), listener.untilWritten("bob\n")]);
+    listener.raise("SIGINT");
+    assert.deepEqual([await listener.ended, listener.stdout()], [0, "\nthishost\nbob\n"]);
+    await client.delete(second.stdout().trim());
+    assert.equal(await second.ended, 76);
+    assert.deepEqual(await client.leases(), []);
+  }));
+
+Deno.test("lock says when it waits behind a key that will not go by itself", () =>
+  withCluster(async (cluster) => {
+    await printed(cluster, "put users/ann x");
+    const waiting = started(cluster, "lock users --ttl 3600");
+    await waiting.untilWritten("waiting behind users/ann; it has no lease");
+    waiting.raise("SIGINT");
+    assert.equal(await waiting.ended, 130);
+  }));
+
+Deno.test("wrong arguments for leases and locks are refused before anything is sent", async () => {
+  const complaints = {
+    "lease grant 0": /number of seconds above 0/,
+    "lease show 4611686018427387906": /1 to 16 hexadecimal digits/,
+    "put a b --lease 1 --ttl 1": /cannot be used with/,
+    "list --revision 0": /a revision above 0, or now/,
+    "lock a ls": /write -- before the command/,
+    "lock a --": /no command after --/,
+    "lock -- ls": /the name is missing/,
+    "lock a --ttl 0.5": /at least 1 second/,
+    "lock a --grace 8 -- ls": /at most half of --ttl/,
+    "elect a b ls": /write -- before the command/,
+    "elect a b --show": /only the name/,
+    "elect a --json": /needs --show or --listen/,
+  };
+  for (const [line, complaint] of Object.entries(complaints)) {
+    const { exit, stderr } = await keva(line.split(" "));
+    assert.equal(exit, 2, line);
+    assert.match(stderr, complaint);
+  }
+});
