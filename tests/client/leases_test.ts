@@ -60,7 +60,10 @@ Deno.test("a lease refuses items above its limit", () =>
       const keys = Array.from({ length: 100 }, (_, i) => String(first + i));
       await keva.txn({ then: keys.map((key) => ({ op: "put", key, value: "", lease })) });
     }
-    await assert.rejects(keva.put("more", "", { lease }), { code: "leaseLimit", status: 507 });
+    let attempts = 0;
+    const counted = clientOf(cluster, (_, send) => (attempts++, send()));
+    await assert.rejects(counted.put("more", "", { lease }), { code: "leaseLimit", status: 507 });
+    assert.equal(attempts, 1);
     assert.equal((await keva.lease(lease, { keys: true }))?.keys?.length, limits.leaseItemsMax);
   }));
 
