@@ -3,12 +3,13 @@
 import { latin1Bytes, latin1Text, limits } from "../base/mod.ts";
 import { countsAfter } from "./data.ts";
 import { expiryOf } from "./expiries.ts";
-import { leaseOf } from "./leases.ts";
+import { leaseOf, type Leases } from "./leases.ts";
 import type { Item, KeyMutation, KeyRange, Lifetime, Refusal, Revision } from "./types.ts";
 
 /** The state before the transaction. */
 export type Before = {
   readonly timeMs: number;
+  readonly leases: Pick<Leases, "get">;
   get(key: Uint8Array): Item | undefined;
   items(range: KeyRange, reverse: boolean): Iterable<[key: Uint8Array, item: Item]>;
 };

@@ -15,10 +15,17 @@ import type {
   Refusal,
 } from "./types.ts";
 
+type Put = Extract<Operation, { kind: "set" }>;
 type Planned = Result<OperationResult, Refusal>;
 
 /** The mutations are in `draft` afterwards. */
 export function planOperation(operation: Operation, draft: Draft): Planned {
+  // If item and lease are both missing, etcd names the lease for a put, but the item in a transaction.
+  if (operation.kind === "set" && lacksLease(operation, draft)) return err("leaseMissing");
+  return planWithinLimits(operation, draft);
+}
+
+function planWithinLimits(operation: Operation, draft: Draft): Planned {
   const planned = plan(operation, draft);
   const excess = planned.ok ? draft.excess : null;
   return excess === null ? planned : err(excess);
@@ -39,7 +46,7 @@ function plan(operation: Operation, draft: Draft): Planned {
       const succeeded = operation.compares.every((compare) => heldBefore(compare, draft));
       const results: OperationResult[] = [];
       for (const one of succeeded ? operation.success : operation.failure) {
-        const planned = planOperation(one, draft);
+        const planned = planWithinLimits(one, draft);
         if (!planned.ok) return planned;
         results.push(planned.value);
       }
@@ -71,10 +78,11 @@ function range(query: RangeQuery, draft: Draft): OperationResult {
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
 
-function set(operation: Extract<Operation, { kind: "set" }>, draft: Draft): Planned {
+function set(operation: Put, draft: Draft): Planned {
   const { key, value, lease } = operation;
   const present = value === null || lease === null ? draft.get(key) : undefined;
   if (present === null) return err("itemMissing");
+  if (lacksLease(operation, draft)) return err("leaseMissing");
   const previous = draft.put({
     kind: "put",
     key,
@@ -85,6 +93,10 @@ function set(operation: Extract<Operation, { kind: "set" }>, draft: Draft): Plan
   const isReturned = previous !== null && operation.returnsPrevious;
   const items = isReturned ? returned([{ key, item: previous }], draft) : [];
   return ok({ kind: "items", items, count: items.length, more: false });
+}
+
+function lacksLease({ lease }: Put, { before }: Draft): boolean {
+  return !!lease && before.leases.get(lease) === undefined;
 }
 
 function itemsOf(keys: Keys, draft: Draft, take: (key: Uint8Array) => Item | null): Listed[] {

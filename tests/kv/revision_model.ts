@@ -137,6 +137,7 @@ export class RevisionModel {
     const scope = { before: this.#last.rows, rows: this.#draft, added };
     if ("action" in command) {
       if (this.level < 3) throw "levelTooLow";
+      if (command.action.kind === "set") this.#needLease(command.action.lease);
       return this.#act(command.action, scope);
     }
     for (const one of "mutations" in command ? command.mutations : command.steps) {
@@ -225,6 +226,10 @@ export class RevisionModel {
     return lease;
   }
 
+  #needLease(id: bigint | null): void {
+    if (id && !this.leases.has(id)) throw "leaseMissing";
+  }
+
   #end(id: bigint): void {
     this.leases.delete(id);
     for (const { key, lease } of this.#draft.values()) if (lease === id) this.#draft.delete(key);
@@ -241,6 +246,7 @@ export class RevisionModel {
         const value = operation.value === null ? old?.value : latin1Text(operation.value);
         const lease = operation.lease ?? old?.lease;
         if (value === undefined || lease === undefined) throw "itemMissing";
+        this.#needLease(operation.lease);
         this.#put({ key, value, lease }, scope);
         const returned = old && operation.returnsPrevious ? [old] : [];
         return { rows: returned, count: returned.length, more: false };

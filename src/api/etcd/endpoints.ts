@@ -34,17 +34,24 @@ function add<In extends Schema, Out extends Schema>(
   run: NoInfer<Answering<In, Out>>,
 ): void {
   methods.push(unary({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, run));
-  for (const path of paths) {
-    gateway.push(jsonUnary({ ...COMMON, ...method, path: `/v3/${path}` }, run));
+  for (const path of paths.flatMap(withPrefixes)) {
+    gateway.push(jsonUnary({ ...COMMON, ...method, path }, run));
   }
 }
 
 function addStream<In extends Schema, Out extends Schema>(
-  { paths: [name, path], ...method }: Method<In, Out>,
+  { paths: [name, ...paths], ...method }: Method<In, Out>,
   open: NoInfer<Conversing<In, Out>>,
 ): void {
   methods.push(duplex({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, open));
-  gateway.push(jsonStream({ ...COMMON, ...method, path: `/v3/${path}` }, open));
+  for (const path of paths.flatMap(withPrefixes)) {
+    gateway.push(jsonStream({ ...COMMON, ...method, path }, open));
+  }
+}
+
+/** etcd 3.5 still serves the prefix of 3.3, with which clients are configured. */
+function withPrefixes(path: string): string[] {
+  return [`/v3/${path}`, `/v3beta/${path}`];
 }
 
 const READ = { permission: "read" } as const;

@@ -26,7 +26,6 @@ const STOPPED: Status = [UNAVAILABLE, "server stopped"];
 const STATUSES: Readonly<Partial<Record<ErrorCode, Status>>> = {
   keyEmpty: [INVALID_ARGUMENT, "key is not provided"],
   itemMissing: [INVALID_ARGUMENT, "key not found"],
-  valueTooLarge: [INVALID_ARGUMENT, "request is too large"],
   leaseMissing: [NOT_FOUND, "requested lease not found"],
   leaseExists: [FAILED_PRECONDITION, "lease already exists"],
   revisionCompacted: [OUT_OF_RANGE, "mvcc: required revision has been compacted"],
@@ -45,12 +44,15 @@ const STATUSES: Readonly<Partial<Record<ErrorCode, Status>>> = {
 /** Errors that etcd does not have keep Keva's sentence. These need another code than the usual one. */
 const CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
   stepFailed: INVALID_ARGUMENT,
+  valueTooLarge: RESOURCE_EXHAUSTED,
   leaseLimit: RESOURCE_EXHAUSTED,
   upgradeIncomplete: FAILED_PRECONDITION,
 };
 
 export const errors = {
   tooManyOperations: invalid("too many operations in txn request"),
+  /** For a request that was read. One that is too long even for that is `RESOURCE_EXHAUSTED`. */
+  tooLarge: withStatus(refusal("valueTooLarge", ""), [INVALID_ARGUMENT, "request is too large"]),
   duplicateKey: invalid("duplicate key given in txn request"),
   valueProvided: invalid("value is provided"),
   leaseProvided: invalid("lease is provided"),

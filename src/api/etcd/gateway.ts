@@ -114,8 +114,26 @@ async function* linesOf<Out extends Schema>(
       return yield utf8(`${jsonText({ error })}\n`);
     }
     if (reply.value === null) return;
-    yield* jsonPieces(schema, reply.value, LINE);
+    for (const message of reply.value) yield* chunksOf(jsonPieces(schema, [message], LINE));
   }
+}
+
+/** Clients such as etcd3gw parse each chunk of HTTP/1.1 as one message, so only huge ones are divided. */
+async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
+  const first = await firstOf(pieces);
+  yield first.length === 1 ? first.pop() as Uint8Array : concat(first.splice(0));
+  yield* pieces;
+}
+
+/** All of them, or just more than `WHOLE_BYTES_MAX`. */
+async function firstOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Uint8Array[]> {
+  const first: Uint8Array[] = [];
+  while (lengthOf(first) <= WHOLE_BYTES_MAX) {
+    const { value } = await pieces.next();
+    if (value === undefined) break;
+    first.push(value);
+  }
+  return first;
 }
 
 function endpointOf(
@@ -134,11 +152,9 @@ function endpointOf(
 }
 
 async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<Response>> {
-  const first: Uint8Array[] = [];
-  while (lengthOf(first) <= WHOLE_BYTES_MAX) {
-    const { value } = await pieces.next();
-    if (value === undefined) return ok({ status: 200, headers: HEADERS, body: concat(first) });
-    first.push(value);
+  const first = await firstOf(pieces);
+  if (lengthOf(first) <= WHOLE_BYTES_MAX) {
+    return ok({ status: 200, headers: HEADERS, body: concat(first) });
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
     while (first.length > 0) yield first.shift() as Uint8Array;
@@ -153,7 +169,7 @@ async function messageIn<S extends Schema>(
   body: Uint8Array,
   service: Service,
 ): Promise<Reply<Decoded<S>>> {
-  const json = body.length === 0 ? ok({}) : await jsonBody(body, service, keepDigits);
+  const json = isBlank(body) ? ok({}) : await jsonBody(body, service, keepDigits);
   if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
   const message = messageFromJson(schema, json.value);
   return message.ok ? message : err(invalidMessage(message.error));
@@ -173,10 +189,14 @@ async function messagesIn<S extends Schema>(
     }
     const end = body.indexOf(LINE_FEED, start) + 1 || body.length;
     const line = body.subarray(start, start = end);
-    if (line.every((byte) => byte <= 0x20)) continue;
+    if (isBlank(line)) continue;
     const message = await messageIn(schema, line, service);
     if (!message.ok) return message;
     messages.push(message.value);
   }
   return messages.length === 0 ? single : ok(messages);
+}
+
+function isBlank(text: Uint8Array): boolean {
+  return text.every((byte) => byte <= 0x20);
 }

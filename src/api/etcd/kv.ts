@@ -1,9 +1,10 @@
 /** etcd's service KV. */
 
-import { ok } from "../../base/mod.ts";
+import { err, ok } from "../../base/mod.ts";
 import type { Listed, ManyItems, ReadResult, Service, WantedOperation } from "../../service/mod.ts";
 import type { Answering, Call, Reply } from "../grpc/method.ts";
 import type { Encodable, LongList } from "../protobuf/schema.ts";
+import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
 import {
   deleteOperation,
@@ -22,6 +23,7 @@ import {
 } from "./responses.ts";
 
 type Items = Extract<ReadResult, { kind: "items" }>;
+type Branch = Extract<ReadResult, { kind: "branch" }>;
 type Answered = {
   readonly operation: WantedOperation;
   readonly result: ReadResult;
@@ -72,7 +74,7 @@ async function run<T>(
   const { service, caller, options } = call;
   const consistency = isStale ? "stale" : "linearizable";
   const done = await service.operations.run(caller, operation.value, { ...options, consistency });
-  if (!done.ok) return done;
+  if (!done.ok) return done.error.code === "valueTooLarge" ? err(errors.tooLarge) : done;
   const { revision, result } = done.value;
   const header = headerOf(service, revision);
   return ok(respond({ operation: operation.value, result, header, service }));
@@ -98,13 +100,28 @@ function deleteResponse(
 }
 
 function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE> {
+  const revision = answered.header.revision as number;
+  const isChanged = changes(answered.operation, answered.result);
+  return branchResponse(answered, { revision, present: isChanged ? revision - 1 : revision });
+}
+
+/** Each result has the revision of the state that it shows, so those before the first change differ. */
+function branchResponse(
+  answered: Answered,
+  revisions: { readonly revision: number; present: number },
+): Encodable<typeof messages.TXN_RESPONSE> {
   const { header, service } = answered;
-  const { success, failure } = answered.operation as Extract<WantedOperation, { kind: "if" }>;
-  const { succeeded, results } = answered.result as Extract<ReadResult, { kind: "branch" }>;
-  const innerHeader = { revision: header.revision };
+  const { succeeded, results } = answered.result as Branch;
+  const operations = taken(answered.operation, succeeded);
   const responses = results.map((result, at) => {
-    const operation = (succeeded ? success : failure)[at] as WantedOperation;
-    const inner = { operation, result, header: innerHeader, service };
+    const operation = operations[at] as WantedOperation;
+    if (operation.kind === "if") {
+      return {
+        response_txn: branchResponse({ operation, result, header: {}, service }, revisions),
+      };
+    }
+    if (changes(operation, result)) revisions.present = revisions.revision;
+    const inner = { operation, result, header: { revision: revisions.present }, service };
     switch (operation.kind) {
       case "range":
         return { response_range: rangeResponse(inner) };
@@ -112,11 +129,22 @@ function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE
         return { response_put: putResponse(inner) };
       case "remove":
         return { response_delete_range: deleteResponse(inner) };
-      case "if":
-        return { response_txn: txnResponse(inner) };
     }
   });
   return { header, succeeded, responses };
+}
+
+function changes(operation: WantedOperation, result: ReadResult): boolean {
+  if (result.kind === "items") {
+    return operation.kind === "set" || (operation.kind === "remove" && result.count > 0);
+  }
+  const operations = taken(operation, result.succeeded);
+  return result.results.some((one, at) => changes(operations[at] as WantedOperation, one));
+}
+
+function taken(operation: WantedOperation, succeeded: boolean): readonly WantedOperation[] {
+  const { success, failure } = operation as Extract<WantedOperation, { kind: "if" }>;
+  return succeeded ? success : failure;
 }
 
 function keyValuesOf(

@@ -95,7 +95,7 @@ class Conversation implements MessageStream<Response> {
 
   #answer({ create_request, cancel_request, progress_request }: Request): Response | null {
     if (create_request) return this.#create(create_request);
-    if (progress_request) this.#stream.requestProgress();
+    if (progress_request && this.#watches.size > 0) this.#stream.requestProgress();
     const watch = cancel_request && this.#watches.get(cancel_request.watch_id);
     if (watch === undefined) return null;
     this.#watches.delete(watch.id);
@@ -144,8 +144,9 @@ class Conversation implements MessageStream<Response> {
     const service = this.#service;
     const watch_id = event.watch?.id ?? NO_ID;
     if (event.kind === "compacted") {
-      this.#watches.delete(watch_id);
-      const header = headerOf(service);
+      // As in etcd, the id is in use until the client cancels it, and that is answered.
+      if (this.#watches.size > limits.watchesPerStreamMax) this.#watches.delete(watch_id);
+      const header = headerOf(service, 0);
       responses.push({ header, watch_id, canceled: true, compact_revision: event.revision });
       return;
     }

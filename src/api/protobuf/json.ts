@@ -19,7 +19,7 @@ import {
   type Values,
 } from "./schema.ts";
 
-const INTEGER = /^-?\d{1,19}$/;
+const NUMBER = /^(-?(?:0|[1-9]\d{0,39}))(?:\.(\d{1,40}))?(?:[eE]([+-]?\d{1,2}))?$/;
 const PIECE_LENGTH = 64 * 1024;
 
 // --- Decoding ------------------------------------------------------------------------------------
@@ -52,8 +52,10 @@ function fieldsFrom(table: Table, json: unknown, counter: Counter): Values {
   let oneof: string | undefined;
   for (const column of table.columns) {
     const { name, countMax } = column;
-    const given = (json as Values)[name] ?? (json as Values)[camelCase(name)] ?? null;
+    const [snake, camel] = [(json as Values)[name], (json as Values)[camelCase(name)]];
+    const given = snake ?? camel ?? null;
     if (given === null) continue;
+    if (given !== (camel ?? given)) throw new DecodeError(`it has the field ${name} twice`);
     if (column.isOneof) {
       if (oneof !== undefined) throw new DecodeError(`it has both ${oneof} and ${name}`);
       oneof = name;
@@ -78,13 +80,23 @@ function valueFrom(column: Column, given: unknown, counter: Counter): unknown {
   if (type === "string" && typeof given === "string") return given;
   if (type === "bytes" && typeof given === "string") return bytesFrom(name, given);
   if (typeof given === "string" && names?.includes(given)) return names.indexOf(given);
-  const isInteger = (type === "int" || type === "bigint") &&
-    (typeof given === "string" || typeof given === "number") && INTEGER.test(String(given));
-  if (isInteger && BigInt.asIntN(64, BigInt(given)) === BigInt(given)) {
-    return type === "int" ? Number(given) : BigInt(given);
+  const isNumber = typeof given === "number" || (typeof given === "string" && !names);
+  const integer = isNumber && type.endsWith("int") ? integerFrom(String(given)) : undefined;
+  if (integer !== undefined && BigInt.asIntN(names ? 32 : 64, integer) === integer) {
+    return type === "int" ? Number(integer) : integer;
   }
   const expected = names?.join(", ") ?? (type.endsWith("int") ? "a 64-bit integer" : type);
   throw new DecodeError(`the field ${name} must be ${names ? "one of " : ""}${expected}`);
+}
+
+/** Also from `1.0` and `1e3`, as programs print them that have only floating-point numbers. */
+function integerFrom(text: string): bigint | undefined {
+  const [, whole, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
+  if (whole === undefined) return undefined;
+  const [digits, shift] = [BigInt(whole + fraction), Number(exponent) - fraction.length];
+  const factor = 10n ** BigInt(Math.abs(shift));
+  if (shift >= 0) return digits * factor;
+  return digits % factor === 0n ? digits / factor : undefined;
 }
 
 function bytesFrom(name: string, text: string): Uint8Array {

@@ -36,7 +36,7 @@ etcdTest(
 etcdTest("a stream ends with an error for a message that is not valid", {}, async (etcd) => {
   for (
     const [sent, status] of [
-      ["\0\0\x01\0\0", "3 etcdserver: request is too large"],
+      ["\0\0\x01\0\0", "8 keva: The message has 65536 bytes; 16384 are allowed."],
       ["\0\0\0\0\x01\x08", "3 keva: The message is not valid: it is incomplete."],
       ["\0\0\0\0\x05\x08", "3 keva: The message is not valid: it is incomplete."],
       ["\x01\0\0\0\0", "12 keva: Send the message without compression."],
