@@ -29,6 +29,9 @@ const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
 
 export const CLIENT_THREADS = "http.client_threads = 2\n";
 
+/** For clients that repeat nothing: on a busy machine, they must meet no timeout and no election. */
+export const PATIENT = { waitTime: 10, settings: "[limits]\nrequest_timeout_ms = 60000\n" };
+
 export type ClusterOptions = {
   readonly nodes?: number;
   /** Election timeout in seconds. */

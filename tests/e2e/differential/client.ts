@@ -1,0 +1,116 @@
+/** A client of one node, for gRPC and for the JSON gateway. It shares no code with Keva. */
+
+import { Buffer } from "node:buffer";
+import { Agent, type IncomingMessage, request } from "node:http";
+import { Client as Channel, credentials, type ServiceDefinition } from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
+import type { Message } from "./message.ts";
+
+/** The service of each method, and its path in the gateway. */
+const METHODS = {
+  Range: ["KV", "kv/range"],
+  Put: ["KV", "kv/put"],
+  DeleteRange: ["KV", "kv/deleterange"],
+  Txn: ["KV", "kv/txn"],
+  Compact: ["KV", "kv/compaction"],
+  Watch: ["Watch", "watch"],
+  LeaseGrant: ["Lease", "lease/grant"],
+  LeaseRevoke: ["Lease", "lease/revoke"],
+  LeaseKeepAlive: ["Lease", "lease/keepalive"],
+  LeaseTimeToLive: ["Lease", "lease/timetolive"],
+  LeaseLeases: ["Lease", "lease/leases"],
+} as const;
+
+export type Method = keyof typeof METHODS;
+
+/** `status` is that of HTTP. An error has `code` and `message` as its body. */
+export type Answer = { readonly status?: number; readonly body: Message };
+
+export type Stream = { write(message: unknown): void; close(): void };
+
+const SERVICES = loadSync("node_modules/etcd3/proto/rpc.proto", {
+  keepCase: true,
+  longs: String,
+  bytes: String,
+});
+
+export class Client {
+  readonly #endpoint: string;
+  readonly #channel: Channel;
+  readonly #agent = new Agent({ keepAlive: true });
+  readonly #received: (message: Message) => Message;
+  #posts = 0;
+
+  /** Every message that arrives goes through `received`. */
+  constructor(endpoint: string, received = (message: Message) => message) {
+    this.#endpoint = endpoint;
+    this.#received = received;
+    this.#channel = new Channel(endpoint, credentials.createInsecure(), {
+      "grpc.max_receive_message_length": -1,
+      "grpc.enable_http_proxy": 0,
+      "grpc.enable_retries": 0,
+      "grpc.enable_channelz": 0,
+    });
+  }
+
+  grpc(method: Method, message: unknown): Promise<Answer> {
+    const { path, requestSerialize: encode, responseDeserialize: decode } = definitionOf(method);
+    return new Promise((resolve) =>
+      this.#channel.makeUnaryRequest(path, encode, decode, message, (error, response) => {
+        const body = error ? { code: error.code, message: error.details } : response;
+        resolve({ body: this.#received(body) });
+      })
+    );
+  }
+
+  /** The last message is `{ end }`, unless the stream was closed. */
+  grpcStream(method: Method, take: (message: Message) => void): Stream & { end(): void } {
+    const { path, requestSerialize: encode, responseDeserialize: decode } = definitionOf(method);
+    const stream = this.#channel.makeBidiStreamRequest(path, encode, decode);
+    let isOpen = true;
+    stream.on("data", (message) => isOpen && take(this.#received(message)));
+    stream.on("error", ({ message }) => isOpen && take({ end: message }));
+    stream.on("end", () => isOpen && take({ end: "OK" }));
+    return {
+      write: (message) => stream.write(message),
+      end: () => stream.end(),
+      close() {
+        isOpen = false;
+        stream.cancel();
+      },
+    };
+  }
+
+  async json(method: Method, text: string): Promise<Answer> {
+    const response = await this.#post(method, text);
+    const body = Buffer.concat(await response.toArray()).toString();
+    return { status: response.statusCode as number, body: this.#received(JSON.parse(body)) };
+  }
+
+  async jsonWatch(text: string, take: (message: Message) => void): Promise<Pick<Stream, "close">> {
+    const response = await this.#post("Watch", text);
+    let line = "";
+    response.on("data", (bytes: Buffer) => {
+      const chunk = bytes.toString();
+      // Some clients parse each chunk by itself.
+      if (chunk.trim().includes("\n")) return take({ end: "one chunk has several messages" });
+      if (!(line += chunk).endsWith("\n")) return;
+      take(this.#received(JSON.parse(line).result ?? { end: line }));
+      line = "";
+    });
+    response.on("error", () => {}); // Closing causes one. Otherwise the missing events are noticed.
+    return { close: () => response.destroy() };
+  }
+
+  #post(method: Method, text: string): Promise<IncomingMessage> {
+    const prefix = ++this.#posts % 8 === 0 ? "v3beta" : "v3";
+    const url = `http://${this.#endpoint}/${prefix}/${METHODS[method][1]}`;
+    return new Promise((resolve, reject) =>
+      request(url, { method: "POST", agent: this.#agent }, resolve).on("error", reject).end(text)
+    );
+  }
+}
+
+function definitionOf(method: Method): ServiceDefinition[string] {
+  return (SERVICES[`etcdserverpb.${METHODS[method][0]}`] as ServiceDefinition)[method]!;
+}

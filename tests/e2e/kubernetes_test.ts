@@ -1,0 +1,128 @@
+/** A real kube-apiserver whose store is three nodes of Keva. */
+
+import assert from "node:assert/strict";
+import { KUBE_APISERVER } from "../support/needs.ts";
+import { freePort } from "../support/ports.ts";
+import { PATIENCE_MS, until } from "../support/wait.ts";
+import { type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
+import { RunningProcess } from "./support/process.ts";
+import { newCertificates, replaceFile, writePair } from "./support/tls.ts";
+
+type Json = ReturnType<typeof JSON.parse>;
+
+const TOKEN = "token-of-the-test";
+const certificates = await newCertificates("kubernetes");
+
+class ApiServer implements AsyncDisposable {
+  readonly #port = freePort();
+  readonly #url = `https://127.0.0.1:${this.#port}`;
+  readonly #client = Deno.createHttpClient({ caCerts: [certificates.ca.certificate] });
+  readonly #process: RunningProcess;
+
+  constructor(cluster: Cluster) {
+    writePair(cluster, "api", certificates.server);
+    replaceFile(`${cluster.directory}/tokens.csv`, `${TOKEN},admin,admin,system:masters\n`);
+    const flags = {
+      "etcd-servers": cluster.nodes.map(({ endpoint }) => `http://${endpoint}`).join(","),
+      "bind-address": "127.0.0.1",
+      "secure-port": this.#port,
+      // A loopback address is allowed only without the reconciler.
+      "advertise-address": "127.0.0.1",
+      "endpoint-reconciler-type": "none",
+      "service-cluster-ip-range": "127.96.0.0/24",
+      "tls-cert-file": "api.pem",
+      "tls-private-key-file": "api.key",
+      "service-account-issuer": this.#url,
+      "service-account-key-file": "api.pem",
+      "service-account-signing-key-file": "api.key",
+      "token-auth-file": "tokens.csv",
+      // Config maps have a cache, which lives on watches. Requests for secrets go to the store.
+      "watch-cache-sizes": "secrets#0",
+    };
+    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+    this.#process = new RunningProcess("kube-apiserver", { args, cwd: cluster.directory });
+  }
+
+  async ready(): Promise<void> {
+    await until("kube-apiserver", () => {
+      assert.ok(this.#process.isRunning, this.#process.lines.slice(-40).join("\n"));
+      const isReady = async (response: Response) => await response.text() === "ok";
+      return this.#fetch("GET", "/readyz").then(isReady, () => false);
+    });
+  }
+
+  async call(method: string, path: string, body?: Json): Promise<Json> {
+    return await (await this.#fetch(method, path, body)).json();
+  }
+
+  /** The first `count` events. */
+  async watch(path: string, count: number): Promise<Json[]> {
+    let text = "";
+    const { body } = await this.#fetch("GET", path);
+    for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+      if ((text += chunk).split("\n").length > count) break;
+    }
+    return text.trim().split("\n").map((line) => JSON.parse(line));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#client.close();
+    await this.#process.kill();
+  }
+
+  #fetch(method: string, path: string, body?: Json): Promise<Response> {
+    return fetch(this.#url + path, {
+      method,
+      client: this.#client,
+      headers: { "Authorization": `Bearer ${TOKEN}`, "Content-Type": "application/json" },
+      body: body && JSON.stringify(body),
+      signal: AbortSignal.timeout(PATIENCE_MS),
+    });
+  }
+}
+
+async function createListAndWatch(api: ApiServer, path: string): Promise<void> {
+  const named = (name: string) => ({ metadata: { name } });
+  const namesOf = ({ items }: Json): string[] => items.map(({ metadata }: Json) => metadata.name);
+  const names = Array.from({ length: 25 }, (_, at) => `item-${10 + at}`);
+  const [oldest] = await Promise.all(names.map((name) => api.call("POST", path, named(name))));
+  assert.equal((await api.call("POST", path, named("item-10"))).reason, "AlreadyExists");
+
+  let page = await api.call("GET", `${path}?limit=10`);
+  assert.equal(page.metadata.remainingItemCount, 15);
+  const events = api.watch(
+    `${path}?watch=true&resourceVersion=${page.metadata.resourceVersion}`,
+    3,
+  );
+
+  await api.call("POST", path, named("item-99"));
+  const changed = { ...oldest, data: { size: "AAAA".repeat(200_000) } };
+  assert.deepEqual((await api.call("PUT", `${path}/item-10`, changed)).data, changed.data);
+  assert.equal((await api.call("PUT", `${path}/item-10`, oldest)).reason, "Conflict");
+  await api.call("DELETE", `${path}/item-34`);
+
+  // The further pages show the state of the first.
+  const listed = namesOf(page);
+  while (page.metadata.continue) {
+    page = await api.call("GET", `${path}?limit=10&continue=${page.metadata.continue}`);
+    listed.push(...namesOf(page));
+  }
+  assert.deepEqual(listed, names);
+  assert.deepEqual(namesOf(await api.call("GET", path)), names.with(-1, "item-99"));
+  assert.deepEqual(
+    (await events).map(({ type, object }) => `${type} ${object.metadata.name}`),
+    ["ADDED item-99", "MODIFIED item-10", "DELETED item-34"],
+  );
+}
+
+clusterTest("kube-apiserver: creates, lists in pages and watches, with and without its cache", {
+  ...PATIENT,
+  needs: [KUBE_APISERVER],
+}, async ({ cluster }) => {
+  await cluster.start();
+  await using api = new ApiServer(cluster);
+  await api.ready();
+  await api.call("POST", "/api/v1/namespaces", { metadata: { name: "test" } });
+  await createListAndWatch(api, "/api/v1/namespaces/test/configmaps");
+  await createListAndWatch(api, "/api/v1/namespaces/test/secrets");
+});
