@@ -52,8 +52,8 @@ export function rowsOf(rules: readonly Rule[]): Row[] {
   });
 }
 
-/** The caller as a subject. It contains a space, so it cannot be the name of a caller or role. */
-const CALLER = "who asks";
+/** The caller as a subject. No name of a caller or role has quotes. */
+const CALLER = '"caller"';
 
 export class RuleEvaluator {
   readonly #enforcer: Enforcer;

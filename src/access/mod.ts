@@ -9,12 +9,13 @@
 
 export { loadRuleEvaluator, rowsOf, type RuleEvaluator } from "./casbin.ts";
 export { type Bound, sameBounds } from "./key_range_permissions.ts";
+export { callerName, isName, parseCallerName } from "./name.ts";
 export { type CallerNames, Permissions } from "./permissions.ts";
 export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_book.ts";
 export {
   type Action,
   ACTIONS,
-  isName,
+  hasPlainNames,
   parseRule,
   roleSubject,
   type Rule,

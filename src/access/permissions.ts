@@ -8,7 +8,8 @@
 
 import { latin1Text, limits } from "../base/mod.ts";
 import { type Row, rowsOf, type RuleEvaluator } from "./casbin.ts";
-import { type Action, isName, roleSubject, type Rule } from "./rule.ts";
+import { isCallerName, isName } from "./name.ts";
+import { type Action, roleSubject, type Rule } from "./rule.ts";
 import { type Bound, KeyRangePermissions, type Range } from "./key_range_permissions.ts";
 
 export type CallerNames = { readonly name: string | null; readonly roles: readonly string[] };
@@ -69,7 +70,7 @@ export class Permissions {
   }
 
   #bySubjects(subjects: readonly string[]): CallerPermissions {
-    const key = subjects.join(" ");
+    const key = subjects.join(","); // no subject has a comma
     const known = this.#known.get(key);
     if (known !== undefined) return known;
     if (this.#known.size >= limits.knownCallersMax) this.#known.clear();
@@ -82,7 +83,7 @@ export class Permissions {
   /** The subjects that have rules and apply to the caller, sorted and without duplicates. */
   #subjectsOf({ name, roles }: CallerNames): string[] {
     // Other text could be equal to another subject, such as a role.
-    const own = name !== null && isName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
+    const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
     const all = new Set([...own, ...roles.filter(isName).map(roleSubject)]);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
   }

@@ -7,13 +7,15 @@
  * ```
  *
  * A prefix is written as in a URL: a comma as `%2C`, and any other byte in the same way. `*` means
- * all keys. It is the only prefix for actions that do not apply to keys.
+ * all keys. It is the only prefix for actions that do not apply to keys. `name.ts` has the spelling
+ * of names.
  *
  * Semicolons, tabs, quoted fields and empty fields at the end are accepted too, because
  * spreadsheets write them.
  */
 
 import { err, latin1Text, limits, ok, printableText, type Result, utf8 } from "../base/mod.ts";
+import { isName, parseCallerName } from "./name.ts";
 
 /** The actions that a caller can be allowed to do. */
 export const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
@@ -43,17 +45,14 @@ export type Rule =
   | { readonly kind: "role"; readonly name: string; readonly role: string };
 
 const ROLE = "role:";
-/**
- * Names of tokens, roles and certificates. They need no escape in logs and on command lines. They
- * contain no colon, so that no name can begin with `role:`.
- */
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/;
 /** The characters of a prefix that must be escaped. */
 const ESCAPED = /[^A-Za-z0-9._~:/?#[\]@!$&'()+;=|^`{}<>\\-]/g;
 
-/** Whether `text` can be the name of a caller or a role. */
-export function isName(text: string): boolean {
-  return NAME.test(text);
+/** Whether nodes below level 3 can parse the rule. They know only the names that tokens can have. */
+export function hasPlainNames(rule: Rule): boolean {
+  return rule.kind === "role"
+    ? isName(rule.name)
+    : rule.subject.startsWith(ROLE) || isName(rule.subject);
 }
 
 /** The subject for a role. */
@@ -102,14 +101,14 @@ export function ruleFields(line: string): Result<string[], string> {
 }
 
 function parsePermission(fields: readonly string[]): Result<Rule, string> {
-  const [subject = "", prefixText = "", word = "", effect = "allow"] = fields;
+  const [subjectText = "", prefixText = "", word = "", effect = "allow"] = fields;
   if (fields.length < 3 || fields.length > 4) {
     return err(
       '"p," is followed by a subject, a key prefix, an action and optionally allow or deny',
     );
   }
-  const role = subject.startsWith(ROLE) ? subject.slice(ROLE.length) : subject;
-  if (!isName(role)) return err(`${quoted(subject)} is not a subject: write a name, or role:NAME`);
+  const subject = parseSubject(subjectText);
+  if (!subject.ok) return err(`${quoted(subjectText)} is not a subject: ${subject.error}`);
   const actions = Object.hasOwn(WORDS, word) ? WORDS[word] : undefined;
   if (actions === undefined) {
     return err(`${quoted(word)} is not an action: write ${Object.keys(WORDS).join(", ")}`);
@@ -122,18 +121,25 @@ function parsePermission(fields: readonly string[]): Result<Rule, string> {
   if (prefix.value !== "" && actions.some((action) => !isAboutKeys(action))) {
     return err(`${word} does not apply to keys: write * instead of ${quoted(prefixText)}`);
   }
-  return ok({ kind: "permission", subject, prefix: prefix.value, word, actions, effect });
+  const fixed = { subject: subject.value, prefix: prefix.value };
+  return ok({ kind: "permission", ...fixed, word, actions, effect });
+}
+
+function parseSubject(text: string): Result<string, string> {
+  if (!text.startsWith(ROLE)) return parseCallerName(text);
+  return isName(text.slice(ROLE.length)) ? ok(text) : err("write a name, or role:NAME");
 }
 
 function parseRole(fields: readonly string[]): Result<Rule, string> {
-  const [name = "", role = ""] = fields;
+  const [nameText = "", role = ""] = fields;
   if (fields.length !== 2) return err('"g," is followed by a name and a role');
-  if (name.startsWith(ROLE)) return err("a role cannot have roles: write a name");
-  if (!isName(name)) return err(`${quoted(name)} is not a name`);
+  if (nameText.startsWith(ROLE)) return err("a role cannot have roles: write a name");
+  const name = parseCallerName(nameText);
+  if (!name.ok) return err(`${quoted(nameText)} is not a name: ${name.error}`);
   if (!role.startsWith(ROLE) || !isName(role.slice(ROLE.length))) {
     return err(`${quoted(role)} is not a role: write role:NAME`);
   }
-  return ok({ kind: "role", name, role: role.slice(ROLE.length) });
+  return ok({ kind: "role", name: name.value, role: role.slice(ROLE.length) });
 }
 
 function isAboutKeys(action: Action): boolean {

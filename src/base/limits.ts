@@ -62,6 +62,8 @@ export const limits = {
   /** How long a change of tokens or policy waits until all reachable members have applied it. */
   recordChangeWaitMs: 1_000,
 
+  /** The common name of a client certificate, in UTF-8. Longer: 401. */
+  commonNameBytesMax: 256,
   /** One policy rule as text, which must fit into a record. Longer: 400, effect none. */
   policyRuleBytesMax: 4 * KIB,
   /**

@@ -10,8 +10,10 @@ import type { ServiceError } from "./errors.ts";
 
 /** The authenticated sender of a request. */
 export type Caller = {
-  /** The name in the token or client certificate; null: the request had neither. */
+  /** The name in the token or client certificate, as rules spell it; null: it had neither. */
   readonly name: string | null;
+  /** Stands for a name that is too long to be stored with an idempotency key. */
+  readonly shortName?: string;
   /** The roles of the token. */
   readonly roles: readonly string[];
   /** The id of the token. */

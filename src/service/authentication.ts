@@ -6,9 +6,19 @@
  * A node refuses a revoked token once it has applied the revocation, which `Tokens` waits for.
  */
 
-import { err, type Hash, limits, ok, type Random, type Result, type Secret } from "../base/mod.ts";
+import {
+  err,
+  type Hash,
+  hex,
+  limits,
+  ok,
+  type Random,
+  type Result,
+  type Secret,
+  utf8,
+} from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import { isName } from "../access/mod.ts";
+import { callerName } from "../access/mod.ts";
 import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "./access.ts";
 import { readFailure, refusal, type ServiceError } from "./errors.ts";
 import { isTokenText, newTokenText, saltedHash, type TokenCheck, tokenIdOf } from "./token_text.ts";
@@ -32,6 +42,7 @@ type Identified = Result<Caller, ServiceError>;
 const OPERATOR_ID = "nodeoperator";
 const SCHEME = /^bearer +(\S+)$/i;
 const NOBODY = ok(nobody);
+const STORED_NAME_BYTES_MAX = limits.requestNameBytesMax - limits.idempotencyKeyBytesMax - 1;
 
 /**
  * A token for whoever can read the files of this node. It is valid on this node until the process
@@ -78,13 +89,19 @@ export class Authentication {
   }
 
   /** Always returns the same object for a name, because permissions are cached by caller. */
-  #named(name: string): Identified {
-    const known = this.#certified.get(name);
+  #named(commonName: string): Identified {
+    const known = this.#certified.get(commonName);
     if (known !== undefined) return known;
-    if (!isName(name)) return err(NO_NAME);
-    const identified = ok({ name, roles: [] });
+    if (commonName === "") return err(noName("its subject needs exactly one common name"));
+    const name = callerName(commonName);
+    if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
+    const bytes = utf8(name.value);
+    // No name has a comma.
+    const short = bytes.length > STORED_NAME_BYTES_MAX &&
+      { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
+    const identified = ok({ name: name.value, roles: [], ...short });
     if (this.#certified.size >= limits.knownTokensMax) this.#certified.clear();
-    this.#certified.set(name, identified);
+    this.#certified.set(commonName, identified);
     return identified;
   }
 
@@ -121,7 +138,7 @@ export class Authentication {
       });
     }
     if (operator === undefined) return;
-    // The name of a token cannot contain a space, so this name is unique.
+    // No token or certificate can have this name.
     const { roles } = operator.check;
     const caller = { name: `operator of ${replica.id}`, roles, token: OPERATOR_ID };
     this.#holders.set(OPERATOR_ID, { caller, check: operator.check });
@@ -132,14 +149,6 @@ export const NO_CREDENTIALS = refusal(
   "unauthenticated",
   "The request has neither a token nor a client certificate.",
 );
-/**
- * Certificates and tokens have the same kind of names, because the rules of a policy apply to both.
- */
-const NO_NAME = refusal(
-  "unauthenticated",
-  "The certificate of the connection names nobody: its subject needs exactly one common name, a " +
-    "letter or digit and then letters, digits and . _ @ -, at most 64 in all.",
-);
 const NO_TOKEN = refusal(
   "unauthenticated",
   'The field Authorization is not "Bearer" and a token of Keva.',
@@ -149,3 +158,7 @@ const WRONG_TOKEN = refusal(
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
 );
+
+function noName(reason: string): ServiceError {
+  return refusal("unauthenticated", `The certificate of the connection names nobody: ${reason}.`);
+}

@@ -141,6 +141,6 @@ export class Commands {
  * Includes the caller, so that one cannot read the result of another's request. Names have no line
  * break, so two callers cannot have the same request name.
  */
-export function requestName({ name }: Caller, idempotencyKey: string): string {
-  return `${name ?? ""}\n${idempotencyKey}`;
+export function requestName({ name, shortName }: Caller, idempotencyKey: string): string {
+  return `${shortName ?? name ?? ""}\n${idempotencyKey}`;
 }

@@ -7,7 +7,8 @@
 import {
   type Action,
   type CallerNames,
-  isName,
+  hasPlainNames,
+  parseCallerName,
   parseRule,
   roleSubject,
   rowsOf,
@@ -23,7 +24,6 @@ import {
   limits,
   type Log,
   ok,
-  printableText,
   type Result,
   utf8,
 } from "../base/mod.ts";
@@ -31,6 +31,7 @@ import type { Replica } from "../node/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "./access.ts";
 import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
+import { Commands } from "./commands.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import type { PolicyInForce } from "./policy_in_force.ts";
@@ -61,6 +62,9 @@ export type PolicyQuestion = {
   readonly key?: Uint8Array | undefined;
 };
 
+/** From this level on, nodes can parse rules with any name of a certificate. */
+const ANY_NAMES_LEVEL = 3;
+
 export class Policies {
   readonly #options: PoliciesOptions;
 
@@ -86,6 +90,12 @@ export class Policies {
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
     if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
+    const body = utf8(ruleText(rule.value));
+    if (body.length > limits.policyRuleBytesMax) return err(TOO_LONG);
+    if (!hasPlainNames(rule.value)) {
+      const refused = await new Commands(this.#options).refuseLevel(ANY_NAMES_LEVEL, deadlineAt);
+      if (refused !== null) return err(refused);
+    }
     if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
     if (replica.state.records("policy").length >= limits.policyRulesMax) {
       return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
@@ -97,7 +107,7 @@ export class Policies {
     return await this.#change(caller, rule.value, {
       event: "policy rule added",
       check: { kind: "record", of: "policy", name, revision: 0 },
-      mutation: { kind: "setRecord", of: "policy", name, body: utf8(ruleText(rule.value)) },
+      mutation: { kind: "setRecord", of: "policy", name, body },
       otherwise: refusal("policyExists", "The cluster has this rule already."),
     }, deadlineAt);
   }
@@ -127,7 +137,7 @@ export class Policies {
 
   /** Answers for this node, since others may have other rules in their files. */
   async test(
-    { name, roles, action, key }: PolicyQuestion,
+    { name: given, roles, action, key }: PolicyQuestion,
     deadlineAt: number,
   ): Answer<PolicyVerdict> {
     const { replica, policy } = this.#options;
@@ -135,6 +145,8 @@ export class Policies {
     if (failed !== null) return err(failed);
     const permissions = policy.permissions();
     if (!permissions.ok) return permissions;
+    const parsed = parseCallerName(given);
+    const name = parsed.ok ? parsed.value : null; // no rule applies to any other
     const token = storedTokens(replica).find((one) => one.name === name);
     const who: CallerNames = { name, roles: [...new Set([...token?.check.roles ?? [], ...roles])] };
     const { value } = permissions;
@@ -169,6 +181,11 @@ export class Policies {
   }
 }
 
+const TOO_LONG = refusal(
+  "policyInvalid",
+  `The rule is not valid: with its escapes it has more than ${limits.policyRuleBytesMax} bytes.`,
+);
+
 const NOBODY_IS_KNOWN =
   "Callers do not have to prove who they are on this node, so a policy would shut all of them out: " +
   'set access.clients = "authenticated" first.';
@@ -182,11 +199,8 @@ function leavesAdmin(rule: Rule, { name, roles }: Caller): boolean {
 }
 
 function lockedOut(name: string): string {
-  const first = isName(name)
-    ? `run keva policy add "p, ${name}, *, admin" first`
-    : "add the first rule with the operator token of a node, since no rule can have your name";
-  return `With this as the first rule, ${printableText(name)} could not change the policy again: ` +
-    `${first}.`;
+  return `With this as the first rule, ${name} could not change the policy again: ` +
+    `run keva policy add "p, ${name}, *, admin" first.`;
 }
 
 function ruleOf(text: string): Result<Rule, ServiceError> {

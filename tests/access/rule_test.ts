@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { isName, parsePolicy, parseRule, readPolicyFiles, ruleText } from "../../src/access/mod.ts";
+import {
+  callerName,
+  isName,
+  parsePolicy,
+  parseRule,
+  readPolicyFiles,
+  ruleText,
+} from "../../src/access/mod.ts";
 import { DiskError } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 import { rules } from "./arbitraries.ts";
@@ -26,6 +33,10 @@ Deno.test("parseRule() accepts common variations, and ruleText() gives one form"
     ["p, root, *, produce", "p, root, *, produce"],
     ["p, root, %2A, consume", "p, root, %2A, consume"],
     ["g, ann, role:ops", "g, ann, role:ops"],
+    ["p, system:apiserver, *, read", "p, system:apiserver, *, read"],
+    ["p, *.example.com, *, read", "p, *.example.com, *, read"],
+    ['g, "Doe, Zo%C3%AB ""Z""", role:ops', "g, Doe%2C Zoë %22Z%22, role:ops"],
+    ["p; Doe, Jane; *; read", "p, Doe%2C Jane, *, read"],
     // Saved by a spreadsheet.
     ["p,ci,app/,write,", "p, ci, app/, write"],
     ["p,ci,app/,write,deny,,", "p, ci, app/, write, deny"],
@@ -48,7 +59,15 @@ Deno.test("parseRule() reports in one sentence what is wrong", () => {
     ["ann, app/, read", /^a rule begins with "p,"/],
     ["p, ann, app/", /^"p," is followed by a subject/],
     ["p, ann, app/, read, allow, x", /^"p," is followed by a subject/],
-    ["p, two words, app/, read", /^"two words" is not a subject: write a name, or role:NAME$/],
+    ["p, role:a b, app/, read", /^"role:a b" is not a subject: write a name, or role:NAME$/],
+    ["p, *, app/, read, deny", /^"\*" is not a subject: no rule applies to everybody/],
+    ["p, Role :ops, app/, read, deny", /is not a subject: names that begin with "role:"/],
+    ["p, role%3Aops, app/, read", /is not a subject: names that begin with "role:"/],
+    ["g, operator of n1, role:ops", /is not a name: names that begin with .* are reserved$/],
+    ["g, a%0Ab, role:ops", /is not a name: it has a line break/],
+    ["g, 50%, role:ops", /is not a name: % begins an escape of UTF-8, so write %25/],
+    ["g, a\u00a0b, role:ops", /invisible character; remove it, or write a%C2%A0b$/],
+    ["g, Zoe\u0308, role:ops", /normal form C; write Zo\u00eb, or Zoe%CC%88 for exactly/],
     ["p, role:, app/, read", /^"role:" is not a subject/],
     ["p, role:role:x, app/, read", /^"role:role:x" is not a subject/],
     [
@@ -74,6 +93,23 @@ Deno.test("parseRule() reports in one sentence what is wrong", () => {
     assert.ok(!rule.ok, line);
     assert.match(rule.error, complaint);
   }
+});
+
+Deno.test("each common name has a spelling of its own, which a rule keeps", () => {
+  const parts = [...'aK*%2C,;" \t\n:ë\u0308\u212a\u00a0\u200c\ufeff\ud800', "😀", "role", "%2C"];
+  const names = fc.array(fc.constantFrom(...parts), { maxLength: 5 }).map((all) => all.join(""));
+  fc.assert(
+    fc.property(names, (commonName) => {
+      const name = callerName(commonName);
+      if (!name.ok) return assert.match(commonName, /^$|^role *:|[\t\n\ud800]/u);
+      assert.equal(decodeURIComponent(name.value), commonName);
+      for (const line of [`p, ${name.value}, *, read`, `g, ${name.value}, role:ops`]) {
+        const rule = parseRule(line);
+        assert.equal(rule.ok ? ruleText(rule.value) : rule.error, line);
+      }
+    }),
+    { numRuns: 3_000 },
+  );
 });
 
 Deno.test("isName() accepts names that never need an escape", () => {

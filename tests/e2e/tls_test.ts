@@ -108,6 +108,57 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
   for (const node of cluster.nodes) assert.equal((await node.stop()).code, 0);
 });
 
+clusterTest("tls: common names of any form are callers of their own", {
+  needs: [CURL],
+  alsoWithThreads: true,
+  nodes: 1,
+  settings: `${TLS}[access]\nclients = "authenticated"\npolicy = "policy.csv"\n`,
+  tls: clientTls(first, [first.ca]),
+}, async ({ cluster }) => {
+  write(cluster, first);
+  const rules = ["p, web, *, admin", "p, role:writers, *, write", "p, Kate, *, write"];
+  rules.push('g, "Doe, Zoë", role:writers', "p, system:apiserver, *, write");
+  replaceFile(`${cluster.directory}/policy.csv`, rules.join("\n"));
+  await cluster.start();
+  const [n1] = cluster.nodes as [Node];
+  const keva = (...args: string[]) =>
+    output(BINARY, { cwd: cluster.directory, args: [...args, "--cacert", "ca.pem", ...WEB] });
+  const long = "名".repeat(63);
+  for (const name of ["*.example.com", `${long}一`, `${long}二`]) {
+    const added = await keva("policy", "add", `g, ${name}, role:writers`);
+    assert.equal(added.code, 0, added.stderr);
+  }
+  const tested = await keva("policy", "test", "Doe, Zoë", "write", "k");
+  assert.match(textOf(tested.stdout), /^allowed: p, role:writers/);
+
+  // All have the same idempotency key, which fails if two of them count as one caller.
+  const put = async (name: string, target = KEY, method = "PUT") => {
+    writePair(cluster, "other", await first.ca.issue({ subject: `CN=${name}` }));
+    const args = ["--cert", "other.pem", "--key", "other.key", "-X", method];
+    const key = `Idempotency-Key: ${"k".repeat(128)}`;
+    return await curl(cluster, n1, target, [...args, "-d", name, "-H", key]);
+  };
+  for (
+    const name of ["system:apiserver", "*.example.com", "Doe\\, Zoë", `${long}一`, `${long}二`]
+  ) {
+    const { status, body } = await put(name);
+    assert.equal(status, 200, `${name}: ${body}`);
+  }
+  const strangers = {
+    "www.example.com": "www.example.com",
+    "\u212aate": "%E2%84%AAate",
+    "Doe\\, Zoe\u0308": "Doe%2C Zoe%CC%88",
+    "Doe%2C Zoë": "Doe%252C Zoë",
+  };
+  for (const [name, spelled] of Object.entries(strangers)) {
+    const { status, body } = await put(name);
+    assert.equal(status, 403, name);
+    assert.ok(JSON.parse(body).detail.includes(`does not give ${spelled} the permission`), body);
+  }
+  await put("Doe\\, Zoë", "/v1/tokens/ci", "DELETE");
+  await n1.running.line(/administration denied .*by="Doe%2C Zoë"/);
+});
+
 clusterTest("tls: if certificates are required, clients without a valid one are refused", {
   needs: [CURL],
   nodes: 1,
@@ -130,7 +181,7 @@ clusterTest("tls: if certificates are required, clients without a valid one are 
     await Authority.make("CN=first"),
   ];
   for (const pair of strangers) assert.equal((await curlAs(cluster, n1, pair)).status, 0);
-  for (const subject of ["O=nobody", "CN=web,CN=admin", "CN=operator of n1"]) {
+  for (const subject of ["O=nobody", "CN=web,CN=admin", "CN=operator of n1", "CN=role:ops"]) {
     const { status, body } = await curlAs(cluster, n1, await ca.issue({ subject }));
     assert.equal(status, 401, subject);
     assert.match(body, /names nobody/);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { err, limits, ok, type Result, utf8 } from "../../src/base/mod.ts";
 import { parsePolicy, type SourcedRule } from "../../src/access/mod.ts";
+import { raiseLevelCommand } from "../../src/kv/mod.ts";
 import type { ClusterStatus } from "../../src/node/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
@@ -177,9 +178,9 @@ Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its
   const { policies, access, operator } = await setUp();
   const caller = valueOf(access.identify({ authorization: `Bearer ${operator}` }));
   valueOf(await policies.add(caller, "p, ci, app/, write", TERMS, keepAdmin));
-  const unnamed = await (await setUp()).policies
+  const spaced = await (await setUp()).policies
     .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", TERMS, keepAdmin);
-  assert.match(unnamed.ok ? "" : unnamed.error.detail, /operator token/);
+  assert.match(spaced.ok ? "" : spaced.error.detail, /"p, Ann Lee, \*, admin"/);
 });
 
 Deno.test("Policies.add() waits for the members that can be reached", async () => {
@@ -281,4 +282,29 @@ Deno.test("GuardedAccess hides all keys from a caller whose token was revoked", 
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated");
   valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, TERMS));
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated", "another of this name");
+});
+
+Deno.test("a name with a space does not share the permissions of a name with a role", async () => {
+  const file = "p, ann, a, read\np, role:ops, b, read\np, ann role:ops, c, read";
+  const { may } = await setUp({ file });
+  assert.equal(may({ name: "ann", roles: ["ops"] }, "read", "b"), "yes");
+  const other = { name: "ann role:ops", roles: [] };
+  const answers = ["a", "b", "c"].map((key) => may(other, "read", key));
+  assert.deepEqual(answers, ["forbidden", "forbidden", "yes"]);
+});
+
+Deno.test("Policies.add() stores no rule that a node of the cluster cannot parse", async () => {
+  const { policies, replica } = await setUp();
+  const add = async (rule: string) =>
+    codeOf(await policies.add(ANN, rule, { ...TERMS, deadlineAt: 0 }));
+  const raise = (level: number) =>
+    replica.execute(raiseLevelCommand(replica.state.records("setting"), level), LATER);
+  const rules = ["p, system:apiserver, *, read", "g, Zoë, role:ops"];
+  await raise(2);
+  for (const rule of rules) assert.equal(await add(rule), "upgradeIncomplete");
+  assert.deepEqual(replica.state.records("policy"), []);
+  assert.equal(await add("p, role:ops, *, read"), "done");
+  await raise(3);
+  for (const rule of rules) assert.equal(await add(rule), "done");
+  assert.equal(await add(`p, ann, ${"é".repeat(1_000)}, read`), "policyInvalid");
 });

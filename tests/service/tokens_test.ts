@@ -92,8 +92,8 @@ Deno.test("Authentication prefers a token to a certificate, and refuses a wrong 
   assert.equal(named({ certified: "web", ...bearer("wrong") }), "unauthenticated");
   assert.equal(named({ certified: "web", authorization: "" }), "unauthenticated");
   assert.equal(named({ authorization: null }), "unauthenticated");
-  // The names of certificates have the same rules, so none can be that of the operator.
-  for (const certified of ["", "operator of n1", "a b", "a\nb", "-a", "ü", "a".repeat(65), "a,b"]) {
+  const reserved = ["operator of n1", "role:admin", "keva:operator"];
+  for (const certified of ["", ...reserved, "a\nb", "a\0", "a\u2028b", "\ud800", "ü".repeat(129)]) {
     assert.equal(named({ certified, authorization: null }), "unauthenticated", certified);
   }
 });

@@ -94,6 +94,7 @@ export const policyRoutes: readonly Route[] = [
       ...RECORD_ERRORS,
       "bodyInvalid",
       "policyInvalid",
+      "upgradeIncomplete",
       "policyExists",
       "policyLocksOut",
       "valueTooLarge",

@@ -21,7 +21,7 @@ SUBJECT is the name of a token or client certificate, or a role as role:ROLE. A 
 by "keva token create --role" or by a rule. ACTION is read, write, watch, inspect (see the state
 of the cluster) or admin (change tokens, keys and the policy); consume means read and watch,
 produce means write. PREFIX is written as in a URL (%2C is a comma). * means every key; use it for
-inspect and admin too.
+inspect and admin too. In a name, write %2C for a comma, %22 for a quote and %25 for a percent sign.
 
 As soon as there is one rule, everything that no rule allows is refused. The operator token of a
 node is always allowed to do everything: see "keva token create --help".`;
