@@ -14,6 +14,7 @@ import {
   thisProcess,
   threadsRunning,
   threadStarted,
+  tlsDialer,
   tlsFetch,
 } from "./src/platform/mod.ts";
 import type { ThreadSetup } from "./src/server/mod.ts";
@@ -43,11 +44,12 @@ async function runCommand(): Promise<void> {
 
   const context: Context = {
     ...process,
-    env: { ...process.env("KEVA_"), ...process.env("DKV_") },
+    env: { ...process.env("KEVA_"), ...process.env("DKV_"), ...process.env("ETCDCTL_") },
     version: manifest.version,
     ports,
     fetch,
     tlsFetch,
+    tlsDialer,
     outside: outside(),
     gunzip,
     prepareProgram,

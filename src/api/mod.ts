@@ -15,6 +15,13 @@
  * folders.
  */
 
+export {
+  EtcdClient,
+  type EtcdClientOptions,
+  type EtcdEndpoint,
+  type EtcdFailure,
+  type EtcdItem,
+} from "./etcd/client.ts";
 export type { TlsCounters } from "./http/counters.ts";
 export type { HttpLimits } from "./http/limits.ts";
 export { type InProcessFetch, InProcessHttp } from "./server/in_process.ts";

@@ -20,6 +20,7 @@ export {
   pathIn,
   readBackup,
 } from "./file.ts";
+export { foreignBackup, type ForeignData, type ForeignPart } from "./foreign.ts";
 export { type BackupPlan, Keeper, type StoredBackup } from "./keeper.ts";
 export { backupName, SUFFIX } from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";

@@ -229,6 +229,9 @@ export const limits = {
   reconnectDelayMsMin: 50,
   reconnectDelayMsMax: 1_000,
 
+  /** A response to `keva backup-etcd`; any item fits. Longer: it asks for fewer keys. */
+  etcdResponseBytesMax: 12 * MIB,
+
   /** Bytes of one snapshot chunk on the wire and of one image block on disk. */
   snapshotChunkBytes: 256 * KIB,
   imageBlockBytes: 128 * KIB,

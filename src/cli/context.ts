@@ -5,6 +5,7 @@ import type {
   Ed25519,
   FileReader,
   Log,
+  Network,
   Output,
   PrepareProgram,
   Refresh,
@@ -100,13 +101,15 @@ export type StartNode = (options: StartOptions) => Promise<Result<RunningNode, S
 
 export type Context = {
   readonly args: readonly string[];
-  /** The variables that begin with `KEVA_`, and with `DKV_` for clusters that used dkv before. */
+  /** The variables that begin with `KEVA_`, and with `DKV_` or `ETCDCTL_` for former users of these. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
   readonly ports: Ports;
   readonly fetch: Fetch;
   /** A `fetch` with these trusted authorities and client certificate, or an error in them. */
   tlsFetch(trust: TlsTrust): Result<Fetch, string>;
+  /** The same for connections with HTTP/2. */
+  tlsDialer(trust: TlsTrust & { readonly authorities: string }): Result<Network["dial"], string>;
   /** Stores of others, for backups. */
   readonly outside: Outside;
   readonly gunzip: Gunzip;

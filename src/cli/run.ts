@@ -35,6 +35,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
   export: async () => (await import("./commands/export.ts")).exportCommand,
   import: async () => (await import("./commands/import.ts")).importCommand,
   backup: async () => (await import("./commands/backup.ts")).backupCommand,
+  "backup-etcd": async () => (await import("./commands/backup_etcd.ts")).backupEtcdCommand,
   restore: async () => (await import("./commands/restore.ts")).restoreCommand,
   recover: async () => (await import("./commands/recover.ts")).recoverCommand,
   shell: async () => {
@@ -76,6 +77,7 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "snapshot": "keva backup",
   "snapshot restore": "keva restore",
   "snapshot status": "keva backup verify",
+  "migrate": "keva backup-etcd",
   "dump": "keva export",
   "save": "keva backup",
   "bgsave": "keva backup",

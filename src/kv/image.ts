@@ -18,8 +18,8 @@
  * counts   flags u8; with flag 1 creation revision u64 and version u64; with flag 2 lease i64
  * ```
  *
- * Leases come first, then items, then the other kinds in any order. Empty kinds are left out. Keys, values,
- * bodies and outcomes are preceded by their length (u32).
+ * A lease comes before its items, and an item before its expiry time. Empty kinds are left out. Keys,
+ * values, bodies and outcomes are preceded by their length (u32).
  *
  * Invariant S5: an image can be loaded only if the result has the digest of the original state.
  */
@@ -30,7 +30,7 @@ import type { StoredItem } from "./items.ts";
 import { COUNTS_BYTES_MAX, writeCounts } from "./item_codec.ts";
 import { LEASE_BYTES, writeLease } from "./leases.ts";
 import { writeRecordName } from "./records.ts";
-import type { Lease, StateRecord } from "./types.ts";
+import type { Item, Lease, StateRecord } from "./types.ts";
 import type { View } from "./views.ts";
 
 export const HEADER = 1;
@@ -93,22 +93,55 @@ export class Image {
   *blocks(): Generator<readonly Uint8Array[], void, undefined> {
     const { timeMs, size, compacted, leases, items, hasCounts, records, expiries } = this.#frozen;
     const { requests, requestsForgottenMs } = this.#frozen;
-    yield new ByteWriter().u8(HEADER).u8(FORMAT).u64(this.applied).u64(timeMs).u64(size).pieces();
-    yield* section(LEASES, leases, () => LEASE_BYTES, writeLease);
+    yield headerBlock(this.applied, timeMs, size);
+    yield* leaseBlocks(leases);
     yield* hasCounts
       ? section(COUNTED_ITEMS, items.entries(), countedItemBytes, writeCountedItem)
       : section(ITEMS, items.entries(), itemBytes, writeItem);
-    yield* section(RECORDS, records, recordBytes, writeRecord);
+    yield* recordBlocks(records);
     for (const { count, parts } of requests) {
       const block = new ByteWriter(limits.imageBlockBytes).u8(REQUESTS).u32(count);
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
     yield* section(EXPIRIES, expiries, expiryBytes, writeExpiry);
-    if (compacted > 0) yield new ByteWriter().u8(COMPACTED).u64(compacted).pieces();
+    if (compacted > 0) yield compactedBlock(compacted);
     if (requestsForgottenMs === 0) return;
     yield new ByteWriter().u8(FORGOTTEN).u64(requestsForgottenMs).pieces();
   }
+}
+
+type Block = readonly Uint8Array[];
+
+export function headerBlock(applied: number, timeMs: number, size: number): Block {
+  return new ByteWriter().u8(HEADER).u8(FORMAT).u64(applied).u64(timeMs).u64(size).pieces();
+}
+
+export function compactedBlock(revision: number): Block {
+  return new ByteWriter().u8(COMPACTED).u64(revision).pieces();
+}
+
+export function leaseBlocks(leases: Iterable<Lease>): Iterable<Block> {
+  return section(LEASES, leases, () => LEASE_BYTES, writeLease);
+}
+
+export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {
+  return section(RECORDS, records, recordBytes, writeRecord);
+}
+
+/** For items that are not in a state. */
+export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterable<Block> {
+  return section(
+    COUNTED_ITEMS,
+    items,
+    ([key, { contentType, value }]) =>
+      18 + key.length + 3 * contentType.length + value.length + COUNTS_BYTES_MAX,
+    (block, [key, item]) =>
+      writeCounts(
+        block.bytes(key).text(item.contentType).u64(item.revision).bytes(item.value),
+        item,
+      ),
+  );
 }
 
 /** The header block `bytes` with another `applied`. */

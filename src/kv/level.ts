@@ -31,6 +31,11 @@ export function raiseLevelCommand(settings: readonly StateRecord[], level: numbe
   };
 }
 
+/** The record that {@link raiseLevelCommand} leaves. */
+export function levelRecord(level: number, revision: number): StateRecord {
+  return { kind: LEVEL.of, name: LEVEL.name, revision, body: Uint8Array.of(level) };
+}
+
 /** The level that an encoded command sets with {@link raiseLevelCommand}; 0 when it sets none. */
 export function levelSetBy(command: Uint8Array): number {
   // Decoding all commands is slow.

@@ -24,6 +24,7 @@ export { describeCommand } from "./describe.ts";
 export type { Change, Cursor, EntryBatch, EntryQuery } from "./history.ts";
 export type { Image } from "./image.ts";
 export { checkImage, ImageCopy, ImageLoader, loadImage } from "./image_loader.ts";
+export { type ImageHead, ImageWriter } from "./image_writer.ts";
 export { KvState } from "./store.ts";
 export { ACTIONS_LEVEL, levelSetBy, raiseLevelCommand } from "./level.ts";
 export { leaseOf } from "./leases.ts";

@@ -43,7 +43,8 @@ export * from "./process.ts";
 export * from "./random.ts";
 export * from "./secure_network.ts";
 export * from "./threads.ts";
-export * from "./tls_fetch.ts";
+export * from "./tls_dial.ts";
+export { tlsFetch } from "./tls_fetch.ts";
 export * from "./tls_network.ts";
 export * from "./usage.ts";
 

@@ -117,9 +117,12 @@ export async function dialTcp(address: Address, timeoutMs: number): Promise<Deno
 export class TcpConnection implements Connection {
   readonly remote: Address;
   readonly #tcp: Deno.TcpConn | Deno.TlsConn;
+  readonly #reworded: (error: unknown) => unknown;
 
-  constructor(tcp: Deno.TcpConn | Deno.TlsConn) {
+  /** `reworded` may turn errors of reads and writes into a {@link NetworkError} of its own. */
+  constructor(tcp: Deno.TcpConn | Deno.TlsConn, reworded = (error: unknown): unknown => error) {
     this.#tcp = tcp;
+    this.#reworded = reworded;
     this.remote = { host: tcp.remoteAddr.hostname, port: tcp.remoteAddr.port };
     try {
       // Messages are already batched by the caller, so the system must not delay them.
@@ -135,7 +138,7 @@ export class TcpConnection implements Connection {
     try {
       return await this.#tcp.read(buffer);
     } catch (error) {
-      throw mapped(error, this.remote);
+      throw mapped(this.#reworded(error), this.remote);
     }
   }
 
@@ -143,7 +146,7 @@ export class TcpConnection implements Connection {
     try {
       for (let at = 0; at < bytes.length;) at += await this.#tcp.write(bytes.subarray(at));
     } catch (error) {
-      throw mapped(error, this.remote);
+      throw mapped(this.#reworded(error), this.remote);
     }
   }
 

@@ -32,6 +32,6 @@ export { type JoiningDirectory, openJoiningDirectory } from "./joining.ts";
 export { readSideFile, writeSideFile } from "./side_files.ts";
 export { checkUnused, restoreDataDirectory, type RestoredRole } from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";
-export { digestAtEnd, snapshotFrames, TRAILER_BYTES } from "./snapshot_file.ts";
+export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
 export { openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";

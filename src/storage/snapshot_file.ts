@@ -98,33 +98,57 @@ export class SnapshotEncoder {
   }
 }
 
+type Chunks = Generator<Uint8Array, void, undefined>;
+
 /**
- * All of a snapshot file, for a receiver elsewhere: a frame at a time, or a part of a long one. Each is
- * valid until the next.
+ * A snapshot file for a receiver elsewhere: a frame at a time, or a part of a long one. Each is valid
+ * until the next.
  */
-export function* snapshotFrames(
-  hash: Hash,
-  head: SnapshotHead,
-  image: { blocks(): Iterable<readonly Uint8Array[]>; readonly digest: string },
-): Generator<Uint8Array, void, undefined> {
-  const encoder = new SnapshotEncoder(new FrameWriter(hash));
-  function* encode(
-    part: SnapshotPart<readonly Uint8Array[]>,
-  ): Generator<Uint8Array, void, undefined> {
-    for (const piece of encoder.encode(part).pieces) {
+export class SnapshotStream {
+  readonly #encoder: SnapshotEncoder;
+  #blocks = 0;
+  #bytes = 0;
+
+  constructor(hash: Hash) {
+    this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
+  }
+
+  head(head: SnapshotHead): Chunks {
+    return this.#encode({ kind: "head", head });
+  }
+
+  *blocks(blocks: Iterable<readonly Uint8Array[]>): Chunks {
+    for (const block of blocks) {
+      this.#blocks++;
+      this.#bytes += lengthOf(block);
+      yield* this.#encode({ kind: "block", block });
+    }
+  }
+
+  trailer(digest: string): Chunks {
+    const trailer = { blocks: this.#blocks, bytes: this.#bytes, digest };
+    return this.#encode({ kind: "trailer", trailer });
+  }
+
+  *#encode(part: SnapshotPart<readonly Uint8Array[]>): Chunks {
+    for (const piece of this.#encoder.encode(part).pieces) {
       for (let at = 0; at < piece.length; at += limits.turnBytesMax) {
         yield piece.subarray(at, at + limits.turnBytesMax);
       }
     }
   }
-  let [blocks, bytes] = [0, 0];
-  yield* encode({ kind: "head", head });
-  for (const block of image.blocks()) {
-    blocks++;
-    bytes += lengthOf(block);
-    yield* encode({ kind: "block", block });
-  }
-  yield* encode({ kind: "trailer", trailer: { blocks, bytes, digest: image.digest } });
+}
+
+/** All of a {@link SnapshotStream}. */
+export function* snapshotFrames(
+  hash: Hash,
+  head: SnapshotHead,
+  image: { blocks(): Iterable<readonly Uint8Array[]>; readonly digest: string },
+): Chunks {
+  const file = new SnapshotStream(hash);
+  yield* file.head(head);
+  yield* file.blocks(image.blocks());
+  yield* file.trailer(image.digest);
 }
 
 export type ReadableFile = Pick<DiskFile, "path" | "readAt" | "size">;

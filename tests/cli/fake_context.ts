@@ -82,6 +82,7 @@ export function world(options: WorldOptions = {}): World {
     },
     fetch: options.cluster?.fetch ?? (() => assert.fail("nothing was to be fetched")),
     tlsFetch: () => assert.fail("nobody was to be trusted"),
+    tlsDialer: () => assert.fail("nobody was to be trusted"),
     outside: { web: () => assert.fail("nothing was to be stored outside"), variables: {} },
     gunzip,
     stdin: input(options.stdin ?? new Uint8Array(0)),

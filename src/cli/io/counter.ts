@@ -8,6 +8,8 @@ const CLEAR_LINE = "\r\x1b[K";
 export class Counter {
   items = 0;
   bytes = 0;
+  /** The total number of items, if it is known. */
+  itemsTotal: number | undefined;
   readonly #context: Context;
   readonly #verb: string;
   /** The total number of bytes, if it is known. */
@@ -56,7 +58,8 @@ export class Counter {
 
   #text(): string {
     const { items, bytes } = this;
-    const itemCount = items === 0 ? "" : `${countOf(items)}, `;
+    const of = this.itemsTotal === undefined ? "" : ` of ${this.itemsTotal}`;
+    const itemCount = items === 0 ? "" : `${countOf(items)}${of}, `;
     const count = `${this.#verb} ${itemCount}${megabytes(bytes)}`;
     if (this.#bytesTotal === undefined) return count;
     const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));

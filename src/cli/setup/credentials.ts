@@ -1,6 +1,13 @@
 /** Finds the token, the trusted authorities and the client certificate of a command. */
 
-import { DiskError, printableText, readableText, Secret } from "../../base/mod.ts";
+import {
+  DiskError,
+  printableText,
+  readableText,
+  type Result,
+  Secret,
+  type TlsTrust,
+} from "../../base/mod.ts";
 import type { Fetch } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
@@ -58,18 +65,27 @@ export type TrustOptions = {
 
 /** From flags, else from variables. Undefined if there are none. */
 export function givenTrust(context: Context, options: TrustOptions): Fetch | undefined {
+  return readTrust(context, { ...options, prefix: "KEVA_" }, (trust) => context.tlsFetch(trust));
+}
+
+/** The same for variables with any `prefix`. `use` makes a client, or says what is wrong. */
+export function readTrust<T>(
+  context: Context,
+  options: TrustOptions & { readonly prefix: string },
+  use: (trust: TlsTrust) => Result<T, string>,
+): T | undefined {
   const path = (name: keyof TrustOptions) =>
     givenFile(context, {
       flag: `--${name}`,
       given: options[name],
-      variable: `KEVA_${name.toUpperCase()}`,
+      variable: options.prefix + name.toUpperCase(),
     });
   const [cacert, cert, key] = [path("cacert"), path("cert"), path("key")];
   if ((cert === undefined) !== (key === undefined)) {
     throw usageError("a client certificate needs its private key: give both --cert and --key");
   }
   if (cacert === undefined && cert === undefined) return undefined;
-  const trusting = context.tlsFetch({
+  const trusting = use({
     authorities: cacert === undefined ? undefined : readPem(context, cacert),
     own: cert === undefined || key === undefined
       ? undefined

@@ -1,0 +1,174 @@
+/**
+ * Reads from a running etcd. It uses gRPC, because etcd's JSON gateway can be off, and refuses client
+ * certificates with a common name when authentication is on.
+ */
+
+import {
+  type Clock,
+  type Connection,
+  err,
+  limits,
+  NetworkError,
+  ok,
+  type Result,
+  type Secret,
+  sleep,
+} from "../../base/mod.ts";
+import { type CallError, GrpcClient, GrpcCode, type Method } from "../grpc/client.ts";
+import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
+import * as messages from "./messages.ts";
+
+export type EtcdEndpoint = {
+  readonly scheme: "http" | "https";
+  /** Host and port. */
+  readonly authority: string;
+  /** Rejects with {@link NetworkError}. */
+  dial(): Promise<Connection>;
+};
+
+export type EtcdClientOptions = {
+  readonly clock: Clock;
+  readonly endpoints: readonly EtcdEndpoint[];
+  readonly timeoutMs: number;
+  readonly user?: { readonly name: string; readonly password: Secret } | undefined;
+};
+
+export type EtcdFailure = {
+  readonly kind: "unreachable" | "login" | "denied" | "compacted" | "tooLarge" | "other";
+  /** For `unreachable`, a line for each endpoint. */
+  readonly reason: string;
+};
+
+export type EtcdItem = Decoded<typeof messages.KEY_VALUE>;
+
+type Answer<S> = Promise<Result<Decoded<S>, EtcdFailure>>;
+type Session = { readonly grpc: GrpcClient; readonly metadata: Readonly<Record<string, string>> };
+
+const RANGE = methodOf("KV/Range", messages.RANGE_REQUEST, messages.RANGE_RESPONSE);
+const LEASES = methodOf("Lease/LeaseLeases", {}, messages.LEASES_RESPONSE);
+const TIME_TO_LIVE = methodOf(
+  "Lease/LeaseTimeToLive",
+  messages.TIME_TO_LIVE_REQUEST,
+  messages.TIME_TO_LIVE_RESPONSE,
+);
+const AUTHENTICATE = methodOf(
+  "Auth/Authenticate",
+  messages.AUTHENTICATE_REQUEST,
+  messages.AUTHENTICATE_RESPONSE,
+);
+
+/** How often each endpoint is tried for one call, and the pause between. Enough for an election. */
+const ROUNDS = 4;
+const PAUSE_MS = 1_000;
+/** Errors after which another member or a new token may help. */
+const PASSING = /auth token|revision of auth store|for learner|too many requests/;
+
+export class EtcdClient {
+  readonly #options: EtcdClientOptions;
+  /** The index of the endpoint in use. */
+  #at = 0;
+  #session: Promise<Result<Session, CallError>> | undefined;
+  #grpc: GrpcClient | undefined;
+  /** Of the first answer. */
+  #clusterId: bigint | undefined;
+  #isClosed = false;
+
+  constructor(options: EtcdClientOptions) {
+    this.#options = options;
+  }
+
+  range(request: Encodable<typeof messages.RANGE_REQUEST>): Answer<typeof messages.RANGE_RESPONSE> {
+    return this.#call(RANGE, request);
+  }
+
+  leases(): Answer<typeof messages.LEASES_RESPONSE> {
+    return this.#call(LEASES, {});
+  }
+
+  /** `TTL` is negative if the lease has ended. */
+  timeToLive(id: bigint): Answer<typeof messages.TIME_TO_LIVE_RESPONSE> {
+    return this.#call(TIME_TO_LIVE, { ID: id });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#grpc?.close();
+  }
+
+  async #call<Request extends Schema, Response extends Schema>(
+    method: Method<Request, Response>,
+    request: Encodable<Request>,
+  ): Answer<Response> {
+    const { clock, endpoints } = this.#options;
+    const reasons = new Map<string, string>();
+    for (let tries = 0; tries < ROUNDS * endpoints.length && !this.#isClosed; tries++) {
+      if (tries > 0 && tries % endpoints.length === 0) {
+        if (this.#clusterId === undefined) break; // probably a wrong address or certificate
+        await sleep(clock, PAUSE_MS);
+      }
+      const endpoint = endpoints[this.#at] as EtcdEndpoint;
+      const opening = this.#session ??= this.#open(endpoint);
+      const session = await opening;
+      const answer = session.ok
+        ? await session.value.grpc.call(method, request, session.value.metadata)
+        : session;
+      if (answer.ok) return this.#checked(answer.value, endpoint);
+      const { message } = answer.error;
+      const kind = kindOf(answer.error);
+      if (kind !== "unreachable") return err({ kind, reason: message });
+      // Errors of the network begin with the address.
+      reasons.set(`${endpoint.scheme}://${endpoint.authority}`, message.replace(/^\S+:\d+: /, ""));
+      if (this.#session !== opening) continue; // another call has moved on already
+      this.#grpc?.close(message);
+      this.#session = undefined;
+      this.#at = (this.#at + 1) % endpoints.length;
+    }
+    const lines = [...reasons].map(([url, reason]) => `${url}: ${reason}`);
+    return err({ kind: "unreachable", reason: lines.join("\n") });
+  }
+
+  /** Otherwise a change of the endpoint could mix the keys of two clusters. */
+  #checked<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
+    const { cluster_id: id } = (response as Decoded<typeof messages.HEADED>).header;
+    if (id === (this.#clusterId ??= id)) return ok(response);
+    const reason = `${authority} belongs to another cluster than the endpoint before it`;
+    return err({ kind: "other", reason });
+  }
+
+  async #open(endpoint: EtcdEndpoint): Promise<Result<Session, CallError>> {
+    const { clock, timeoutMs, user } = this.#options;
+    let grpc: GrpcClient;
+    try {
+      const bounds = { timeoutMs, responseBytesMax: limits.etcdResponseBytesMax };
+      grpc = this.#grpc = new GrpcClient(await endpoint.dial(), { ...endpoint, clock, ...bounds });
+    } catch (error) {
+      if (!(error instanceof NetworkError)) throw error;
+      return err({ code: GrpcCode.unavailable, message: error.reason });
+    }
+    if (this.#isClosed) grpc.close();
+    if (user === undefined) return ok({ grpc, metadata: {} });
+    const login = await grpc.call(AUTHENTICATE, { ...user, password: user.password.reveal() });
+    if (login.ok) return ok({ grpc, metadata: { token: login.value.token } });
+    return /authentication is not enabled/.test(login.error.message)
+      ? ok({ grpc, metadata: {} })
+      : login;
+  }
+}
+
+function methodOf<Request, Response>(
+  name: string,
+  request: Request,
+  response: Response,
+): Method<Request, Response> {
+  return { path: `/etcdserverpb.${name}`, request, response };
+}
+
+function kindOf({ code, message }: CallError): EtcdFailure["kind"] {
+  const isSilent = code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded;
+  if (isSilent || code === GrpcCode.unknown || PASSING.test(message)) return "unreachable";
+  if (/has been compacted/.test(message)) return "compacted";
+  if (code === GrpcCode.resourceExhausted && /larger than max/.test(message)) return "tooLarge";
+  if (code === GrpcCode.permissionDenied) return "denied";
+  const isLogin = code === GrpcCode.unauthenticated || /user name|authentication/.test(message);
+  return isLogin ? "login" : "other";
+}

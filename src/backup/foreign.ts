@@ -1,0 +1,41 @@
+/** Makes a backup from the data of another store, as it arrives. */
+
+import { type Hash, utf8 } from "../base/mod.ts";
+import { type ImageHead, ImageWriter, type Item, type Lease } from "../kv/mod.ts";
+import { SnapshotStream } from "../storage/mod.ts";
+
+export type ForeignData = ImageHead & {
+  /** Identifies the store. */
+  readonly source: string;
+  /** What it throws ends the work. */
+  readonly parts: AsyncIterable<ForeignPart>;
+};
+
+export type ForeignPart = {
+  /** Those that no earlier part had. */
+  readonly leases: readonly Lease[];
+  readonly items: readonly (readonly [key: Uint8Array, item: Item])[];
+};
+
+const ID_BYTES = 16;
+
+/** The bytes of the file. Each chunk is valid until the next one. */
+export async function* foreignBackup(
+  hash: Hash,
+  data: ForeignData,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const image = new ImageWriter(hash);
+  const file = new SnapshotStream(hash);
+  const position = { index: data.revision, term: 1 };
+  yield* file.head({
+    cluster: hash.sha256(utf8(data.source)).slice(0, ID_BYTES),
+    ref: { position, membership: { voters: [], learners: [] } },
+    level: image.level,
+  });
+  yield* file.blocks(image.begin(data));
+  for await (const { leases, items } of data.parts) {
+    yield* file.blocks(image.leases(leases));
+    yield* file.blocks(image.items(items));
+  }
+  yield* file.trailer(image.digest);
+}

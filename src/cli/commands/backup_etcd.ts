@@ -1,0 +1,133 @@
+/** `keva backup-etcd`: the data of a running etcd as a backup, from which a cluster can be restored. */
+
+import { Command } from "@commander-js/extra-typings";
+import type { EtcdClient } from "../../api/mod.ts";
+import { backupName, foreignBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
+import { hex, limits, printableText, utf8 } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { Interruption } from "../io/interruption.ts";
+import { timeoutOption } from "../io/options.ts";
+import { connectEtcd } from "../setup/etcd_connect.ts";
+import { CompactedError, EtcdReader } from "../setup/etcd_data.ts";
+import { type NewBackup, placeFor, saveStored } from "../setup/stored_backup.ts";
+
+const EPILOGUE = `
+Stop the programs that write to etcd first. The backup has all keys at one revision, with their
+revisions, versions and leases, but no history, users or roles. etcd is only read. With authentication,
+the user or the certificate needs the role root.
+
+"keva restore" makes a new cluster from the file. Its revisions are higher than those of etcd, so clients
+that remember one read everything again.
+
+Examples:
+  keva backup-etcd etcd.snap --endpoints host1:2379,host2:2379,host3:2379
+  keva backup-etcd etcd.snap --cacert ca.crt --cert client.crt --key client.key
+  keva backup-etcd etcd.snap --user root --password-file root.txt`;
+
+/** How often the read begins, if etcd compacts its revision meanwhile. */
+const ATTEMPTS = 3;
+
+export function backupEtcdCommand(context: Context) {
+  return new Command("backup-etcd")
+    .summary("save the data of a running etcd as a backup, to move to Keva")
+    .description("Saves all keys and leases of a running etcd as a backup of Keva.")
+    .argument("<target>", `a directory, or a new file that ends in ${SUFFIX}; s3://… for a store`)
+    .option(
+      "-e, --endpoints <host:port>",
+      "members of etcd, separated by commas (default: $ETCDCTL_ENDPOINTS, else 127.0.0.1:2379)",
+    )
+    .option(
+      "--cacert <path>",
+      "use TLS, and trust the certificate authorities in this file (default: $ETCDCTL_CACERT)",
+    )
+    .option("--cert <path>", "your client certificate for TLS (default: $ETCDCTL_CERT)")
+    .option("--key <path>", "the private key of the certificate (default: $ETCDCTL_KEY)")
+    .option("--user <name>", "your user in etcd (default: $ETCDCTL_USER)")
+    .option(
+      "--password-file <path>",
+      "the file with its password; - for standard input (default: the text of $ETCDCTL_PASSWORD)",
+    )
+    .addOption(timeoutOption().default(30))
+    .addHelpText("after", EPILOGUE)
+    .action(async (target, options) => {
+      const etcd = await connectEtcd(context, options);
+      const interruption = new Interruption(context);
+      const { signal } = interruption;
+      await interruption.during("nothing was written", async () => {
+        try {
+          await saveRepeatedly(context, etcd, {
+            ...await placeFor(context, target, signal),
+            signal,
+          });
+        } finally {
+          etcd.close();
+        }
+      });
+    });
+}
+
+type Place = Omit<NewBackup, "chunks">;
+
+async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
+  for (let attempt = 1;; attempt++) {
+    try {
+      return await save(context, etcd, place);
+    } catch (error) {
+      if (!(error instanceof CompactedError) || attempt === ATTEMPTS) throw error;
+      warn(context, "etcd has compacted the revision that was being read; starting again");
+    }
+  }
+}
+
+async function save(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
+  const { clock, hash } = context.ports;
+  const counter = new Counter(context, { verb: "received" });
+  const reader = new EtcdReader({ etcd, clock, counter, signal: place.signal });
+  const data = await reader.open();
+  const { revision, timeMs: atMs } = data;
+  counter.itemsTotal = data.size;
+  const id = hex(hash.sha256(utf8(data.source)));
+  const name = place.name || backupName({ cluster: "etcd", id, revision, atMs });
+  const chunks = foreignBackup(hash, data);
+  const { size, sizeBytes } = await saveStored(context, { ...place, name, chunks })
+    .finally(() => counter.clear());
+  const path = printableText(pathIn(place.store, name));
+  const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;
+  context.stdout.write(
+    `Wrote ${path} (${countOf(size)}, ${leases}, ${sizeText(sizeBytes)}), as of etcd's revision ` +
+      `${revision}.\nThe file was read back and checked. Run "keva restore" with it for each node.\n`,
+  );
+  warnOfData(context, reader);
+  // The backup is complete, also if this fails or is interrupted.
+  warnOfWriters(context, revision, await reader.currentRevision().catch(() => null));
+}
+
+function warnOfData(context: Context, { endedLeases, longValues }: EtcdReader): void {
+  if (endedLeases > 0) {
+    warn(context, `${endedLeases} of the leases ended meanwhile; Keva will delete their keys too`);
+  }
+  if (longValues.count === 0) return;
+  warn(
+    context,
+    `these values have more than ${limits.valueBytesMax} bytes; raise limits.value_bytes_max, or ` +
+      "clients cannot write them again",
+  );
+  for (const line of longValues.lines) warn(context, line);
+}
+
+/** `now` is null if it is not known. */
+function warnOfWriters(context: Context, saved: number, now: number | null): void {
+  if (now === saved) return;
+  warn(
+    context,
+    now === null
+      ? "etcd gave no further answer, so it is not known whether it has changed meanwhile"
+      : `etcd is at revision ${now} by now, and the backup lacks the changes after ${saved}; ` +
+        "unless only leases have expired, stop its writers and make another backup",
+  );
+}
+
+function warn({ stderr }: Context, text: string): void {
+  stderr.write(`keva: warning: ${text}\n`);
+}

@@ -1,0 +1,222 @@
+/**
+ * The keys and leases of an etcd at one revision, a page at a time, checked against Keva's limits.
+ * Memory holds one page and the leases.
+ */
+
+import type { EtcdClient, EtcdFailure, EtcdItem } from "../../api/mod.ts";
+import type { ForeignData, ForeignPart } from "../../backup/mod.ts";
+import {
+  type Clock,
+  limits,
+  printedKey,
+  PROBLEMS_MAX,
+  type Result,
+  successor,
+  unlessAborted,
+} from "../../base/mod.ts";
+import type { Item, Lease } from "../../kv/mod.ts";
+import { CommandError } from "../error.ts";
+import type { Counter } from "../io/counter.ts";
+
+export type EtcdReaderOptions = {
+  readonly etcd: Pick<EtcdClient, "range" | "leases" | "timeToLive">;
+  readonly clock: Clock;
+  readonly counter: Pick<Counter, "add">;
+  readonly signal: AbortSignal;
+};
+
+/** The revision that was being read is gone. */
+export class CompactedError extends CommandError {}
+
+const ALL_KEYS = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
+/** etcd holds a whole page in memory, so pages begin small and adapt to the size of the values. */
+const FIRST_PAGE_ITEMS = 16;
+const PAGE_ITEMS_MAX = 2_048;
+const PAGE_BYTES = 2 * 1024 * 1024;
+const LEASES_AT_ONCE = 64;
+/** Of a lease that has ended. Keva waits half of it after an election. */
+const ENDED_TTL_MS = 1_000;
+const SHOWN_KEY_BYTES = 100;
+
+const ADVICE: Readonly<Record<EtcdFailure["kind"], (reason: string) => string>> = {
+  unreachable: (lines) =>
+    `no endpoint of etcd answers; check --endpoints, --cacert, --cert and --key\n${lines}`,
+  login: (reason) => `etcd refuses the login (${reason}); check --user and the password`,
+  denied: (reason) => `etcd refuses (${reason}); use a user or certificate with the role root`,
+  compacted: () => "etcd compacts its history faster than it can be read; stop its writers",
+  tooLarge: (reason) => `cannot read from etcd: ${reason}`,
+  other: (reason) => `cannot read from etcd: ${reason}`,
+};
+
+/** Lines about keys, of which only the first are kept. */
+class Findings {
+  count = 0;
+  readonly #lines: string[] = [];
+
+  add(line: string): void {
+    if (++this.count <= PROBLEMS_MAX) this.#lines.push(line);
+  }
+
+  get lines(): string[] {
+    const left = this.count - this.#lines.length;
+    return [...this.#lines, ...left === 0 ? [] : [`and ${left} more`]];
+  }
+}
+
+/** For one attempt. Its methods throw {@link CommandError}. */
+export class EtcdReader {
+  /** Values that the new cluster can read, but by default not write again. */
+  readonly longValues = new Findings();
+  /** Leases that had items at the revision, and have ended since. */
+  endedLeases = 0;
+  readonly #options: EtcdReaderOptions;
+  readonly #faults = new Findings();
+  /** The number of items of each lease. */
+  readonly #leases = new Map<bigint, number>();
+
+  constructor(options: EtcdReaderOptions) {
+    this.#options = options;
+  }
+
+  get leaseCount(): number {
+    return this.#leases.size;
+  }
+
+  /** The data at the current revision. */
+  async open(): Promise<ForeignData> {
+    const { etcd, clock } = this.#options;
+    const { header, count } = await this.#answer(etcd.range({ ...ALL_KEYS, count_only: true }));
+    const head = { revision: header.revision, timeMs: clock.wallTime(), size: count };
+    return { ...head, source: `etcd ${header.cluster_id}`, parts: this.#parts(head) };
+  }
+
+  async currentRevision(): Promise<number> {
+    const range = this.#options.etcd.range({ key: ALL_KEYS.key, count_only: true });
+    return (await this.#answer(range)).header.revision;
+  }
+
+  async *#parts(
+    { revision, timeMs, size }: Pick<ForeignData, "revision" | "timeMs" | "size">,
+  ): AsyncGenerator<ForeignPart, void, void> {
+    yield { leases: await this.#livingLeases(), items: [] };
+    let count = 0;
+    for await (const page of this.#pages(revision)) {
+      // Leases have no revisions, so one that is missing has ended, and takes its items along soon.
+      const ended = new Set(page.map(({ lease }) => lease).filter((id) => this.#isUnknown(id)));
+      this.endedLeases += ended.size;
+      for (const item of page) this.#check(item);
+      count += page.length;
+      // After a fault, the rest is read only to name all of them.
+      if (this.#faults.count > 0) continue;
+      const leases = [...ended].map((id) => ({ id, ttlMs: ENDED_TTL_MS, expiresMs: timeMs }));
+      checkLeaseCount(this.#leases.size);
+      yield { leases, items: page.map((item) => [item.key, itemOf(item)]) };
+    }
+    if (this.#faults.count > 0) {
+      const title = "etcd has data that Keva cannot store; delete or change it, and try again";
+      throw new CommandError([title, ...this.#faults.lines].join("\n"));
+    }
+    if (count === size) return;
+    throw new CommandError(`etcd counts ${size} keys at revision ${revision}, but sent ${count}`);
+  }
+
+  async #livingLeases(): Promise<Lease[]> {
+    const { etcd, clock } = this.#options;
+    const ids = (await this.#answer(etcd.leases())).leases.map(({ ID }) => ID);
+    checkLeaseCount(ids.length);
+    const leases: Lease[] = [];
+    for (let at = 0; at < ids.length; at += LEASES_AT_ONCE) {
+      const asked = ids.slice(at, at + LEASES_AT_ONCE).map(async (id) => {
+        const { TTL, grantedTTL } = await this.#answer(etcd.timeToLive(id));
+        if (TTL < 0) return;
+        // etcd rounds down, and a lease must not end early.
+        const remainingMs = Math.min(TTL + 1, grantedTTL) * 1000;
+        leases.push({ id, ttlMs: grantedTTL * 1000, expiresMs: clock.wallTime() + remainingMs });
+        this.#leases.set(id, 0);
+      });
+      await Promise.all(asked);
+    }
+    return leases;
+  }
+
+  async *#pages(revision: number): AsyncGenerator<readonly EtcdItem[], void, void> {
+    const { etcd, signal } = this.#options;
+    let [key, limit]: [Uint8Array, number] = [ALL_KEYS.key, FIRST_PAGE_ITEMS];
+    while (true) {
+      const request = { ...ALL_KEYS, key, limit, revision };
+      const answer = await unlessAborted(etcd.range(request), signal);
+      const isTooLarge = !answer.ok && answer.error.kind === "tooLarge";
+      if (isTooLarge && limit > 1) {
+        limit = Math.ceil(limit / 8);
+        continue;
+      }
+      const { kvs, more } = isTooLarge
+        ? await this.#answer(etcd.range({ ...request, keys_only: true }))
+        : valueOf(answer);
+      const last = kvs.at(-1);
+      if (last === undefined) return;
+      if (isTooLarge) this.#refuseValue(last.key, `over ${limits.etcdResponseBytesMax}`);
+      yield kvs;
+      if (!more) return;
+      key = successor(last.key);
+      const pageBytes = kvs.reduce((sum, item) => sum + item.key.length + item.value.length, 0);
+      limit = Math.min(2 * limit, PAGE_ITEMS_MAX, Math.ceil(kvs.length * PAGE_BYTES / pageBytes));
+    }
+  }
+
+  #isUnknown(lease: bigint): boolean {
+    return lease !== 0n && !this.#leases.has(lease);
+  }
+
+  #check({ key, value, lease }: EtcdItem): void {
+    const { keyBytesMax, valueBytesMax, valueBytesCeiling, leaseItemsMax } = limits;
+    this.#options.counter.add(key.length + value.length);
+    if (key.length > keyBytesMax) {
+      this.#faults.add(
+        `${shown(key)}: the key has ${key.length} bytes; ${keyBytesMax} are allowed`,
+      );
+    } else if (value.length > valueBytesCeiling) this.#refuseValue(key, String(value.length));
+    else if (value.length > valueBytesMax) {
+      this.longValues.add(`${shown(key)}: ${value.length} bytes`);
+    }
+    if (lease === 0n) return;
+    const count = (this.#leases.get(lease) ?? 0) + 1;
+    this.#leases.set(lease, count);
+    if (count !== leaseItemsMax + 1) return;
+    const id = lease.toString(16).padStart(16, "0"); // as etcdctl writes it
+    this.#faults.add(`${shown(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
+  }
+
+  #refuseValue(key: Uint8Array, size: string): void {
+    const allowed = limits.valueBytesCeiling;
+    this.#faults.add(`${shown(key)}: the value has ${size} bytes; ${allowed} are allowed`);
+  }
+
+  async #answer<T>(call: Promise<Result<T, EtcdFailure>>): Promise<T> {
+    const answer = await unlessAborted(call, this.#options.signal);
+    return valueOf(answer);
+  }
+}
+
+function valueOf<T>(answer: Result<T, EtcdFailure>): T {
+  if (answer.ok) return answer.value;
+  const { kind, reason } = answer.error;
+  throw new (kind === "compacted" ? CompactedError : CommandError)(ADVICE[kind](reason));
+}
+
+function checkLeaseCount(count: number): void {
+  if (count <= limits.leasesMax) return;
+  throw new CommandError(
+    `etcd has ${count} leases, and Keva allows ${limits.leasesMax}; revoke some, or stop the ` +
+      "writers and wait until enough have expired",
+  );
+}
+
+function itemOf({ value, create_revision: created, mod_revision, version, lease }: EtcdItem): Item {
+  const counts = { ...version > 1 && { created, version }, ...lease !== 0n && { lease } };
+  return { value, contentType: "", revision: mod_revision, ...counts };
+}
+
+function shown(key: Uint8Array): string {
+  return printedKey(key.subarray(0, SHOWN_KEY_BYTES)) + (key.length > SHOWN_KEY_BYTES ? "…" : "");
+}
