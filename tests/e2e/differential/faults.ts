@@ -25,9 +25,13 @@ export const FAULTS = {
     change: (message) => message.code === 5 ? { ...message, message: "etcdserver: lost" } : message,
     found: /Keva: .*etcdserver: lost/,
   },
-  "a watch loses an event": {
-    change: (message) =>
-      message.events?.length > 1 ? { ...message, events: message.events.slice(1) } : message,
+  "a watch gets only the last event of each revision": {
+    change(message) {
+      const events: Message[] | undefined = message.events?.filter((event: Message, at: number) =>
+        event.kv.mod_revision !== message.events[at + 1]?.kv.mod_revision
+      );
+      return events ? { ...message, events } : message;
+    },
     found: /The events of watch \S+ differ/,
   },
 } satisfies Record<string, Lie>;
