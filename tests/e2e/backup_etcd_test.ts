@@ -8,6 +8,7 @@ import { type Transcript, type World, world } from "../cli/fake_context.ts";
 import { Authority, LOCAL_NAMES } from "../support/certificates.ts";
 import { ETCD, ETCDCTL, testWith } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
+import { Route, TcpProxy } from "../support/tcp_proxy.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { Etcd } from "./support/etcd.ts";
@@ -167,6 +168,17 @@ testWith(
       "keva: interrupted; nothing was written\n",
       [],
     ]);
+
+    const proxy = new TcpProxy({
+      port: 0,
+      target: etcd.port,
+      there: new Route(),
+      back: new Route(),
+    });
+    const twice = ["-e", `127.0.0.1:${await proxy.listen()},${etcd.endpoint}`];
+    const continued = await backUp(twice, (page) => void (page === 2 && proxy.close()));
+    assert.deepEqual([continued.stderr, continued.files], ["", ["a.snap"]]);
+    assert.match(continued.stdout, /\(101 items/);
 
     await using other = await Etcd.start();
     const both = ["-e", `${etcd.endpoint},${other.endpoint}`];
