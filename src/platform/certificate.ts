@@ -16,7 +16,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import type { PublicKeyBytes } from "../base/mod.ts";
+import { latin1Text, type PublicKeyBytes } from "../base/mod.ts";
 
 const ED25519 = { name: "Ed25519" };
 /** Keys do not expire. To revoke one, remove it from the list of authorised keys. */
@@ -62,7 +62,21 @@ export async function signerOf(privateKeyPem: string): Promise<CryptoKey> {
  * attribute's value could look like another attribute, and `node:tls` reports only the last name.
  */
 export function commonNames(der: Uint8Array): string[] {
-  return new X509Certificate(der.slice()).subjectName.getField("CN");
+  return hasWideName(der) ? [] : new X509Certificate(der.slice()).subjectName.getField("CN");
+}
+
+/** The type "common name", and the tag of a UniversalString, which has four bytes per character. */
+const UNIVERSAL_NAME = "\x06\x03\x55\x04\x03\x1c";
+
+/** The parser keeps only 16 bits of each such character, so U+10061 would become the letter a. */
+function hasWideName(der: Uint8Array): boolean {
+  return latin1Text(der).split(UNIVERSAL_NAME).slice(1).some((rest) => {
+    const first = rest.charCodeAt(0);
+    const start = first < 0x80 ? 1 : 1 + first - 0x80;
+    let length = first < 0x80 ? first : 0;
+    for (let at = 1; at < start; at++) length = length * 256 + rest.charCodeAt(at);
+    return !/^(\0\0..)*$/s.test(rest.slice(start, start + length));
+  });
 }
 
 /** `type` is "dns" or "ip". */
