@@ -116,7 +116,8 @@ function printCommand(context: Context) {
       const { state } = await loadStored(context, { argument: path });
       let lines = "";
       let isFirst = true;
-      for (const [key, { expiresMs, ...item }] of state.view().items(prefix)) {
+      for (const [key, { expiresMs: own, lease, ...item }] of state.view().items(prefix)) {
+        const expiresMs = lease === undefined ? own : state.leases.get(lease)?.expiresMs;
         lines += formatItem({ key, ...item, ...expiresMs !== undefined && { expiresMs } }, isFirst);
         isFirst = false;
         if (lines.length < PRINTED_CHARACTERS) continue;
