@@ -155,7 +155,7 @@ clusterTest("tls: common names of any form are callers of their own", {
     assert.equal(status, 403, name);
     assert.ok(JSON.parse(body).detail.includes(`does not give ${spelled} the permission`), body);
   }
-  await put("Doe\\, Zoë", "/v1/tokens/ci", "DELETE");
+  assert.equal((await put("Doe\\, Zoë", "/v1/tokens?name=ci", "DELETE")).status, 403);
   await n1.running.line(/administration denied .*by="Doe%2C Zoë"/);
 });
 
