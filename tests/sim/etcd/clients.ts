@@ -189,8 +189,9 @@ async function send(service: Service, command: Command): Promise<Done> {
       const done = await service.leases.grant(nobody, action);
       return done.ok ? ok({ ...done.value, answer: { leases: [done.value.lease] } }) : done;
     }
-    case "renew":
-    case "expireLeases": {
+    case "expireLeases":
+      throw new Error("only a leader lets leases expire");
+    case "renew": {
       const done = await service.leases.renew(nobody, action.ids);
       return done.ok ? ok({ ...done.value, answer: { leases: done.value.leases } }) : done;
     }
