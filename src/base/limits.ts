@@ -133,7 +133,7 @@ export const limits = {
   leasesMax: 100_000,
   leaseItemsMax: 10_000,
   /** Leases that one command renews or ends. Further ones go into the next command. */
-  leasesPerCommandMax: 1_000,
+  leasesPerCommandMax: 256,
   /** The longest time to live of a lease, as in etcd. Longer: 400, effect none. */
   leaseTtlMsMax: 9e12,
   /** A new leader lets no lease expire for so long, or for half its time to live if that is less. */
@@ -149,8 +149,10 @@ export const limits = {
   /** Each change counts as at least so much, which bounds their number. */
   changeBytesMin: 512,
   /** Items that a read of a range examines in one turn, and changes that it indexes or counts. */
-  rangeItemsPerTurnMax: 1_000,
-  rangeChangesPerTurnMax: 4_096,
+  rangeItemsPerTurnMax: 256,
+  rangeChangesPerTurnMax: 2_048,
+  /** The items that one request keeps in memory. More: they are read again while they are sent. */
+  keptItemsMax: 1_000,
   /** The items of a range that is not sorted by key, which are all in memory. More: 400. */
   sortedItemsMax: 10_000,
   sortedBytesMax: 16 * MIB,
@@ -162,7 +164,7 @@ export const limits = {
   /** A stream that wants a leader ends when its node has had none for so long. */
   leaderlessMsMax: 3_000,
   /** What one stream of such watches examines in one turn. */
-  streamChangesPerTurnMax: 16_384,
+  streamChangesPerTurnMax: 8_192,
   /** What one watch reads in one turn. A single larger value is sent nevertheless. */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,

@@ -161,7 +161,7 @@ export function writeAction(writer: ByteWriter, action: Action): void {
 
 export function readAction(reader: ByteReader): Action {
   const kind = reader.tag(ACTIONS, "action");
-  const readIds = () => readMany(reader, readId, limits.leasesPerCommandMax);
+  const readIds = () => readMany(reader, readId);
   switch (kind) {
     case GRANT: {
       const [id, ttlMs] = [reader.i64(), reader.u64()];

@@ -72,7 +72,9 @@ export class Draft {
       if (text >= low && (high === null || text < high)) texts.add(text);
     }
     const room = limits.transactionItemsMax - this.#items;
-    for (const [key] of this.before.items(range, false)) {
+    const present = Iterator.from(this.before.items(range, false));
+    if (texts.size === 0) return present.take(Math.max(0, room + 1)).map(([key]) => key).toArray();
+    for (const [key] of present) {
       if (texts.size > room) break;
       texts.add(latin1Text(key));
     }

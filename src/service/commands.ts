@@ -121,6 +121,7 @@ export class Commands {
       ? null
       : await this.refuseLevel(ACTIONS_LEVEL, deadlineAt);
     if (refused !== null) return err(refused);
+    let mayHaveHappened = false;
     while (true) {
       const executed = await this.execute(caller, { action }, this.until(deadlineAt, options));
       if (executed.ok) {
@@ -131,7 +132,10 @@ export class Commands {
       }
       const { code, effect } = executed.error;
       const isSafe = code === "leaderChanged" && (effect === "none" || action.kind === "renew");
-      if (!isSafe || this.#clock.now() + RETRY_MS >= deadlineAt) return executed;
+      mayHaveHappened ||= effect === "unknown";
+      if (!isSafe || this.#clock.now() + RETRY_MS >= deadlineAt) {
+        return mayHaveHappened ? err({ ...executed.error, effect: "unknown" }) : executed;
+      }
       await sleep(this.#clock, RETRY_MS);
     }
   }

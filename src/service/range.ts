@@ -43,8 +43,8 @@ const TOO_MANY_TO_SORT = err(refusal(
 ));
 
 export function newRoom(): Room {
-  const { rangeItemsPerTurnMax, sortedItemsMax, sortedBytesMax } = limits;
-  return { items: rangeItemsPerTurnMax, sortedItems: sortedItemsMax, sortedBytes: sortedBytesMax };
+  const { keptItemsMax, sortedItemsMax, sortedBytesMax } = limits;
+  return { items: keptItemsMax, sortedItems: sortedItemsMax, sortedBytes: sortedBytesMax };
 }
 
 export async function readRange(query: RangeQuery, source: Source): Promise<Read> {
@@ -128,15 +128,21 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
   const limit = query.limit || Infinity;
   let items: Listed[] = [];
   let found = 0;
+  let unsorted: Listed[] = [];
+  const merge = (): void => {
+    // The earlier ones are in order, which the runtime notices.
+    items = sort(query, items.concat(unsorted)).slice(0, limit);
+    unsorted = [];
+    reading.worked(items.length);
+  };
   for await (const page of reading.pages(ranges)) {
     if (page === null) return FORGOTTEN;
     const matched = page.filter(({ item }) => matches(query, item));
     found += matched.length;
     if (Math.min(found, limit) > room.sortedItems) return TOO_MANY_TO_SORT;
-    // The earlier ones are sorted, which the runtime notices.
-    items = sort(query, items.concat(matched)).slice(0, limit);
-    reading.worked(items.length);
+    if (unsorted.push(...matched) >= limits.keptItemsMax) merge();
   }
+  merge();
   items = returned(query, items);
   room.sortedItems -= items.length;
   for (const { key, item } of items) room.sortedBytes -= key.length + item.value.length;

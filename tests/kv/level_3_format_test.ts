@@ -56,7 +56,7 @@ Deno.test("decodeCommand() holds the bounds of actions at their limits, and refu
   });
   const bounds: [max: number, (size: number) => Action][] = [
     [limits.operationsPerLargeCommandMax, nested],
-    [limits.leasesPerCommandMax, (size) => ({ kind: "renew", ids: Array(size).fill(1n) })],
+    [limits.operationsPerLargeCommandMax, (size) => ({ kind: "renew", ids: Array(size).fill(1n) })],
     [limits.leaseTtlMsMax, (ttlMs) => ({ kind: "grant", id: 0n, ttlMs })],
     [limits.keyBytesMax, (size) => remove(new Uint8Array(size))],
     [limits.keyBytesMax + 1, (size) => remove({ start: new Uint8Array(size), end: null })],

@@ -65,6 +65,7 @@ type EtcdLimit =
   | "leasesPerCommandMax"
   | "rangeChangesPerTurnMax"
   | "rangeItemsPerTurnMax"
+  | "keptItemsMax"
   | "rangeWatchProgressMs"
   | "streamChangesPerTurnMax";
 
@@ -170,9 +171,9 @@ function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<Et
   return {
     leaseItemsMax: pick([2, 10_000]),
     leasesMax: pick([3, 100_000]),
-    leasesPerCommandMax: pick([3, 1_000]),
+    leasesPerCommandMax: pick([3, 256]),
     rangeChangesPerTurnMax: pick([5, 4_096]),
-    rangeItemsPerTurnMax: pick([2, 1_000]),
+    ...rangesOf(pick([2, 256])),
     rangeWatchProgressMs: pick([1_000, 5_000]),
     streamChangesPerTurnMax: pick([1, 40, 16_384]),
   };
@@ -199,6 +200,10 @@ function drawLimits(
     expiriesPerCommandMax: pick([1, 3, 1_000]),
     applyWorkPerTurnMax: pick([1, 20, 4_096]),
   };
+}
+
+function rangesOf(items: number): Pick<SwarmLimits, "rangeItemsPerTurnMax" | "keptItemsMax"> {
+  return { rangeItemsPerTurnMax: items, keptItemsMax: 2 * items };
 }
 
 function historyOf(changes: number): Pick<SwarmLimits, "historyBytes" | "extendedHistoryBytes"> {

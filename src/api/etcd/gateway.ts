@@ -43,7 +43,7 @@ const STATUSES: Readonly<Record<number, number>> = {
 /** A longer response is sent as it is made. The response to a write is never longer. */
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
 /** Of a stream of requests, which must arrive as one body. */
-const MESSAGES_MAX = 256;
+const MESSAGES_MAX = limits.leasesPerCommandMax;
 const LINE_FEED = 0x0a;
 /** Headers that a method may read. The connection reuses their memory while the body is decoded. */
 const READ_HEADERS = [

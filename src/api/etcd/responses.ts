@@ -57,7 +57,7 @@ export function listOf<T, U>(
   service: Service,
 ): U[] | LongList<U> {
   const { rangeItemsPerTurnMax: countMax } = limits;
-  if (values.length <= countMax) return values.map(convert);
+  if (values.length <= limits.keptItemsMax) return values.map(convert);
   return async function* () {
     for (let at = 0; at < values.length; at += countMax) {
       await service.pause();

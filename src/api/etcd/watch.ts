@@ -36,6 +36,8 @@ const NO_ID = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 /** etcd divides responses at the size of its largest request. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
+/** After so many at once, other clients are served. */
+const BUSY_RESPONSES = 128;
 /** What an event takes besides keys and values. */
 const EVENT_BYTES = 96;
 
@@ -58,6 +60,7 @@ class Conversation implements MessageStream<Response> {
   /** Further requests are read when these were answered, so a client that does not read must wait. */
   #arrived: Reply<readonly Request[] | null> | null = null;
   #isEnded = false;
+  #wasBusy = false;
 
   constructor(service: Service, stream: WatchStream<Watch>, input: MessageStream<Request>) {
     this.#service = service;
@@ -67,6 +70,7 @@ class Conversation implements MessageStream<Response> {
   }
 
   async next(): Promise<Reply<Response[] | null>> {
+    if (this.#wasBusy) await this.#service.pause();
     while (!this.#isEnded) {
       const arrived = this.#arrived ?? NONE;
       if (!arrived.ok) return arrived;
@@ -77,6 +81,7 @@ class Conversation implements MessageStream<Response> {
       const events = this.#stream.take();
       if (!events.ok) return events;
       for (const event of events.value) this.#report(event, responses);
+      this.#wasBusy = responses.length >= BUSY_RESPONSES;
       if (responses.length > 0) return ok(responses);
       await this.#stream.wait();
     }
@@ -181,7 +186,7 @@ const shared = new WeakMap<readonly Change[], (Event[] | undefined)[]>();
 function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undefined {
   const known = shared.get(changes);
   if (known === undefined) return void shared.set(changes, []);
-  if (changes.length > limits.rangeItemsPerTurnMax) return undefined;
+  if (changes.length > limits.keptItemsMax) return undefined;
   return known[Number(watch.wantsPrevious)] ??= changes.map((change) =>
     preEncoded(EVENT, eventOf(change, watch))
   );

@@ -12,7 +12,8 @@ export const MESSAGE_HEAD_BYTES = 5;
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
 /** Of a message in a stream of requests: two keys and some numbers. */
 const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
-const MESSAGES_PER_TURN_MAX = 256;
+/** So many renewals fit into one command. */
+const MESSAGES_PER_TURN_MAX = limits.leasesPerCommandMax;
 
 /** `length` is that of all `pieces`, which are made as they are read. */
 export type LongMessage = {

@@ -120,65 +120,70 @@ export async function* jsonPieces<S extends Schema>(
   { before = "", after = "" } = {},
 ): AsyncGenerator<Uint8Array, void> {
   let text = "";
-  function* add(parts: Iterable<string>): Generator<Uint8Array> {
-    for (const part of parts) {
-      text += part;
-      if (text.length < PIECE_LENGTH) continue;
-      yield utf8(text);
-      text = "";
-    }
-  }
   for (const message of messages) {
-    text += before;
-    for (const part of fieldTexts(tableOf(schema), message as Values)) {
-      if (typeof part === "string") {
-        if (text.length + part.length < PIECE_LENGTH) text += part;
-        else yield* add([part]);
-        continue;
-      }
-      let isFirst = true;
-      for await (const values of part.list()) {
-        if (values.length === 0) continue;
-        yield* add(listTexts(part.column, values, isFirst) as Iterable<string>);
-        isFirst = false;
+    const parts = new Texts(before);
+    parts.addFields(tableOf(schema), message as Values);
+    for (const part of parts.end(after)) {
+      for await (const more of typeof part === "string" ? [part] : part) {
+        text += more;
+        if (text.length < PIECE_LENGTH) continue;
+        yield utf8(text);
+        text = "";
       }
     }
-    text += after;
   }
   if (text !== "") yield utf8(text);
 }
 
-/** The values of a long list contain no further one. */
-type Text = string | { readonly column: Column; readonly list: LongList };
+/** Collects a text. Its lists are left for later, because they may not fit into memory. */
+class Texts {
+  readonly #parts: (string | AsyncIterable<string>)[] = [];
+  #text: string;
 
-function* fieldTexts({ columns }: Table, values: Values): Generator<Text> {
-  let separator = "{";
-  for (const column of columns) {
-    const value = values[column.name];
-    if (typeof value !== "function" && !isPresent(column, value)) continue;
-    yield `${separator}"${column.name}":`;
-    separator = ",";
-    if (column.countMax === 0) yield* valueTexts(column, value);
-    else {
-      yield "[";
-      if (Array.isArray(value)) yield* listTexts(column, value, true);
-      else yield { column, list: value as LongList };
-      yield "]";
+  constructor(start: string) {
+    this.#text = start;
+  }
+
+  end(text = ""): readonly (string | AsyncIterable<string>)[] {
+    return [...this.#parts, this.#text + text];
+  }
+
+  addFields({ columns }: Table, values: Values): void {
+    let separator = "{";
+    for (const column of columns) {
+      const value = values[column.name];
+      if (typeof value !== "function" && !isPresent(column, value)) continue;
+      this.#text += `${separator}"${column.name}":`;
+      separator = ",";
+      if (column.countMax === 0) this.#add(column, value);
+      else {
+        this.#parts.push(this.#text, Texts.#list(column, value as readonly unknown[] | LongList));
+        this.#text = "";
+      }
     }
+    this.#text += separator === "{" ? "{}" : "}";
   }
-  yield separator === "{" ? "{}" : "}";
-}
 
-function* listTexts(column: Column, values: readonly unknown[], isFirst: boolean): Generator<Text> {
-  for (const [at, value] of values.entries()) {
-    if (at > 0 || !isFirst) yield ",";
-    yield* valueTexts(column, value);
+  #add({ type, names, table }: Column, value: unknown): void {
+    if (type === "message") this.addFields(table(), value as Values);
+    else if (type === "bytes") this.#text += `"${(value as Uint8Array).toBase64()}"`;
+    else if (type === "bool" || type === "string") this.#text += JSON.stringify(value);
+    else this.#text += `"${names?.[value as number] ?? value}"`;
   }
-}
 
-function* valueTexts({ type, names, table }: Column, value: unknown): Generator<Text> {
-  if (type === "message") yield* fieldTexts(table(), value as Values);
-  else if (type === "bytes") yield `"${(value as Uint8Array).toBase64()}"`;
-  else if (type === "bool" || type === "string") yield JSON.stringify(value);
-  else yield `"${names?.[value as number] ?? value}"`;
+  static async *#list(column: Column, list: readonly unknown[] | LongList): AsyncGenerator<string> {
+    let texts = new Texts("[");
+    let separator = "";
+    for await (const values of typeof list === "function" ? list() : [list]) {
+      for (const value of values) {
+        texts.#text += separator;
+        separator = ",";
+        texts.#add(column, value);
+        if (texts.#parts.length === 0 && texts.#text.length < PIECE_LENGTH) continue;
+        for (const part of texts.end()) yield* typeof part === "string" ? [part] : part;
+        texts = new Texts("");
+      }
+    }
+    yield `${texts.#text}]`;
+  }
 }
