@@ -83,13 +83,16 @@ function set(operation: Put, draft: Draft): Planned {
   const present = value === null || lease === null ? draft.get(key) : undefined;
   if (present === null) return err("itemMissing");
   if (lacksLease(operation, draft)) return err("leaseMissing");
-  const previous = draft.put({
+  const put = {
     kind: "put",
     key,
     value: value ?? (present as Item).value,
     contentType: value === null ? (present as Item).contentType : "",
-    ...lease === null ? sameLifetime(present as Item) : lease !== 0n && { lifetime: { lease } },
-  });
+  } as const;
+  const lifetime = lease === null
+    ? sameLifetime(present as Item)
+    : lease && { lifetime: { lease } };
+  const previous = draft.put(lifetime ? { ...put, ...lifetime } : put);
   const isReturned = previous !== null && operation.returnsPrevious;
   const items = isReturned ? returned([{ key, item: previous }], draft) : [];
   return ok({ kind: "items", items, count: items.length, more: false });

@@ -73,6 +73,7 @@ export class Http2Connection implements StreamOwner {
   /** When the client was last heard, or asked whether it is there. */
   #heardAt = 0;
   #closeAt: number;
+  #pausing: Promise<void> | undefined;
 
   constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Start) {
     const { clock, limits } = context;
@@ -137,6 +138,13 @@ export class Http2Connection implements StreamOwner {
     this.#countedSince = nowMs;
     this.#controlFrames = 0;
     this.sender.responseFrames >>= 1; // the answers to some are still on their way
+  }
+
+  /** Streams that ask at the same time share one pause, because each takes some time. */
+  pause(): Promise<void> {
+    return this.#pausing ??= this.context.clock.yield().then(() =>
+      void (this.#pausing = undefined)
+    );
   }
 
   closed({ id }: Stream): void {

@@ -34,6 +34,8 @@ export interface StreamOwner {
   readonly handlers: Turns<Stream>;
   readonly uploads: Uploads;
   readonly initialWindow: number;
+  /** Lets other connections be served. */
+  pause(): Promise<void>;
   closed(stream: Stream): void;
   resetLargestResponse(): void;
 }
@@ -186,7 +188,7 @@ export class Stream implements Source {
     counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
     this.#respond(response);
     // Handlers that need not wait would otherwise all run in one turn of the event loop.
-    if ((response.body?.length ?? 0) > LONG_BYTES) await clock.yield();
+    if ((response.body?.length ?? 0) > LONG_BYTES) await this.#owner.pause();
     this.#isHandling = false;
     // A long response keeps the turn until it is sent, so that no more are made than the client reads.
     const heldBytes = this.#phase === "closed" ? 0 : response.longBody?.length ?? this.countedBytes;
