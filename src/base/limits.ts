@@ -272,8 +272,7 @@ export const limits = {
   openFilesReserved: 256,
   /**
    * Clients that have not finished their TLS handshake, in total and per address, and how long it
-   * may take. More or longer: closed. They count as connections only after the handshake. One
-   * address may have as many unfinished handshakes as connections by default.
+   * may take. More or longer: closed. They count as connections only after the handshake.
    */
   halfOpenClientsMax: 512,
   halfOpenClientsPerAddressMax: 256,

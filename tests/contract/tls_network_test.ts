@@ -290,9 +290,9 @@ doorTest("anonymous", "closes at once when it is spoken to without TLS", async (
 
 doorTest(
   "anonymous",
-  "lets in as many at once as one address may have connections",
+  "lets in as many at once as one address may have handshakes",
   async (door) => {
-    const count = limits.connectionsPerAddressMax;
+    const count = limits.halfOpenClientsPerAddressMax;
     const all = await Promise.all(Array.from({ length: count }, () => dial(door.address)));
     await door.until(() => door.accepted.length === count);
     assert.deepEqual(door.refused, []);

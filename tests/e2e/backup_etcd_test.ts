@@ -10,8 +10,8 @@ import { ETCD, ETCDCTL, testWith } from "../support/needs.ts";
 import { freePort } from "../support/ports.ts";
 import { Route, TcpProxy } from "../support/tcp_proxy.ts";
 import { until } from "../support/wait.ts";
-import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
-import { Etcd } from "./support/etcd.ts";
+import { BINARY, type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
+import { Etcd, ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { textOf } from "./support/kv.ts";
 import { output, printed } from "./support/process.ts";
 
@@ -75,6 +75,7 @@ async function restore(cluster: Cluster, file: string): Promise<string> {
 }
 
 clusterTest("backup-etcd: a restored cluster has the items and leases of etcd", {
+  ...PATIENT,
   needs: [ETCD],
 }, async ({ cluster }) => {
   await using etcd = await Etcd.start();
@@ -247,7 +248,7 @@ testWith("backup-etcd: TLS, client certificates and passwords", [ETCD, ETCDCTL],
     return textOf(stdout) + stderr;
   };
   const etcdctl = (...args: string[]) =>
-    printed("etcdctl", { args: [...as("root"), ...args], cwd, env });
+    printed("etcdctl", { args: [...as("root"), ...ETCDCTL_TIMEOUTS, ...args], cwd, env });
   const login = [...as("nobody"), "--user", "root"];
   const withFile = [...login, "--password-file", "password.txt"];
 

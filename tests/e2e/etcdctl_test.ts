@@ -5,12 +5,11 @@ import { utf8 } from "../../src/base/mod.ts";
 import { ETCDCTL } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { CLIENT_THREADS, type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
+import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { textOf } from "./support/kv.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
 
-const TIMEOUTS = ["dial-timeout", "command-timeout", "keepalive-timeout"]
-  .map((name) => `--${name}=120s`);
 const certificates = await newCertificates("etcdctl");
 
 class Etcdctl implements AsyncDisposable {
@@ -20,7 +19,7 @@ class Etcdctl implements AsyncDisposable {
 
   constructor(cluster: Cluster, flags = [`--endpoints=${cluster.endpoints}`]) {
     this.#cwd = cluster.directory;
-    this.#flags = [...flags, ...TIMEOUTS];
+    this.#flags = [...flags, ...ETCDCTL_TIMEOUTS];
   }
 
   /** The output of a command that must succeed. */

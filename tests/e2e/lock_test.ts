@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { KevaClient } from "../../src/mod.ts";
 import { ETCDCTL, program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
+import { BINARY, type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
+import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
 
 const PGREP = program("pgrep (Debian: procps)", "pgrep", "--version");
 /** No lease expires and no request fails on a busy machine. */
-const PATIENT = ["--ttl", "600", "--timeout", "120"];
+const LONG_TIMES = ["--ttl", "600", "--timeout", "120"];
 
 /** The processes of one test, and a log that their scripts write. */
 class Scene implements AsyncDisposable {
@@ -28,7 +29,7 @@ class Scene implements AsyncDisposable {
 
   start(binary: string, args: readonly string[], stdin?: string): RunningProcess {
     const process = new RunningProcess(binary, {
-      args: ["--endpoints", this.#endpoints, ...args],
+      args: ["--endpoints", this.#endpoints, ...binary === BINARY ? [] : ETCDCTL_TIMEOUTS, ...args],
       cwd: this.#cluster.directory,
       env: { NO_PROXY: "127.0.0.1", NODE_OPTIONS: "--a --b", KEVA: BINARY, NODES: this.#endpoints },
       ...stdin !== undefined && { stdin: bytesOf(stdin) },
@@ -37,7 +38,7 @@ class Scene implements AsyncDisposable {
     return process;
   }
 
-  lock(name: string, script: string, options = PATIENT): RunningProcess {
+  lock(name: string, script: string, options = LONG_TIMES): RunningProcess {
     return this.start(BINARY, ["lock", name, ...options, "--", "sh", "-c", script]);
   }
 
@@ -81,7 +82,7 @@ clusterTest(
     const script =
       'cat; echo "$KEVA_LOCK_KEY $KEVA_LOCK_LEASE $KEVA_FENCING_TOKEN $NO_PROXY $NODE_OPTIONS $1"; ' +
       '"$KEVA" get -e "$NODES" --json "$KEVA_LOCK_KEY"; exit 7';
-    const args = ["elect", "a", "ann", ...PATIENT, "--", "sh", "-c", script, "sh", "--ttl"];
+    const args = ["elect", "a", "ann", ...LONG_TIMES, "--", "sh", "-c", script, "sh", "--ttl"];
     const first = scene.start(BINARY, args, "input\n");
     assert.equal((await first.end()).code, 7, first.text);
     const { keyText, lease, revision, valueText } = JSON.parse(first.lines[2] as string);
@@ -100,11 +101,11 @@ clusterTest(
 
     // Its output stays open until the process in the background has been stopped.
     assert.equal(
-      (await scene.lock("a", `${loop(":")} &`, [...PATIENT, "--grace", "1"]).end()).code,
+      (await scene.lock("a", `${loop(":")} &`, [...LONG_TIMES, "--grace", "1"]).end()).code,
       0,
     );
     for (const [name, code] of [["no-such-program", 127], ["./keva.toml", 126]] as const) {
-      const failed = scene.start(BINARY, ["lock", "a", ...PATIENT, "--", name]);
+      const failed = scene.start(BINARY, ["lock", "a", ...LONG_TIMES, "--", name]);
       assert.equal((await failed.end()).code, code, failed.text);
       assert.match(failed.text, /^keva: cannot run \S+: .+$/);
     }
@@ -122,7 +123,7 @@ clusterTest("keva lock stops a stubborn command before the next holder begins", 
     const work = `trap "echo term" TERM; echo ready; ${loop(`echo old >> ${name}`)}`;
     // `timeout` moves the work to another process group.
     const script = `trap : TERM; timeout 600 sh -c '${work}' & wait; wait`;
-    const holder = scene.lock(name, script, ["--ttl", "12", "--grace", "2", "--timeout", "120"]);
+    const holder = scene.lock(name, script, ["--ttl", "16", "--grace", "5", "--timeout", "120"]);
     await holder.line(/^ready$/);
     await scene.untilRenewed(name); // by then keva has told its guard of the command
     return holder;
@@ -190,6 +191,7 @@ clusterTest(
 );
 
 clusterTest("the locks and elections of keva and etcdctl exclude each other", {
+  ...PATIENT,
   nodes: 1,
   needs: [ETCDCTL],
 }, async ({ cluster }) => {
@@ -211,7 +213,7 @@ clusterTest("the locks and elections of keva and etcdctl exclude each other", {
 
   const ann = scene.start("etcdctl", ["elect", "e", "ann"]);
   await ann.line(/^ann$/);
-  const bob = scene.start(BINARY, ["elect", "e", "bob", ...PATIENT]);
+  const bob = scene.start(BINARY, ["elect", "e", "bob", ...LONG_TIMES]);
   await scene.untilQueued("e", 2);
   const listeners = ["etcdctl", BINARY].map((binary) => scene.start(binary, ["elect", "-l", "e"]));
   for (const listener of listeners) await listener.line(/^ann$/);

@@ -42,6 +42,7 @@ export type SimClusterOptions = {
   readonly electionTimeoutMs?: number;
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
+  readonly historyBytes?: number;
   readonly segmentBytes?: number;
   readonly replaceAfterMs?: number;
   readonly isKeyed?: boolean;
@@ -203,6 +204,7 @@ export class SimCluster {
         segmentBytes: this.#options.segmentBytes ?? 1024 * 1024,
         snapshotBytes: this.#options.snapshotBytes ?? 64 * 1024 * 1024,
         snapshotEntries: this.#options.snapshotEntries ?? 1_000_000,
+        historyBytes: this.#options.historyBytes,
       },
       ...backup && { backup: { ...backup, store } },
       onHalt: (reason) => {

@@ -28,10 +28,8 @@ Examples:
   keva export --endpoints old:3801 | keva import --endpoints new:3801`;
 
 const PARALLEL = 32;
-/**
- * Half of the connections that a node accepts from one address, so that other clients have some.
- */
-const PARALLEL_MAX = limits.connectionsPerAddressMax / 2;
+/** Half of the connections that one address may open at once with TLS, so that other clients have some. */
+const PARALLEL_MAX = limits.halfOpenClientsPerAddressMax / 2;
 
 export function importCommand(context: Context) {
   return clientCommand("import")

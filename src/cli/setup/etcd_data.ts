@@ -7,6 +7,7 @@ import type { EtcdClient, EtcdFailure, EtcdItem } from "../../api/mod.ts";
 import type { ForeignData, ForeignPart } from "../../backup/mod.ts";
 import {
   type Clock,
+  leaseText,
   limits,
   printedKey,
   PROBLEMS_MAX,
@@ -183,7 +184,7 @@ export class EtcdReader {
     const count = (this.#leases.get(lease) ?? 0) + 1;
     this.#leases.set(lease, count);
     if (count !== leaseItemsMax + 1) return;
-    const id = lease.toString(16).padStart(16, "0"); // as etcdctl writes it
+    const id = leaseText(lease);
     this.#faults.add(`${shown(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
   }
 

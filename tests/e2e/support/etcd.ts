@@ -65,3 +65,7 @@ export class Etcd {
     }
   }
 }
+
+/** Its defaults are too short for a busy machine. */
+export const ETCDCTL_TIMEOUTS = ["dial-timeout", "command-timeout", "keepalive-timeout"]
+  .map((name) => `--${name}=120s`);
