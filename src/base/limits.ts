@@ -156,6 +156,8 @@ export const limits = {
   /** The items of a range that is not sorted by key, which are all in memory. More: 400. */
   sortedItemsMax: 10_000,
   sortedBytesMax: 16 * MIB,
+  /** Values that one request sorts, or compares in ranges. Equal ones take long. More: refused. */
+  comparedBytesMax: 4 * MIB,
   /** Watches on the streams of etcd's API, on one stream and on all. More: the watch is refused. */
   watchesPerStreamMax: 20_000,
   rangeWatchesMax: 100_000,

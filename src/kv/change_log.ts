@@ -4,7 +4,8 @@
  * would take longer.
  *
  * A new item stays in the slab of the state, next to the items that were written with it. A replaced
- * item is copied, because it may be the last one that is needed of its slab.
+ * item is copied, because it may be the last one that is needed of its slab. So is the key of a deleted
+ * one, which may be needed longer than its value.
  */
 
 import { limits } from "../base/mod.ts";
@@ -24,7 +25,8 @@ class Page {
   readonly slabs = new Array<Slab | undefined>(PAGE_SLOTS).fill(undefined);
   readonly positions = new Uint32Array(PAGE_CHANGES);
   readonly deletions = new Uint8Array(PAGE_CHANGES);
-  readonly costs = new Uint32Array(PAGE_CHANGES);
+  /** The memory of each slot. */
+  readonly costs = new Uint32Array(PAGE_SLOTS);
 
   constructor() {
     this.slots.take(); // allocates the memory of all slots
@@ -46,14 +48,18 @@ export class ChangeLog {
   /** It has the changes from `head` up to, but without, `end`. */
   head = 0;
   end = 0;
+  /** Changes before this one have lost their previous items. */
+  pastHead = 0;
   sizeBytes = 0;
+  /** The part of it that `releasePrevious` would free. */
+  previousSizeBytes = 0;
   readonly #pages: Page[] = [];
   #pagesGone = 0;
   /** Saves getting new memory while the log keeps its size. */
   #sparePage: Page | undefined;
-  #copies: Slab | undefined;
-  readonly #itemSlabs = new SlabMeter();
-  readonly #copySlabs = new SlabMeter();
+  readonly #items = new SlabSequence();
+  readonly #previousItems = new SlabSequence();
+  readonly #deletedKeys = new SlabSequence();
 
   push(
     revision: Revision,
@@ -68,30 +74,48 @@ export class ChangeLog {
     }
     const page = this.#page(this.end++);
     const slot = 2 * place;
-    let cost = CHANGE_BYTES;
-    if (previous !== null) {
-      const slab = previous.slab.isShared ? this.#copy(previous) : previous.slab;
-      const offset = slab.isShared ? slab.used - bytesOf(previous) : previous.offset;
-      page.set(slot + 1, previous, slab, offset);
-      if (item === null) page.set(slot, previous, slab, offset);
-      cost += this.#copySlabs.added(slab);
-    }
+    const { keyBytes } = (item ?? previous) as StoredItem;
+    let [cost, previousCost] = [CHANGE_BYTES, 0];
     if (item !== null) {
       page.set(slot, item, item.slab, item.offset);
-      cost += this.#itemSlabs.added(item.slab);
+      cost += this.#items.added(item.slab);
+    } else {
+      const slab = this.#deletedKeys.copy(previous as StoredItem, keyBytes);
+      page.set(slot, previous as StoredItem, slab, slab.used - keyBytes);
+      cost += this.#deletedKeys.added(slab);
+    }
+    if (previous !== null) {
+      const length = keyBytes + previous.typeBytes + previous.length;
+      const slab = previous.slab.isShared
+        ? this.#previousItems.copy(previous, length)
+        : previous.slab;
+      page.set(slot + 1, previous, slab, slab.isShared ? slab.used - length : previous.offset);
+      previousCost = this.#previousItems.added(slab);
     }
     page.slots.setRevision(slot, revision);
     page.positions[place] = position;
     page.deletions[place] = item === null ? 1 : 0;
-    this.sizeBytes += page.costs[place] = Math.max(cost, limits.changeBytesMin);
+    const own = page.costs[slot] = Math.max(cost, limits.changeBytesMin);
+    const more = page.costs[slot + 1] = Math.max(0, cost + previousCost - own);
+    this.sizeBytes += own + more;
+    this.previousSizeBytes += more;
+  }
+
+  /** Frees the oldest previous item. */
+  releasePrevious(): void {
+    const [page, slot] = [this.#page(this.pastHead), slotOf(this.pastHead++) + 1];
+    this.sizeBytes -= page.costs[slot] as number;
+    this.previousSizeBytes -= page.costs[slot] as number;
+    page.slabs[slot] = undefined;
   }
 
   /** Removes the oldest change. */
   shift(): void {
-    const [page, place] = [this.#page(this.head), this.head++ % PAGE_CHANGES];
-    this.sizeBytes -= page.costs[place] as number;
-    page.slabs[2 * place] = page.slabs[2 * place + 1] = undefined;
-    if (place < PAGE_CHANGES - 1) return;
+    if (this.pastHead === this.head) this.releasePrevious();
+    const [page, slot] = [this.#page(this.head), slotOf(this.head++)];
+    this.sizeBytes -= page.costs[slot] as number;
+    page.slabs[slot] = undefined;
+    if (this.head % PAGE_CHANGES > 0) return;
     this.#sparePage = this.#pages.shift();
     this.#pagesGone++;
   }
@@ -152,22 +176,22 @@ export class ChangeLog {
   #page(at: number): Page {
     return this.#pages[Math.floor(at / PAGE_CHANGES) - this.#pagesGone] as Page;
   }
-
-  /** Appends the bytes of `item` to a slab, and returns that. */
-  #copy(item: StoredItem): Slab {
-    const length = bytesOf(item);
-    if (this.#copies?.hasRoomFor(length) !== true) this.#copies = new Slab();
-    const slab = this.#copies;
-    slab.bytes.set(item.slab.bytes.subarray(item.offset, item.offset + length), slab.used);
-    slab.used += length;
-    return slab;
-  }
 }
 
 /** Measures the memory of a sequence of items, of which the small ones fill one slab after another. */
-class SlabMeter {
+class SlabSequence {
+  #copies: Slab | undefined;
   #slab: Slab | undefined;
   #used = 0;
+
+  /** Appends the first `length` bytes of `item` to a slab, and returns that. */
+  copy({ slab: { bytes }, offset }: StoredItem, length: number): Slab {
+    if (this.#copies?.hasRoomFor(length) !== true) this.#copies = new Slab();
+    const slab = this.#copies;
+    slab.bytes.set(bytes.subarray(offset, offset + length), slab.used);
+    slab.used += length;
+    return slab;
+  }
 
   /** The bytes that the next item adds, which is in `slab`. */
   added(slab: Slab): number {
@@ -182,8 +206,4 @@ class SlabMeter {
 
 function slotOf(at: number): Slot {
   return 2 * (at % PAGE_CHANGES);
-}
-
-function bytesOf({ keyBytes, typeBytes, length }: StoredItem): number {
-  return keyBytes + typeBytes + length;
 }

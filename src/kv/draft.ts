@@ -26,6 +26,7 @@ export class Draft {
   #items = 0;
   #bytesRead = 0;
   #bytesWritten = 0;
+  #bytesCompared = 0;
   /** Changed items by the text of their key; null when deleted. */
   readonly #changed = new Map<string, Item | null>();
 
@@ -35,19 +36,28 @@ export class Draft {
   }
 
   get cost(): Cost {
-    return { items: this.#items, bytes: this.#bytesRead + this.#bytesWritten };
+    return {
+      items: this.#items,
+      bytes: this.#bytesRead + this.#bytesWritten + this.#bytesCompared,
+    };
   }
 
   /** The limit that the transaction has exceeded, or null. */
   get excess(): Excess | null {
     if (this.#items > limits.transactionItemsMax) return "tooManyItems";
     if (this.#bytesWritten > limits.transactionBytesMax) return "tooManyBytes";
+    if (this.#bytesCompared > limits.comparedBytesMax) return "tooManyBytes";
     return this.#bytesRead > limits.transactionResultBytesMax ? "resultsTooLong" : null;
   }
 
   /** Counts an item that was read from `before`. */
   examined(): void {
     this.#items++;
+  }
+
+  /** Counts bytes of values before they are compared or sorted. */
+  compared(bytes: number): void {
+    this.#bytesCompared += bytes;
   }
 
   /** Counts bytes of the result. */

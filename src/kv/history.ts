@@ -5,7 +5,7 @@
  *
  * Invariants:
  * - S9 no change after `floor` is missing. The oldest changes are removed first, and all changes of
- *   one entry together.
+ *   one entry together. The same holds for previous items after `pastFloor`.
  * - The memory that the changes keep in use is limited, unless all are of one entry.
  */
 
@@ -87,17 +87,23 @@ export class History {
   bytesMax: number | undefined;
   #isExtended = false;
   #floor: Revision;
+  #pastFloor: Revision;
   /** Changes before it are kept only within the smaller default limit. */
   #neededFrom: Revision = 0;
 
   /** Begins after the entry `floor`. */
   constructor(floor: Revision) {
-    this.#floor = floor;
+    this.#floor = this.#pastFloor = floor;
   }
 
   /** The last entry whose changes are not here. */
   get floor(): Revision {
     return this.#floor;
+  }
+
+  /** The last entry whose previous items are not here, and so the first revision that can be read. */
+  get pastFloor(): Revision {
+    return this.#pastFloor;
   }
 
   /** The memory that the changes keep in use. */
@@ -147,7 +153,7 @@ export class History {
 
   /** The changes in a range of the next entries after `revision`; null when some were removed. */
   entriesSince(revision: Revision, query: EntryQuery): EntryBatch | null {
-    if (revision < this.#floor) return null;
+    if (revision < this.#pastFloor) return null;
     const { log } = this;
     const changes: Change[] = [];
     const first = this.firstBehind({ revision, position: Infinity });
@@ -210,16 +216,29 @@ export class History {
     return revision > this.#floor || (revision === this.#floor && position === Infinity);
   }
 
-  /** Drops the oldest entries before `revision` while there are too many. */
+  /**
+   * Frees the oldest entries before `revision` while they take too much. Previous items may push changes
+   * out of only half of the memory. Otherwise deleting large items would reset all watches.
+   */
   #trim(revision: Revision): void {
     const { log } = this;
     const bytesMax = this.bytesMax ??
       (this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes);
     while (log.sizeBytes > Math.min(bytesMax, limits.historyBytes)) {
+      const half = log.sizeBytes > bytesMax ? bytesMax / 2 : Infinity;
+      if (log.previousSizeBytes > half && log.revision(log.pastHead) < revision) {
+        const entry = this.#pastFloor = log.revision(log.pastHead);
+        while (log.pastHead < log.end && log.revision(log.pastHead) === entry) {
+          log.releasePrevious();
+        }
+        continue;
+      }
       const oldest = log.revision(log.head);
-      if (oldest >= revision || (log.sizeBytes <= bytesMax && oldest >= this.#neededFrom)) return;
+      const isTooMuch = log.sizeBytes - log.previousSizeBytes > half;
+      if (oldest >= revision || (!isTooMuch && oldest >= this.#neededFrom)) return;
       while (log.head < log.end && log.revision(log.head) === oldest) log.shift();
       this.#floor = oldest;
+      this.#pastFloor = Math.max(this.#pastFloor, oldest);
     }
   }
 }

@@ -66,16 +66,9 @@ export class Leases {
     return [...this.#keys.get(id) ?? []].sort().map(latin1Bytes);
   }
 
-  /** The first and the last key of its items; null if it has none. */
-  span(id: LeaseId): readonly [Uint8Array, Uint8Array] | null {
-    const keys = this.#keys.get(id);
-    if (keys === undefined) return null;
-    let [first = "", last = first] = keys;
-    for (const key of keys) {
-      if (key < first) first = key;
-      if (key > last) last = key;
-    }
-    return [latin1Bytes(first), latin1Bytes(last)];
+  /** Faster than `keys`, but the order differs between nodes. */
+  unsortedKeys(id: LeaseId): IteratorObject<Uint8Array> {
+    return Iterator.from(this.#keys.get(id) ?? []).map(latin1Bytes);
   }
 
   /** An id for the entry at `revision`. Revisions never repeat, so an old holder renews no new lease. */

@@ -29,6 +29,14 @@ export { KvState } from "./store.ts";
 export { ACTIONS_LEVEL, levelSetBy, raiseLevelCommand } from "./level.ts";
 export { leaseOf } from "./leases.ts";
 export type { Past } from "./past.ts";
-export { holds, matches, numberOf, rangeOfKeys, sort, withoutValue } from "./query.ts";
+export {
+  comparedBytes,
+  holds,
+  matches,
+  numberOf,
+  rangeOfKeys,
+  sort,
+  withoutValue,
+} from "./query.ts";
 export type * from "./types.ts";
 export type { View } from "./views.ts";

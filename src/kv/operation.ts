@@ -3,7 +3,7 @@
 import { err, ok, type Result } from "../base/mod.ts";
 import { LISTED_BYTES } from "./action_codec.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
-import { holds, matches, sort, withoutValue } from "./query.ts";
+import { comparedBytes, holds, matches, sort, withoutValue } from "./query.ts";
 import type {
   Compare,
   Item,
@@ -63,7 +63,8 @@ function heldBefore(compare: Compare, draft: Draft): boolean {
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
     draft.examined();
-    if (!holds(compare, item) || draft.excess !== null) return false;
+    draft.compared(comparedBytes(compare, item));
+    if (draft.excess !== null || !holds(compare, item)) return false;
   }
   return !isEmpty || holds(compare, null);
 }
@@ -71,9 +72,9 @@ function heldBefore(compare: Compare, draft: Draft): boolean {
 function range(query: RangeQuery, draft: Draft): OperationResult {
   const all = itemsOf(query.keys, draft, (key) => draft.get(key));
   const { length: count } = all;
-  if (query.returns === "count") return { kind: "items", items: [], count, more: false };
-  const matching = sort(query, all.filter(({ item }) => matches(query, item)));
-  const taken = matching.slice(0, query.limit || count);
+  const matching = query.returns === "count" ? [] : all.filter(({ item }) => matches(query, item));
+  for (const { item } of matching) draft.compared(comparedBytes(query, item));
+  const taken = (draft.excess === null ? sort(query, matching) : []).slice(0, query.limit || count);
   const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
   return { kind: "items", items, count, more: taken.length < matching.length };
 }

@@ -30,8 +30,8 @@ export class Pasts {
 
   /** Valid until the next entry is applied. `indexing`: ask again in another turn. */
   at(revision: Revision): Past | "forgotten" | "indexing" {
-    const { log, floor } = this.#history;
-    if (revision < floor) return "forgotten";
+    const { log, pastFloor } = this.#history;
+    if (revision < pastFloor) return "forgotten";
     const isPresent = log.end === log.head || log.revision(log.end - 1) <= revision;
     const first = isPresent ? log.end : this.#history.firstBehind({ revision, position: Infinity });
     const index = isPresent ? null : this.#indexFrom(first);

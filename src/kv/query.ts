@@ -30,6 +30,13 @@ export function holds(compare: Compare, item: Item | null): boolean {
   }
 }
 
+/** What `item` adds to the bytes that a request compares. A single value is no more than the request. */
+export function comparedBytes(of: Compare | RangeQuery, { value }: Item): number {
+  if (of.keys instanceof Uint8Array) return 0;
+  if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
+  return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
+}
+
 export function numberOf(item: Item, name: "version" | "created" | "revision"): number {
   if (name === "version") return item.version ?? 1;
   return name === "created" ? item.created ?? item.revision : item.revision;

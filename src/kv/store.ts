@@ -149,7 +149,10 @@ export class KvState {
     return this.#data.compacted;
   }
 
-  get leases(): Pick<Leases, "size" | "get" | "keys" | "span" | "itemCount" | "due" | "frozen"> {
+  get leases(): Pick<
+    Leases,
+    "size" | "get" | "keys" | "unsortedKeys" | "itemCount" | "due" | "frozen"
+  > {
     return this.#data.leases;
   }
 
@@ -324,7 +327,7 @@ export class KvState {
         if (leases.get(action.id) === undefined) return err("leaseMissing");
         const isNewer = (key: Uint8Array) => (this.#data.get(key)?.revision ?? 0) > action.asOf;
         const isChecked = action.asOf < this.applied;
-        if (isChecked && leases.keys(action.id).some(isNewer)) return err("leaseChanged");
+        if (isChecked && leases.unsortedKeys(action.id).some(isNewer)) return err("leaseChanged");
         this.#endLease(action.id);
         return NO_LEASES;
       }

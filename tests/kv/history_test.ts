@@ -137,7 +137,7 @@ Deno.test("History counts all memory that its changes keep in use", () => {
       step % 3 === 0 ? { kind: "delete", key: utf8(key) } : put(key, new Uint8Array(1_000)),
     );
   }
-  const changes = all(state, { revision: state.history.floor, position: Infinity });
+  const changes = all(state, { revision: state.history.pastFloor, position: Infinity });
   assert.ok(
     changes.length > 100 && changes.every(({ previous }) => previous?.value.length === 2_000),
   );
@@ -146,4 +146,25 @@ Deno.test("History counts all memory that its changes keep in use", () => {
   );
   const bytes = [...buffers].reduce((sum, buffer) => sum + (buffer?.byteLength ?? 0), 0);
   assert.ok(bytes <= bytesMax + 2 * 64 * 1024, `${bytes} bytes`);
+});
+
+Deno.test("History keeps the deletions of large items longer than their values", () => {
+  const state = new KvState(hash);
+  const keys = Array.from({ length: 40 }, (_, number) => `${number}`.padEnd(2_000, "k"));
+  for (const key of keys) apply(state, put(key, new Uint8Array(1024 * 1024)));
+  const before = state.now;
+  apply(state, ...keys.map((key) => ({ kind: "delete", key: utf8(key) } as const)));
+  assert.notEqual(state.at(before.revision), "forgotten");
+  apply(state, put("a", utf8("1")));
+  assert.equal(state.at(before.revision), "forgotten");
+  assert.deepEqual(all(state, before).map(({ key }) => latin1Text(key)), [...keys, "a"]);
+  assert.ok(all(state, before).every(({ key }) => key.buffer.byteLength < 100_000));
+  assert.ok(state.history.sizeBytes <= limits.historyBytes);
+});
+
+Deno.test("History stays bounded if each previous item alone exceeds its limit", () => {
+  const state = new KvState(hash);
+  state.history.bytesMax = 10_000;
+  for (let left = 100; left > 0; left--) apply(state, put("a", new Uint8Array(20_000)));
+  assert.equal(state.history.floor, state.applied - 1);
 });

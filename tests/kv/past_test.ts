@@ -13,7 +13,7 @@ function pastOf(twins: Twins, revision: number, seen: Set<string>): Past | null 
     if (twins.random.chance(1, 4)) twins.run(1);
     const past = twins.state.at(revision);
     seen.add(typeof past === "string" ? past : "read");
-    assert.equal(past === "forgotten", revision < twins.state.history.floor);
+    assert.equal(past === "forgotten", revision < twins.state.history.pastFloor);
     if (past !== "indexing") return past === "forgotten" ? null : past;
   }
 }
@@ -105,7 +105,7 @@ Deno.test("History.entriesSince() gives one change for each key and entry, and w
             bytesMax: actions.pick([1, 30, Infinity]),
           };
           const batch = history.entriesSince(after, query);
-          assert.equal(batch === null, after < history.floor);
+          assert.equal(batch === null, after < history.pastFloor);
           if (batch === null) continue;
           assert.ok(batch.upTo <= query.upTo && (batch.upTo > after || after === query.upTo));
           const wanted = model.events(query.range, after, batch.upTo);
