@@ -101,7 +101,9 @@ export const UPGRADE_INCOMPLETE = refusal(
 /** The reasons for which the state machine refuses a command. */
 export const REFUSALS: Readonly<Record<Refusal, ServiceError>> = {
   tooManyItems: tooLarge(`accesses more than ${limits.transactionItemsMax} items`),
-  tooManyBytes: tooLarge(`writes more than ${limits.transactionBytesMax} bytes`),
+  tooManyBytes: tooLarge(
+    `stores more than ${limits.transactionBytesMax} bytes, or compares more than ${limits.comparedBytesMax}`,
+  ),
   resultsTooLong: tooLarge(`returns more than ${limits.transactionResultBytesMax} bytes`),
   levelTooLow: UPGRADE_INCOMPLETE,
   itemMissing: refusal("itemMissing", "There is no item whose value or lease could be kept."),

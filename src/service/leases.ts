@@ -9,7 +9,7 @@
  * A refusal does not name the item.
  */
 
-import { EMPTY, err, limits, ok, type Result, successor } from "../base/mod.ts";
+import { EMPTY, err, limits, ok, type Result } from "../base/mod.ts";
 import {
   type ActionResult,
   ACTIONS_LEVEL,
@@ -48,6 +48,8 @@ const HIDDEN_ITEMS: ServiceError = {
 
 export class LeaseService {
   readonly #options: LeaseServiceOptions;
+  /** The last results of `refuseItem`, because a transaction may name one lease a thousand times. */
+  #allowed: { caller: Caller; applied: Revision; version: number; ids: Set<LeaseId> } | undefined;
 
   constructor(options: LeaseServiceOptions) {
     this.#options = options;
@@ -59,7 +61,7 @@ export class LeaseService {
     { id = 0n, ttlMs }: { readonly id?: LeaseId; readonly ttlMs: number },
     options: CommandOptions = {},
   ): Answer<Written & { readonly lease: Lease }> {
-    const refused = this.#refuseReader(caller) ?? checkTtl(ttlMs);
+    const refused = this.#refuseNonWriter(caller) ?? checkTtl(ttlMs);
     if (refused !== null) return err(refused);
     const done = await this.#options.commands.act(caller, { kind: "grant", id, ttlMs }, options);
     if (!done.ok) return done;
@@ -74,12 +76,12 @@ export class LeaseService {
     options: RequestOptions = {},
   ): Answer<AsOf<{ readonly leases: readonly Lease[] }>> {
     const { access, commands, replica } = this.#options;
-    const isForeign = (id: LeaseId): boolean => {
-      const keys = replica.state.leases.keys(id);
-      return keys.length > 0 && keys.every((key) => access.refuse(caller, "write", key) !== null);
-    };
-    const refused = this.#refuseReader(caller) ??
-      (!this.#writesAll(caller) && ids.some(isForeign) ? HIDDEN_ITEMS : null);
+    const { leases } = replica.state;
+    const isForeign = (id: LeaseId): boolean =>
+      leases.itemCount(id) > 0 &&
+      leases.unsortedKeys(id).every((key) => access.refuse(caller, "write", key) !== null);
+    const refused = this.#refuseNonWriter(caller) ??
+      (!this.#writesAll(caller) && new Set(ids).values().some(isForeign) ? HIDDEN_ITEMS : null);
     if (refused !== null) return err(refused);
     const done = await commands.act(caller, { kind: "renew", ids }, options);
     if (!done.ok) return done;
@@ -89,7 +91,7 @@ export class LeaseService {
   /** Ends the lease, and deletes its items. */
   async revoke(caller: Caller, id: LeaseId, options: RequestOptions = {}): Answer<Written> {
     const { commands, replica } = this.#options;
-    const refused = this.#refuseReader(caller) ?? (id === 0n ? REFUSALS.leaseMissing : null);
+    const refused = this.#refuseNonWriter(caller) ?? (id === 0n ? REFUSALS.leaseMissing : null);
     if (refused !== null) return err(refused);
     const deadlineAt = commands.deadline(options);
     const revoke = (asOf: Revision) =>
@@ -136,10 +138,14 @@ export class LeaseService {
   refuseItem(caller: Caller, id: LeaseId): ServiceError | null {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;
-    const span = replica.state.leases.span(id);
-    const isAllowed = span === null ||
-      access.refuseRange(caller, "write", { start: span[0], end: successor(span[1]) }) === null ||
-      replica.state.leases.keys(id).every((key) => access.refuse(caller, "write", key) === null);
+    const { applied, leases } = replica.state;
+    let last = this.#allowed;
+    if (last?.caller !== caller || last.applied !== applied || last.version !== access.version) {
+      last = this.#allowed = { caller, applied, version: access.version, ids: new Set() };
+    }
+    const isAllowed = last.ids.has(id) ||
+      leases.unsortedKeys(id).every((key) => access.refuse(caller, "write", key) === null);
+    if (isAllowed && leases.get(id) !== undefined) last.ids.add(id);
     return isAllowed ? null : HIDDEN_ITEMS;
   }
 
@@ -159,7 +165,7 @@ export class LeaseService {
   }
 
   /** Refuses a caller that may write no key. */
-  #refuseReader(caller: Caller): ServiceError | null {
+  #refuseNonWriter(caller: Caller): ServiceError | null {
     const { access } = this.#options;
     const writable = access.readable(caller, "write");
     if (!writable.ok) return writable.error;

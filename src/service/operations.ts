@@ -70,7 +70,8 @@ export class OperationService {
     const refuse = () => firstOf(all, (one) => this.#refuseAccess(caller, one, writes));
     const refused = this.#refuseInput(all, writes) ?? refuse();
     if (refused !== null) return Promise.resolve(err(refused));
-    return (writes ? this.#write : this.#read).call(this, { caller, operation, refuse }, options);
+    const request = { caller, operation, refuse };
+    return writes ? this.#write(request, options) : this.#read(request, options);
   }
 
   async compact(caller: Caller, revision: Revision, options: RequestOptions): Answer<Written> {
@@ -142,10 +143,10 @@ export class OperationService {
     // Rules name callers, so no rule applies to a caller without a name.
     if (caller.name === null) return ok({ revision, result });
     // A node that was cut off would decide by old rules, and reveal what is denied by now.
-    const denied = revealsValues(operation, result)
-      ? await linearize(replica, commands.deadline(options)) ??
-        (access.version === version ? null : refuse())
+    const failed = revealsValues(operation, result)
+      ? await linearize(replica, commands.deadline(options))
       : null;
+    const denied = failed ?? (access.version === version ? null : refuse());
     if (denied !== null) return err({ ...denied, effect: "unknown" });
     return ok({ revision, result: this.#withoutHiddenCounts(caller, operation, result) });
   }
@@ -193,8 +194,8 @@ export class OperationService {
     const { compares, success, failure } = operation as Extract<Operation, { kind: "if" }>;
     let succeeded = true;
     for (const compare of compares) {
-      const held = await readCompare(compare, reader.present);
-      if (!held.ok) return OVERTAKEN;
+      const held = await readCompare(compare, { reading: reader.present, room: reader.room });
+      if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
       if (!(succeeded = held.value)) break;
     }
     const results: ReadResult[] = [];

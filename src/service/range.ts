@@ -3,6 +3,7 @@
 import { err, limits, ok, type Result } from "../base/mod.ts";
 import {
   type Compare,
+  comparedBytes,
   holds,
   type KeyRange,
   type Listed,
@@ -29,11 +30,16 @@ export type Source = {
   readonly reading: Reading;
   /** The parts of the query's range that the caller may see. */
   readonly ranges: readonly KeyRange[];
-  /** What the results of one request may still keep in memory. */
+  /** What one request may still keep in memory, and compare. */
   readonly room: Room;
 };
 
-export type Room = { items: number; sortedItems: number; sortedBytes: number };
+export type Room = {
+  items: number;
+  sortedItems: number;
+  sortedBytes: number;
+  comparedBytes: number;
+};
 
 const FORGOTTEN = err(REFUSALS.compacted);
 const TOO_MANY_TO_SORT = err(refusal(
@@ -42,9 +48,18 @@ const TOO_MANY_TO_SORT = err(refusal(
     "anything but their keys; set a lower limit.",
 ));
 
+const TOO_MUCH_TO_COMPARE = err(refusal(
+  "parameterInvalid",
+  `At most ${limits.comparedBytesMax} bytes of values can be sorted or compared; use a smaller range.`,
+));
+
 export function newRoom(): Room {
-  const { keptItemsMax, sortedItemsMax, sortedBytesMax } = limits;
-  return { items: keptItemsMax, sortedItems: sortedItemsMax, sortedBytes: sortedBytesMax };
+  return {
+    items: limits.keptItemsMax,
+    sortedItems: limits.sortedItemsMax,
+    sortedBytes: limits.sortedBytesMax,
+    comparedBytes: limits.comparedBytesMax,
+  };
 }
 
 export async function readRange(query: RangeQuery, source: Source): Promise<Read> {
@@ -66,7 +81,7 @@ export async function readRange(query: RangeQuery, source: Source): Promise<Read
 
 export async function readCompare(
   compare: Compare,
-  reading: Reading,
+  { reading, room }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
   const { keys } = compare;
   if (keys instanceof Uint8Array) {
@@ -76,7 +91,10 @@ export async function readCompare(
   let isEmpty = true;
   for await (const page of reading.pages([keys], { wanted: 1 })) {
     if (page === null) return FORGOTTEN;
-    if (!page.every(({ item }) => holds(compare, item))) return ok(false);
+    for (const { item } of page) {
+      if ((room.comparedBytes -= comparedBytes(compare, item)) < 0) return TOO_MUCH_TO_COMPARE;
+      if (!holds(compare, item)) return ok(false);
+    }
     isEmpty = false;
   }
   return ok(!isEmpty || holds(compare, null));
@@ -139,6 +157,8 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
     if (page === null) return FORGOTTEN;
     const matched = page.filter(({ item }) => matches(query, item));
     found += matched.length;
+    for (const { item } of matched) room.comparedBytes -= comparedBytes(query, item);
+    if (room.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
     if (Math.min(found, limit) > room.sortedItems) return TOO_MANY_TO_SORT;
     if (unsorted.push(...matched) >= limits.keptItemsMax) merge();
   }

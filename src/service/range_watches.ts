@@ -51,6 +51,8 @@ export type RangeWatchRequest = {
   readonly from: Revision;
   /** Whether it gets a `progress` when it has had no changes for a while. */
   readonly wantsProgress: boolean;
+  /** Absent: it wants all changes. */
+  readonly wants?: ((change: Change) => boolean) | undefined;
 };
 
 /** `watch` is what the caller passed to `add`. */
@@ -222,6 +224,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   /** Must be called. May be called repeatedly. */
   end(): void {
     this.#timer.cancel();
+    this.#options.all.batches.clear();
     for (const own of this.#watches.keys()) this.remove(own);
     this.wake();
   }
@@ -267,15 +270,16 @@ export class WatchStream<W extends RangeWatchRequest> {
       const { own, cursor } = watch;
       const batch = all.batches.read(state, watch, { upTo, countMax, bytesMax });
       if (batch === null) {
-        const revision = Math.max(state.compacted, state.history.floor + 1, watch.resumesAt);
+        const revision = Math.max(state.compacted, state.history.pastFloor + 1, watch.resumesAt);
         events.push({ kind: "compacted", watch: own, revision });
         this.remove(own);
         countMax -= WATCH_WORK;
         continue;
       }
       const changes = includes ? batch.changes.filter(({ key }) => includes(key)) : batch.changes;
-      if (changes.length > 0) {
-        events.push({ kind: "changes", watch: own, revision: batch.upTo, changes });
+      const wanted = own.wants ? changes.filter(own.wants) : changes;
+      if (wanted.length > 0) {
+        events.push({ kind: "changes", watch: own, revision: batch.upTo, changes: wanted });
         watch.progressAt = this.#nextProgressAt(own);
         this.#quiet.delete(watch);
       }
@@ -298,7 +302,9 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #takeQuiet(events: StreamEvent<W>[], revision: Revision): void {
-    for (const watch of this.#quiet.values().take(limits.watchChangesPerTurnMax)) {
+    for (
+      const watch of this.#quiet.values().take(limits.streamChangesPerTurnMax / WATCH_WORK + 1)
+    ) {
       this.#quiet.delete(watch);
       const position = watch.stopListening === null ? watch.cursor : revision;
       // A watch that is lost, or begins at the first revision and has read nothing, has no position.
@@ -328,6 +334,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   #tick(): void {
     const { replica, needsLeader, access } = this.#options;
     this.#ticks++;
+    this.#options.all.batches.clear();
     if (replica.leader !== null) this.#leaderAtTick = this.#ticks;
     const leaderlessMs = (this.#ticks - this.#leaderAtTick) * TICK_MS;
     if (needsLeader && leaderlessMs >= limits.leaderlessMsMax) this.#failure = NO_LEADER;

@@ -27,13 +27,12 @@ export class SharedBatches {
     query: Omit<EntryQuery, "range">,
   ): EntryBatch | null {
     const { upTo, countMax, bytesMax } = query;
-    if (history !== this.#history || upTo !== this.#upTo) this.#batches.clear();
+    if (history !== this.#history || upTo !== this.#upTo) this.clear();
     [this.#history, this.#upTo] = [history, upTo];
     const known = this.#batches.get(name);
     if (known?.after === cursor) return known.batch;
     const batch = history.entriesSince(cursor, { range, upTo, countMax, bytesMax });
-    // Long ones would keep memory in use that the history has given up.
-    if (batch !== null && batch.changes.length > 0 && batch.bytes <= bytesMax) {
+    if (batch !== null && batch.changes.length > 0) {
       if (this.#batches.size >= BATCHES_MAX) this.#batches.clear();
       this.#batches.set(name, {
         after: cursor,
@@ -41,5 +40,11 @@ export class SharedBatches {
       });
     }
     return batch;
+  }
+
+  /** Call it regularly, because batches keep memory in use that the history may have given up. */
+  clear(): void {
+    this.#batches.clear();
+    this.#history = undefined;
   }
 }

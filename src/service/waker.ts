@@ -48,8 +48,6 @@ export class Waker {
   #silence: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
   #seen: Cursor;
-  /** A snapshot replaces it, perhaps at the same revision. */
-  #seenHistory: unknown;
 
   constructor(options: WakerOptions) {
     this.#options = options;
@@ -87,9 +85,8 @@ export class Waker {
   look(): void {
     const { state } = this.#options.replica;
     const before = this.#seen;
-    if (before.revision === state.applied && this.#seenHistory === state.history) return;
+    if (before.revision === state.applied) return;
     this.#seen = state.now;
-    this.#seenHistory = state.history;
     if (this.#asleep.size === 0) return;
     const isWhole = state.history.keysSince(before, (key) => this.#concern(key, before));
     if (!isWhole) this.#wakeAll(before);

@@ -111,7 +111,7 @@ async function watchAtRandom(world: World, seen: Set<string>): Promise<void> {
       if (event.kind === "changes") watch.model.events(event.changes.map(eventOf));
       else if (event.kind === "progress") watch.model.progress(event.revision);
       else {
-        watch.model.compacted(event.revision, twins.state.history.floor);
+        watch.model.compacted(event.revision, twins.state.history.pastFloor);
         watches.delete(watch);
         ended.push(request(event.revision, watch.keys));
       }

@@ -202,7 +202,7 @@ function drawLimits(
   };
 }
 
-function rangesOf(items: number): Pick<SwarmLimits, "rangeItemsPerTurnMax" | "keptItemsMax"> {
+function rangesOf(items: number): Record<"rangeItemsPerTurnMax" | "keptItemsMax", number> {
   return { rangeItemsPerTurnMax: items, keptItemsMax: 2 * items };
 }
 

@@ -1,6 +1,6 @@
 /** etcd's requests about keys as operations of the service, with the checks that etcd makes. */
 
-import { EMPTY, err, latin1Text, ok } from "../../base/mod.ts";
+import { EMPTY, err, latin1Text, limits, ok } from "../../base/mod.ts";
 import type { Compare, Keys, WantedOperation } from "../../service/mod.ts";
 import type { Reply } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
@@ -70,6 +70,7 @@ export function deleteOperation(request: Decoded<typeof DELETE_REQUEST>): Conver
 }
 
 export function txnOperation(request: Decoded<typeof TXN_REQUEST>): Converted {
+  if (sizeOf(request) > limits.operationsPerLargeCommandMax) return err(errors.tooManyOperations);
   const operation = nested(request, OPERATIONS_MAX);
   const mayConflict = (operations: typeof request.success) =>
     operations.length > 1 || operations[0]?.request_txn !== undefined;
@@ -77,6 +78,13 @@ export function txnOperation(request: Decoded<typeof TXN_REQUEST>): Converted {
     return operation;
   }
   return writesOf(operation.value) === null ? err(errors.duplicateKey) : operation;
+}
+
+/** Itself, and all compares and operations in it. */
+function sizeOf({ compare, success, failure }: Decoded<typeof TXN_REQUEST>): number {
+  const add = (sum: number, { request_txn: inner }: Decoded<typeof REQUEST_OP>): number =>
+    sum + (inner ? sizeOf(inner as Decoded<typeof TXN_REQUEST>) : 1);
+  return failure.reduce(add, success.reduce(add, 1 + compare.length));
 }
 
 /** The longest list of a transaction reduces `countMax` for those inside of it. */
@@ -121,35 +129,39 @@ function compareOf(compare: Decoded<typeof COMPARE>): Reply<Compare> {
   });
 }
 
-type Writes = { readonly puts: readonly Uint8Array[]; readonly deletes: readonly Keys[] };
+/** Keys are texts here, which compare faster. */
+type Writes = {
+  readonly puts: readonly string[];
+  readonly deletes: readonly (readonly [start: string, end: string | null])[];
+};
 
 /** What the operation may write; null if one run of it may put a key twice, or put and delete it. */
 function writesOf(operation: WantedOperation): Writes | null {
-  if (operation.kind === "set") return { puts: [operation.key], deletes: [] };
-  if (operation.kind === "remove") return { puts: [], deletes: [operation.keys] };
+  if (operation.kind === "set") return { puts: [latin1Text(operation.key)], deletes: [] };
+  if (operation.kind === "remove") return { puts: [], deletes: [textsOf(operation.keys)] };
   if (operation.kind === "range") return { puts: [], deletes: [] };
   const [success, failure] = [writesOfAll(operation.success), writesOfAll(operation.failure)];
   return success && failure && joined([success, failure]);
 }
 
+/** Each pair of writes is compared at most once, in the list in which they first meet. */
 function writesOfAll(operations: readonly WantedOperation[]): Writes | null {
-  const each = operations.map(writesOf);
-  if (each.includes(null)) return null;
-  const parts = each as Writes[];
-  if (parts.length === 1) return parts[0] as Writes;
-  const puts = parts.flatMap(({ puts }, part) =>
-    puts.map((key) => ({ key: latin1Text(key), part }))
-  )
-    .sort((a, b) => a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
-  const isPutTwice = puts.some(({ key, part }, at) =>
-    key === puts[at - 1]?.key && part !== puts[at - 1]?.part
+  const parts: Writes[] = [];
+  for (const operation of operations) {
+    const own = writesOf(operation);
+    if (own === null || parts.some((other) => overwrites(own, other) || overwrites(other, own))) {
+      return null;
+    }
+    parts.push(own);
+  }
+  return joined(parts);
+}
+
+function overwrites({ puts, deletes }: Writes, other: Writes): boolean {
+  return other.puts.some((key) =>
+    puts.includes(key) ||
+    deletes.some(([start, end]) => key >= start && (end === null || key < end))
   );
-  const isDeleted = parts.some(({ deletes }, own) =>
-    deletes.map(textsOf).some(([start, end]) =>
-      puts.some(({ key, part }) => part !== own && key >= start && (end === null || key < end))
-    )
-  );
-  return isPutTwice || isDeleted ? null : joined(parts);
 }
 
 function textsOf(keys: Keys): [start: string, end: string | null] {

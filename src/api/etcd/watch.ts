@@ -22,8 +22,6 @@ type Response = Encodable<typeof WATCH_RESPONSE>;
 
 type Watch = RangeWatchRequest & {
   readonly id: bigint;
-  /** The types of events that it does not want. */
-  readonly filters: readonly number[];
   readonly wantsPrevious: boolean;
   readonly allowsFragments: boolean;
 };
@@ -55,7 +53,8 @@ class Conversation implements MessageStream<Response> {
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
   readonly #input: MessageStream<Request>;
-  readonly #watches = new Map<bigint, Watch>();
+  /** Null: it has ended as compacted. */
+  readonly #watches = new Map<bigint, Watch | null>();
   #nextId = 0n;
   /** Further requests are read when these were answered, so a client that does not read must wait. */
   #arrived: Reply<readonly Request[] | null> | null = null;
@@ -101,11 +100,12 @@ class Conversation implements MessageStream<Response> {
   #answer({ create_request, cancel_request, progress_request }: Request): Response | null {
     if (create_request) return this.#create(create_request);
     if (progress_request && this.#watches.size > 0) this.#stream.requestProgress();
-    const watch = cancel_request && this.#watches.get(cancel_request.watch_id);
-    if (watch === undefined) return null;
-    this.#watches.delete(watch.id);
-    this.#stream.remove(watch);
-    return { header: headerOf(this.#service), watch_id: watch.id, canceled: true };
+    if (cancel_request === undefined) return null;
+    const { watch_id } = cancel_request;
+    const watch = this.#watches.get(watch_id);
+    if (!this.#watches.delete(watch_id)) return null;
+    if (watch) this.#stream.remove(watch);
+    return { header: headerOf(this.#service), watch_id, canceled: true };
   }
 
   #create(request: Decoded<typeof WATCH_CREATE>): Response {
@@ -124,7 +124,7 @@ class Conversation implements MessageStream<Response> {
       keys,
       from: request.start_revision < 0 ? 1 : natural(request.start_revision),
       wantsProgress: request.progress_notify,
-      filters: request.filters,
+      wants: filterOf(request.filters),
       wantsPrevious: request.prev_kv,
       allowsFragments: request.fragment,
     };
@@ -151,17 +151,14 @@ class Conversation implements MessageStream<Response> {
     if (event.kind === "compacted") {
       // As in etcd, the id is in use until the client cancels it, and that is answered.
       if (this.#watches.size > limits.watchesPerStreamMax) this.#watches.delete(watch_id);
+      else this.#watches.set(watch_id, null);
       const header = headerOf(service, 0);
       responses.push({ header, watch_id, canceled: true, compact_revision: event.revision });
       return;
     }
     const header = headerOf(service, event.revision);
     if (event.kind === "progress") return void responses.push({ header, watch_id });
-    const { watch } = event;
-    const changes = watch.filters.length === 0
-      ? event.changes
-      : event.changes.filter(({ deleted }) => !watch.filters.includes(deleted ? DELETE : PUT));
-    if (changes.length === 0) return;
+    const { watch, changes } = event;
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
       const events = sharedEvents(part, watch) ??
@@ -200,6 +197,12 @@ function eventOf(change: Change, { wantsPrevious }: Watch): Event {
     kv: deleted ? { key, mod_revision: revision } : keyValueOf(key, change.item),
     prev_kv: previous === null ? undefined : keyValueOf(key, previous),
   };
+}
+
+/** `unwanted` has types of events. */
+function filterOf(unwanted: readonly number[]): Watch["wants"] {
+  if (unwanted.length === 0) return undefined;
+  return ({ deleted }) => !unwanted.includes(deleted ? DELETE : PUT);
 }
 
 function fragmentsOf(changes: readonly Change[], { wantsPrevious }: Watch): Change[][] {

@@ -5,7 +5,7 @@
  * - a handler keeps its turn and the memory of its body until it has answered, even if the stream is
  *   reset. Otherwise a client could start any amount of work by resetting its streams;
  * - whenever the stream waits for the client, there is a deadline, which `expire` checks. A duplex
- *   stream, whose handler reads the request while it answers, has none: it holds little memory;
+ *   stream, whose handler reads the request while it answers, may wait for requests without one;
  * - a malformed request reaches no handler. Its response says why, and ends with PROTOCOL_ERROR in
  *   place of END_STREAM (RFC 9113, section 8.1.1).
  */
@@ -214,11 +214,11 @@ export class Stream implements Source {
       if (nowMs - this.#waitingSince >= limits.lingerTimeoutMs) this.reset(Code.none);
       return;
     }
-    if (this.isDuplex) return;
     this.#noteProgress(nowMs);
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
     counters.timeouts.add(1);
-    if (this.#phase !== "body") return this.reset(Code.cancel);
+    // Clients of etcd resume their watches after an internal error, but not after a cancellation.
+    if (this.#phase !== "body") return this.reset(this.isDuplex ? Code.internal : Code.cancel);
     const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
     this.#fail(refusal("requestTimeout", detail));
   }

@@ -46,16 +46,13 @@ etcdTest("transactions are bounded in depth and in size", {}, async (etcd) => {
   });
   assert.ok((await etcd.call("KV/Txn", nested(127))).succeeded);
   const tooMany = "3 etcdserver: too many operations in txn request";
-  for (const depth of [128, 1_000]) {
+  for (const depth of [128, 300]) {
     assert.equal(await etcd.statusOf("KV/Txn", nested(depth)), tooMany);
   }
   const gets = (length: number) => Array(length).fill({ request_range: { key: KEY } });
   assert.equal(await etcd.statusOf("KV/Txn", { success: gets(129) }), tooMany);
   const wide = { success: Array(60).fill({ request_txn: { success: gets(60) } }) };
-  assert.match(
-    await etcd.statusOf("KV/Txn", wide) ?? "",
-    /^3 keva: A transaction has at most 1100/,
-  );
+  assert.equal(await etcd.statusOf("KV/Txn", wide), tooMany);
   const past = { request_range: { key: KEY, revision: 1 } };
   assert.match(
     await etcd.statusOf("KV/Txn", { success: [past], failure: [{ request_put: { key: KEY } }] }) ??
@@ -95,3 +92,24 @@ http2Test(
     assert.deepEqual(replica.commands, []);
   },
 );
+
+etcdTest("only so many bytes of values are sorted or compared", {}, async (etcd, { replica }) => {
+  const value = new Uint8Array(50_000);
+  for (let at = 0; at < 10; at++) replica.store(`${at}`, value);
+  const sorting = { request_range: { ...ALL, sort_target: 4, keys_only: true, limit: 1 } };
+  const put = { request_put: { key: KEY } };
+  await etcd.call("KV/Txn", { success: Array(8).fill(sorting) });
+  const success = Array(9).fill(sorting);
+  assert.match(await etcd.statusOf("KV/Txn", { success }) ?? "", /^3 keva: At most 4194304 bytes/);
+  assert.match(
+    await etcd.statusOf("KV/Txn", { success: [...success, put] }) ?? "",
+    /^3 keva: .* compares more/,
+  );
+  for (let at = 10; at < 100; at++) replica.store(`${at}`, value);
+  const compare = [{ ...ALL, target: 3, value }];
+  assert.match(await etcd.statusOf("KV/Txn", { compare }) ?? "", /^3 keva: At most 4194304 bytes/);
+  assert.match(
+    await etcd.statusOf("KV/Txn", { compare, failure: [put] }) ?? "",
+    /^3 keva: .* compares more/,
+  );
+});

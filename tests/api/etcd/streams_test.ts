@@ -80,7 +80,7 @@ etcdTest(
     slow.send(WATCH_ALL);
     await tooSlow.send(WATCH_ALL).take();
     const keys = fill(replica, 1_000, "v".repeat(1_000));
-    const early = await slow.take(3 * limits.bodyTimeoutMs);
+    const early = await slow.take(limits.bodyTimeoutMs / 2);
     const events = [...early, ...await slow.allow(MUCH).take(1_000)].flatMap(({ events }) =>
       events
     );
@@ -91,7 +91,7 @@ etcdTest(
     const responses = await tooSlow.allow(MUCH).take(1_000);
     const got = responses.flatMap(({ events }) => events).map(({ kv }) => text(kv.key));
     assert.deepEqual(got, keys.slice(0, got.length));
-    assert.equal(responses.at(-1)?.compact_revision, replica.state.history.floor + 1);
+    assert.equal(responses.at(-1)?.compact_revision, replica.state.history.pastFloor + 1);
     assert.ok(responses.at(-1)?.canceled);
   },
 );
@@ -227,3 +227,32 @@ etcdTest("a long range as JSON is complete", {}, async (_etcd, harness) => {
   const { kvs } = JSON.parse(lines.join(""));
   assert.deepEqual(kvs.map(({ key }: { key: string }) => atob(key)), keys);
 });
+
+etcdTest(
+  "a stream that is not read for long is ended, so that it holds no memory",
+  {},
+  async (etcd, { replica }) => {
+    const call = etcd.open("Watch/Watch").send(WATCH_ALL);
+    await call.take();
+    fill(replica, 1_000, "v".repeat(1_000));
+    await call.take(3 * limits.bodyTimeoutMs);
+    assert.equal(call.answer.reset, Code.internal);
+  },
+);
+
+etcdTest(
+  "a watch gets progress while its filter leaves out all changes",
+  {},
+  async (etcd, { replica }) => {
+    const create_request = { ...ALL, filters: [0], progress_notify: true };
+    const call = etcd.open("Watch/Watch").send({ create_request });
+    await call.take();
+    const revisions: number[] = [];
+    for (let ms = 0; ms < 1.5 * limits.rangeWatchProgressMs; ms += 500) {
+      replica.store("a", bytes("1"));
+      revisions.push(...(await call.take(500)).map(({ header }) => header.revision));
+    }
+    assert.equal(revisions.length, 1);
+    assert.ok((revisions[0] as number) > 5);
+  },
+);

@@ -168,7 +168,7 @@ export class EtcdClients {
   }
 
   #assertGone({ id, state }: Node, revision: number, compacted: number): void {
-    const oldest = Math.max(compacted, state.history.floor);
+    const oldest = Math.max(compacted, state.history.pastFloor);
     assert.ok(
       revision < oldest,
       `${id} calls ${revision} compacted, but has all from ${oldest} on`,

@@ -49,7 +49,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ),
     find: "const { own, cursor } = watch;",
     replace:
-      "if (watch.cursor !== LOST) watch.cursor = Math.max(watch.cursor, state.history.floor);\n" +
+      "if (watch.cursor !== LOST) watch.cursor = Math.max(watch.cursor, state.history.pastFloor);\n" +
       "const { own, cursor } = watch;",
   },
   {
