@@ -122,6 +122,11 @@ export class History {
     this.#trim(revision);
   }
 
+  /** The last entry may exceed the limit until the next one. This ends that, once watches have had it. */
+  tidy(): void {
+    this.#trim(Infinity);
+  }
+
   /** `item` is null for a deletion. */
   add({ revision, position }: Cursor, item: StoredItem | null, previous: StoredItem | null): void {
     const { log } = this;

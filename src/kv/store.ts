@@ -129,6 +129,12 @@ export class KvState {
     return this.#history;
   }
 
+  /** Frees what the last entry keeps in the history beyond its limit. */
+  tidyHistory(): void {
+    this.#history.tidy();
+    this.#pasts.review();
+  }
+
   /** The position in the history after all changes. */
   get now(): Cursor {
     return { revision: this.applied, position: Infinity };

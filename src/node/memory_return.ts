@@ -1,6 +1,7 @@
 /** Decides when memory goes back to the system: after many items were deleted or have expired. */
 
 import type { Clock, Process } from "../base/mod.ts";
+import type { KvState } from "../kv/mod.ts";
 import type { Index } from "../raft/mod.ts";
 
 /** Smaller changes are not worth a garbage collection. */
@@ -22,7 +23,7 @@ export class MemoryReturn {
     this.#ports = ports;
   }
 
-  tick(state: { readonly sizeBytes: number; readonly applied: Index }, snapshot: Index): void {
+  tick(state: Pick<KvState, "sizeBytes" | "applied" | "tidyHistory">, snapshot: Index): void {
     const { clock, process } = this.#ports;
     this.#peakBytes = Math.max(this.#peakBytes, state.sizeBytes);
     const freedBytes = this.#peakBytes - state.sizeBytes;
@@ -34,6 +35,7 @@ export class MemoryReturn {
     }
     if (clock.now() < this.#dueAt) return;
     this.#dueAt = Infinity;
+    state.tidyHistory();
     process.returnMemory?.();
   }
 }

@@ -10,7 +10,7 @@ Deno.test("MemoryReturn acts once after many deletes, and again after the next s
   const returnsAfter = (sizes: number[], snapshot = 0): number => {
     for (const mib of sizes) {
       clock.stall(1_000);
-      memory.tick({ sizeBytes: mib * 2 ** 20, applied: ++applied }, snapshot);
+      memory.tick({ sizeBytes: mib * 2 ** 20, applied: ++applied, tidyHistory() {} }, snapshot);
     }
     return returns;
   };
