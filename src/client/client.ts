@@ -235,7 +235,7 @@ export class KevaClient {
   /** Makes a lease. Unless it is renewed, it ends after `ttlMs` and its items are deleted. */
   async grantLease(ttlMs: number, options: GrantOptions = {}): Promise<Lease> {
     const { id, idempotencyKey = randomKey() } = options;
-    const chosen = id === undefined ? {} : { id: encodeURIComponent(id) };
+    const chosen: Record<string, string> = id === undefined ? {} : { id: encodeURIComponent(id) };
     const target = withParameters(LEASES, { ttl: seconds(ttlMs), ...chosen });
     const request = { method: "POST", target, sendsTimeout: true, idempotencyKey } as const;
     return leaseIn(json(await this.#send(request, options)));

@@ -155,9 +155,9 @@ export class LeaseService {
   ): Promise<Result<(key: Uint8Array) => boolean, ServiceError>> {
     const { access, commands } = this.#options;
     const failed = await commands.refuseLevel(ACTIONS_LEVEL, commands.deadline(options));
-    if (failed !== null) return err(failed);
     const readable = access.readable(caller, "read");
-    return readable.ok ? ok(readable.value.includes ?? (() => true)) : readable;
+    if (!readable.ok) return readable;
+    return failed === null ? ok(readable.value.includes ?? (() => true)) : err(failed);
   }
 
   #writesAll(caller: Caller): boolean {

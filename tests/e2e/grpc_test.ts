@@ -99,12 +99,12 @@ clusterTest("HTTP/2: curl and h2load", {
       args: ["-sS", "--http2-prior-knowledge", "-w", "%{http_version} %{http_code}", ...args],
       cwd,
     });
-  const value = "0123456789abcdef".repeat(65_536);
+  const value = "0123456789abcdef".repeat(98_304);
   Deno.writeTextFileSync(`${cwd}/value`, value);
   Deno.writeTextFileSync(`${cwd}/more`, `${value}!`);
   assert.match(await curl("-T", "value", url), /2 200$/);
   assert.ok(await curl(url) === `${value}2 200`);
-  assert.match(await curl("-I", url), /content-length: 1048576/);
+  assert.match(await curl("-I", url), /content-length: 1572864/);
   assert.match(await curl("-T", "more", url), /valueTooLarge.*2 413$/s);
   assert.equal(await curl("-o", "b.snap", `${base}/v1/backup`), "2 200");
   assert.equal((await cluster.keva(["backup", "verify", "b.snap"])).code, 0);

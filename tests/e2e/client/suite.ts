@@ -40,8 +40,8 @@ const cases: Record<string, () => Promise<void>> = {
     }
   },
 
-  "a value of a megabyte": async () => {
-    const value = new Uint8Array(1024 * 1024).fill(7);
+  "the longest value": async () => {
+    const value = new Uint8Array(1.5 * 1024 * 1024).fill(7);
     await keva.put("large", value);
     assert.deepEqual((await keva.get("large"))?.value, value);
     await fails(keva.put("larger", new Uint8Array(value.length + 1)), {

@@ -63,6 +63,7 @@ export class EtcdWatcher {
   readonly #parts: Parts;
   readonly #watches: WatchModel[];
   #session: Session | null = null;
+  readonly #compacted = new Set<bigint>();
   #ids = 0n;
   #isHurried = false;
   #active = true;
@@ -183,6 +184,10 @@ export class EtcdWatcher {
       return void tally["progress responses"]++;
     }
     const watch = session.watches.get(id);
+    // As in etcd, a cancellation is answered even if the watch was compacted meanwhile.
+    const isCancelled = response.canceled && response.compact_revision === 0;
+    if (isCancelled && this.#compacted.delete(id)) return;
+    if (response.compact_revision > 0) this.#compacted.add(id);
     assert.ok(watch !== undefined, "a watch gets a response after its end");
     assert.equal(response.created, !session.created.has(id), "a watch is not created first");
     if (response.created) {
