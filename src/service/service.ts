@@ -40,6 +40,7 @@ import { RangeWatches } from "./range_watches.ts";
 import { ReadinessWatch } from "./readiness_watch.ts";
 import { Reading } from "./reading.ts";
 import {
+  appendLimits,
   levelFor,
   refuseTransaction,
   stepFailed,
@@ -297,20 +298,25 @@ export class Service {
         ? await linearize(this.#replica, deadlineMs) ?? this.#refuseAfter(version, refuse)
         : null);
     if (refused !== null) return err(refused);
-    const transaction = transactionOf(request, valueBytesMax);
     const commands = this.#commands;
-    const executed = await commands.execute(
-      caller,
-      transaction,
-      commands.until(deadlineMs, options),
-    );
+    const execute = (bytesMax: number) =>
+      commands.execute(
+        caller,
+        transactionOf(request, bytesMax),
+        commands.until(deadlineMs, options),
+      );
+    const [appendBytesMax, otherBytesMax] = appendLimits(request, valueBytesMax, this.level);
+    let executed = await execute(appendBytesMax);
+    if (!executed.ok && executed.error.code === "idempotencyKeyReused" && otherBytesMax) {
+      executed = await execute(otherBytesMax);
+    }
     if (!executed.ok) return executed;
     const denied = isGuarded ? this.#refuseAfter(version, refuse) : null;
     if (denied !== null) return err({ ...denied, effect: "unknown" });
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "transacted") return ok({ ...outcome, ...replayed });
     assert(outcome.kind === "stepFailed", "a transaction is done or cannot be");
-    return err({ ...stepFailed(outcome, request, valueBytesMax), ...replayed });
+    return err({ ...stepFailed(outcome, request, appendBytesMax), ...replayed });
   }
 
   /**

@@ -82,6 +82,26 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
   return { checks, steps: steps(request.steps), elseSteps: steps(request.elseSteps) };
 }
 
+/** The default of `limits.value_bytes_max` in the releases before level 3. */
+const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
+
+/**
+ * The limit for appends, and another with which the same request may have been sent before. The limit
+ * is part of the command, so a repetition is only recognised with the same one.
+ */
+export function appendLimits(
+  { steps, elseSteps }: TransactRequest,
+  valueBytesMax: number,
+  level: number,
+): readonly [number, number?] {
+  const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
+  if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
+  // Older nodes, which may get the repetition, try only their own.
+  return level < ACTIONS_LEVEL
+    ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
+    : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
+}
+
 /** The reason why `request` is not valid or not allowed, or null. */
 export function refuseTransaction(request: TransactRequest, judge: Judge): ServiceError | null {
   const { checks, steps, elseSteps } = request;
