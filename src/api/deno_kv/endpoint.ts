@@ -23,7 +23,7 @@ const VERSIONS = [3, 2, 1];
 const EXPIRES_AT = "2200-01-01T00:00:00.000Z";
 const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 
-const offerSchema = z.object({ supportedVersions: z.array(z.int()) });
+const offerSchema = z.lazy(() => z.object({ supportedVersions: z.array(z.int()) }));
 
 export const denoKvEndpoint: Endpoint = {
   method: "POST",

@@ -30,7 +30,7 @@ const TEXT = "text/plain; charset=utf-8";
 const DONE: Response = { status: 200, headers: { "Content-Type": TEXT }, body: "" };
 
 /** Only for the OpenAPI document; `pairsOf` parses it. */
-const textsSchema = z.record(z.string(), z.string());
+const textsSchema = () => z.record(z.string(), z.string());
 const key = textParameter("The rest of the path, percent-decoded; it is text.", "greeting");
 
 export const distkvRoutes: readonly Route[] = [
@@ -56,7 +56,7 @@ export const distkvRoutes: readonly Route[] = [
     permission: "write",
     handle: putTexts,
     headers: idempotencyHeader,
-    body: { type: "application/json", schema: textsSchema, example: { greeting: "hello" } },
+    body: { type: "application/json", schema: z.lazy(textsSchema), example: { greeting: "hello" } },
     responses: success("They are stored.", TEXT_CONTENT),
     errors: [
       ...[...WRITE_ERRORS, ...IDEMPOTENCY_ERRORS],

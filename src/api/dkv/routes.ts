@@ -23,29 +23,33 @@ import {
 import type { Target } from "../http/target.ts";
 
 /** In the JSON of proto3, an absent field is empty, and unknown fields are ignored. */
-const pairSchema = z.object({
-  key: z.string().default(""),
-  value: z.string().default(""),
-});
+const pairSchema = z.lazy(() =>
+  z.object({
+    key: z.string().default(""),
+    value: z.string().default(""),
+  })
+);
 
 const text = z.string();
-const nodeAnswer = z.strictObject({ id: text, addr: text });
-const nodesAnswer = z.strictObject({
-  nodeId: text,
-  cluster: z.strictObject({
-    leader: nodeAnswer.nullable(),
-    followers: z.record(text, nodeAnswer),
-  }),
-  nodes: z.array(
-    z.strictObject({ id: text, address: text, reachable: z.boolean(), role: text }),
-  ),
-});
+const nodeAnswer = () => z.strictObject({ id: text, addr: text });
+const nodesAnswer = () =>
+  z.strictObject({
+    nodeId: text,
+    cluster: z.strictObject({
+      leader: nodeAnswer().nullable(),
+      followers: z.record(text, nodeAnswer()),
+    }),
+    nodes: z.array(
+      z.strictObject({ id: text, address: text, reachable: z.boolean(), role: text }),
+    ),
+  });
 
-export const dkvProblemSchema = z.strictObject({
-  code: z.int(),
-  message: text,
-  details: z.array(z.unknown()),
-});
+export const dkvProblemSchema = () =>
+  z.strictObject({
+    code: z.int(),
+    message: text,
+    details: z.array(z.unknown()),
+  });
 
 export const dkvRoutes: readonly Route[] = [
   {
@@ -63,7 +67,7 @@ export const dkvRoutes: readonly Route[] = [
     },
     responses: success(
       "It is stored.",
-      json(z.strictObject({ message: z.literal("success") })),
+      json(() => z.strictObject({ message: z.literal("success") })),
     ),
     errors: [...WRITE_ERRORS, "keyEmpty", "keyTooLong", "bodyInvalid", "valueTooLarge"],
     problem: dkvProblem,
@@ -79,7 +83,7 @@ export const dkvRoutes: readonly Route[] = [
     key: textParameter("The key in base64.", "aGVsbG8="),
     responses: success(
       "The value.",
-      json(z.strictObject({ key: z.base64(), value: z.base64() })),
+      json(() => z.strictObject({ key: z.base64(), value: z.base64() })),
     ),
     errors: [...READ_ERRORS, "badTarget", "keyEmpty", "keyTooLong", "keyMissing"],
     problem: dkvProblem,

@@ -83,12 +83,15 @@ export type Responses = Readonly<
   Record<number, { readonly description: string; readonly content: Content }>
 >;
 
-/** By media type; null: any bytes or any text. */
-type Content = Readonly<Record<string, ZodType | null>>;
+/**
+ * By media type; null: any bytes or any text. Building all schemas would take a seventh of a node's
+ * start, so these are functions, and those of requests use `z.lazy`.
+ */
+type Content = Readonly<Record<string, (() => ZodType) | null>>;
 
 export const TEXT = { "text/plain; charset=utf-8": null };
 
-export function json(schema: ZodType): Content {
+export function json(schema: () => ZodType): Content {
   return { "application/json": schema };
 }
 

@@ -13,7 +13,7 @@ const count = z.int().min(0);
 const ms = z.number();
 
 /** The type checker refuses this list if it lacks a field of the type, or has another. */
-const statusFields = {
+const statusFields = () => ({
   id: text,
   version: text,
   origin: text.optional(),
@@ -57,36 +57,38 @@ const statusFields = {
     job: z.looseObject({ id: text, isRunning: z.boolean(), problem: text.optional() }).optional(),
     problem: text.optional(),
   }).optional(),
-} satisfies Record<keyof NodeStatus, z.ZodType>;
+} satisfies Record<keyof NodeStatus, z.ZodType>);
 
-const clusterAnswer = z.strictObject({
-  cluster: text,
-  answeredBy: text,
-  members: z.array(z.strictObject({
-    id: text,
-    peerAddress: text,
-    clientAddress: text,
-    role: z.enum(MEMBER_ROLES).optional(),
-    isVoter: z.boolean().optional(),
-    reachable: z.boolean(),
-    lag: count.nullable(),
-    status: z.looseObject(statusFields).optional(),
-  })),
-});
+const clusterAnswer = () =>
+  z.strictObject({
+    cluster: text,
+    answeredBy: text,
+    members: z.array(z.strictObject({
+      id: text,
+      peerAddress: text,
+      clientAddress: text,
+      role: z.enum(MEMBER_ROLES).optional(),
+      isVoter: z.boolean().optional(),
+      reachable: z.boolean(),
+      lag: count.nullable(),
+      status: z.looseObject(statusFields()).optional(),
+    })),
+  });
 
-const keysAnswer = z.strictObject({
-  node: text,
-  keyed: z.boolean(),
-  own: text.optional(),
-  authorised: z.array(z.strictObject({
+const keysAnswer = () =>
+  z.strictObject({
     node: text,
-    fingerprint: text,
-    state: z.enum(["own", "proven", "absent", "unknown"]),
-  })).optional(),
-  links: z.array(z.strictObject({ node: text, up: z.boolean(), trouble: text.nullable() }))
-    .optional(),
-  refused: z.array(z.looseObject({ host: text, reason: text })).optional(),
-});
+    keyed: z.boolean(),
+    own: text.optional(),
+    authorised: z.array(z.strictObject({
+      node: text,
+      fingerprint: text,
+      state: z.enum(["own", "proven", "absent", "unknown"]),
+    })).optional(),
+    links: z.array(z.strictObject({ node: text, up: z.boolean(), trouble: text.nullable() }))
+      .optional(),
+    refused: z.array(z.looseObject({ host: text, reason: text })).optional(),
+  });
 
 export const clusterRoutes: readonly Route[] = [
   {
@@ -114,7 +116,7 @@ export const clusterRoutes: readonly Route[] = [
       resultResponse(await service.admin.finishUpgrade(caller)),
     responses: success(
       "The level.",
-      json(z.strictObject({ level: count, pending: z.array(text) })),
+      json(() => z.strictObject({ level: count, pending: z.array(text) })),
     ),
     errors: [...RECORD_ERRORS, "upgradeIncomplete"],
   },

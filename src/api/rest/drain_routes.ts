@@ -37,7 +37,7 @@ export const drainRoutes: readonly Route[] = [
     },
     responses: success(
       "The node can be stopped. `complete` are the other nodes that have all data.",
-      json(z.strictObject({ node: z.string(), complete: z.array(z.string()) })),
+      json(() => z.strictObject({ node: z.string(), complete: z.array(z.string()) })),
     ),
     errors: ["nodeNeeded", "nodeElsewhere", "outdated", "timeout"],
   },
@@ -51,7 +51,10 @@ export const drainRoutes: readonly Route[] = [
     handle: endDrain,
     headers: asOfHeader,
     query: node,
-    responses: success("The node serves clients.", json(z.strictObject({ node: z.string() }))),
+    responses: success(
+      "The node serves clients.",
+      json(() => z.strictObject({ node: z.string() })),
+    ),
     errors: ["nodeElsewhere", "outdated", "timeout"],
   },
 ];

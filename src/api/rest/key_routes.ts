@@ -74,7 +74,10 @@ const put = {
   query: { timeout, ttl, lease, key64 },
   headers: { ...writeHeaders, ...expiresHeader },
   body: { type: "application/octet-stream", schema: null, example: "hello" },
-  responses: success("It is stored.", json(z.strictObject({ ...done, created: z.boolean() }))),
+  responses: success(
+    "It is stored.",
+    json(() => z.strictObject({ ...done, created: z.boolean() })),
+  ),
   errors: [...writeErrors, ...LEASE_ERRORS],
 } as const satisfies Omit<Route, "method" | "id">;
 
@@ -124,7 +127,7 @@ export const keyRoutes: readonly Route[] = [
     headers: writeHeaders,
     responses: success(
       "There is no item any more.",
-      json(z.strictObject({ ...done, existed: z.boolean() })),
+      json(() => z.strictObject({ ...done, existed: z.boolean() })),
     ),
     errors: writeErrors,
   },

@@ -53,7 +53,7 @@ export const leaseRoutes: readonly Route[] = [
       timeout,
     },
     headers: idempotencyHeader,
-    responses: success("The new lease.", json(z.strictObject({ ...done, ...lease }))),
+    responses: success("The new lease.", json(() => z.strictObject({ ...done, ...lease }))),
     errors: [
       ...[...IDEMPOTENCY_ERRORS, ...WRITE_ERRORS],
       ...["leaseExists", "leaseLimit", "upgradeIncomplete"] as const,
@@ -70,7 +70,7 @@ export const leaseRoutes: readonly Route[] = [
     query: { timeout },
     responses: success(
       "The leases.",
-      json(z.strictObject({ revision: count, leases: z.array(z.strictObject(lease)) })),
+      json(() => z.strictObject({ revision: count, leases: z.array(z.strictObject(lease)) })),
     ),
     errors: [...READ_ERRORS, "upgradeIncomplete"],
   },
@@ -86,14 +86,16 @@ export const leaseRoutes: readonly Route[] = [
     query: { keys: flagParameter("The keys of its items too."), timeout },
     responses: success(
       "The lease.",
-      json(z.strictObject({
-        revision: count,
-        ...lease,
-        remainingMs: count,
-        items: z.array(
-          z.strictObject({ key: z.string().optional(), keyBase64: z.base64().optional() }),
-        ).optional(),
-      })),
+      json(() =>
+        z.strictObject({
+          revision: count,
+          ...lease,
+          remainingMs: count,
+          items: z.array(
+            z.strictObject({ key: z.string().optional(), keyBase64: z.base64().optional() }),
+          ).optional(),
+        })
+      ),
     ),
     errors: [...READ_ERRORS, ...ERRORS_OF_ONE],
   },
@@ -107,7 +109,7 @@ export const leaseRoutes: readonly Route[] = [
     handle: renew,
     key,
     query: { timeout },
-    responses: success("The renewed lease.", json(z.strictObject({ ...done, ...lease }))),
+    responses: success("The renewed lease.", json(() => z.strictObject({ ...done, ...lease }))),
     errors: [...WRITE_ERRORS, ...ERRORS_OF_ONE],
   },
   {
@@ -120,7 +122,7 @@ export const leaseRoutes: readonly Route[] = [
     handle: revoke,
     key,
     query: { timeout },
-    responses: success("It has ended.", json(z.strictObject(done))),
+    responses: success("It has ended.", json(() => z.strictObject(done))),
     errors: [...WRITE_ERRORS, ...ERRORS_OF_ONE],
   },
 ];

@@ -42,24 +42,25 @@ import type { Parameters, Target } from "../http/target.ts";
 
 const count = z.int().min(0);
 
-const page = z.strictObject({
-  revision: count,
-  consistency: z.enum(["linearizable", "stale"]),
-  items: z.array(z.strictObject({
-    key: z.string().optional(),
-    keyBase64: z.base64().optional(),
-    revision: count.optional(),
-    contentType: z.string().optional(),
-    expiresMs: count.optional(),
-    lease: z.string().optional(),
-    createdRevision: count.optional(),
-    version: count.optional(),
-    bytes: count.optional(),
-    value: z.string().optional(),
-    valueBase64: z.base64().optional(),
-  })),
-  next64: z.string().optional(),
-});
+const page = () =>
+  z.strictObject({
+    revision: count,
+    consistency: z.enum(["linearizable", "stale"]),
+    items: z.array(z.strictObject({
+      key: z.string().optional(),
+      keyBase64: z.base64().optional(),
+      revision: count.optional(),
+      contentType: z.string().optional(),
+      expiresMs: count.optional(),
+      lease: z.string().optional(),
+      createdRevision: count.optional(),
+      version: count.optional(),
+      bytes: count.optional(),
+      value: z.string().optional(),
+      valueBase64: z.base64().optional(),
+    })),
+    next64: z.string().optional(),
+  });
 
 export const listRoute: Route = {
   method: "GET",

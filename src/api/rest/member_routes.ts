@@ -33,18 +33,19 @@ import type { Parameters } from "../http/target.ts";
 
 const text = z.string();
 
-const list = z.strictObject({
-  cluster: text,
-  leader: text.nullable(),
-  members: z.array(z.strictObject({
-    id: text,
-    role: z.enum(MEMBER_ROLES),
-    peerAddress: text,
-    clientAddress: text,
-    version: text,
-  })),
-  invitations: z.array(z.strictObject({ name: text, expiresMs: z.number() })),
-});
+const list = () =>
+  z.strictObject({
+    cluster: text,
+    leader: text.nullable(),
+    members: z.array(z.strictObject({
+      id: text,
+      role: z.enum(MEMBER_ROLES),
+      peerAddress: text,
+      clientAddress: text,
+      version: text,
+    })),
+    invitations: z.array(z.strictObject({ name: text, expiresMs: z.number() })),
+  });
 const invited = { name: text, invitation: text, expiresMs: z.number() };
 const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
 
@@ -93,7 +94,7 @@ export const memberRoutes: readonly Route[] = [
     ),
     query,
     headers: asOfHeader,
-    responses: success("The invitation.", json(z.strictObject(invited))),
+    responses: success("The invitation.", json(() => z.strictObject(invited))),
     errors,
   },
   {
@@ -107,7 +108,7 @@ export const memberRoutes: readonly Route[] = [
     handle: change((members, caller, request) => members.remove(caller, request)),
     query,
     headers: asOfHeader,
-    responses: success("The voters that remain.", json(z.strictObject(removed))),
+    responses: success("The voters that remain.", json(() => z.strictObject(removed))),
     errors: [...errors, "memberUnknown"],
   },
   {
@@ -123,7 +124,7 @@ export const memberRoutes: readonly Route[] = [
     ),
     query,
     headers: asOfHeader,
-    responses: success("The invitation.", json(z.strictObject({ ...invited, ...removed }))),
+    responses: success("The invitation.", json(() => z.strictObject({ ...invited, ...removed }))),
     errors: [...errors, "memberUnknown"],
   },
   {

@@ -21,31 +21,35 @@ import type { Target } from "../http/target.ts";
 /** The longest rule, with every character escaped. */
 const BODY_BYTES_MAX = 16 * 1024;
 
-const ruleSchema = z.strictObject({ rule: z.string() });
+const ruleSchema = z.lazy(() => z.strictObject({ rule: z.string() }));
 const NO_RULE = err(refusal(
   "bodyInvalid",
   'It must be JSON as {"rule": "p, ci, app/, write"}.',
 ));
 
-const aboutKey = z.enum(["read", "write", "watch"]);
-const asked = { name: z.string(), roles: z.array(z.string()).default([]) };
-const questionSchema = z.union([
-  z.strictObject({ ...asked, action: aboutKey, key: z.string() }),
-  z.strictObject({ ...asked, action: aboutKey, keyBase64: z.base64() }),
-  z.strictObject({ ...asked, action: z.enum(["inspect", "admin"]) }),
-]);
+const questionSchema = z.lazy(() => {
+  const aboutKey = z.enum(["read", "write", "watch"]);
+  const asked = { name: z.string(), roles: z.array(z.string()).default([]) };
+  return z.union([
+    z.strictObject({ ...asked, action: aboutKey, key: z.string() }),
+    z.strictObject({ ...asked, action: aboutKey, keyBase64: z.base64() }),
+    z.strictObject({ ...asked, action: z.enum(["inspect", "admin"]) }),
+  ]);
+});
 const NO_QUESTION = err(refusal(
   "bodyInvalid",
   'It must be JSON as {"name": "ci", "roles": ["deploy"], "action": "write", "key": "app/1"}; the ' +
     "roles may be left out, keyBase64 may stand for key, and inspect and admin are about no key.",
 ));
 
-const sourcedRule = z.strictObject({ rule: z.string(), source: z.string() });
-const changeAnswer = json(z.strictObject({
-  rule: z.string(),
-  revision: z.int().min(0),
-  pending: z.array(z.string()),
-}));
+const sourcedRule = () => z.strictObject({ rule: z.string(), source: z.string() });
+const changeAnswer = json(() =>
+  z.strictObject({
+    rule: z.string(),
+    revision: z.int().min(0),
+    pending: z.array(z.string()),
+  })
+);
 
 export const policyRoutes: readonly Route[] = [
   {
@@ -59,12 +63,14 @@ export const policyRoutes: readonly Route[] = [
       resultResponse(await service.admin.listPolicy(caller)),
     responses: success(
       "The rules.",
-      json(z.strictObject({
-        node: z.string(),
-        inForce: z.boolean(),
-        rules: z.array(sourcedRule),
-        trouble: z.string().nullable(),
-      })),
+      json(() =>
+        z.strictObject({
+          node: z.string(),
+          inForce: z.boolean(),
+          rules: z.array(sourcedRule()),
+          trouble: z.string().nullable(),
+        })
+      ),
     ),
     errors: READ_ERRORS,
   },
@@ -133,12 +139,14 @@ export const policyRoutes: readonly Route[] = [
     },
     responses: success(
       "The verdict.",
-      json(z.strictObject({
-        allowed: z.boolean(),
-        roles: z.array(z.string()),
-        by: sourcedRule.nullable(),
-        inForce: z.boolean(),
-      })),
+      json(() =>
+        z.strictObject({
+          allowed: z.boolean(),
+          roles: z.array(z.string()),
+          by: sourcedRule().nullable(),
+          inForce: z.boolean(),
+        })
+      ),
     ),
     errors: [...READ_ERRORS, "bodyInvalid", "valueTooLarge"],
   },

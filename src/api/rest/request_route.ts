@@ -11,11 +11,12 @@ import { quote, type Target } from "../http/target.ts";
 
 const count = z.int().min(0);
 
-const answer = z.union([
-  z.strictObject({ state: z.literal("done"), atMs: count, revision: count }),
-  z.strictObject({ state: z.literal("refused"), atMs: count }),
-  z.strictObject({ state: z.enum(["notSeen", "expired"]), forgottenMs: count }),
-]);
+const answer = () =>
+  z.union([
+    z.strictObject({ state: z.literal("done"), atMs: count, revision: count }),
+    z.strictObject({ state: z.literal("refused"), atMs: count }),
+    z.strictObject({ state: z.enum(["notSeen", "expired"]), forgottenMs: count }),
+  ]);
 
 export const requestRoute: Route = {
   method: "GET",

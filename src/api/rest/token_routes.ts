@@ -20,22 +20,24 @@ import type { Target } from "../http/target.ts";
 
 const BODY_BYTES_MAX = 4096;
 
-const wantedSchema = z.strictObject({
-  name: z.string(),
-  roles: z.array(z.string()).default([]),
-});
+const wantedSchema = z.lazy(() =>
+  z.strictObject({
+    name: z.string(),
+    roles: z.array(z.string()).default([]),
+  })
+);
 const INVALID = err(refusal(
   "bodyInvalid",
   'It must be JSON as {"name": "ci", "roles": ["deploy"]}; the roles may be left out.',
 ));
 
-const token = {
+const token = () => ({
   name: z.string(),
   id: z.string(),
   roles: z.array(z.string()),
   createdAtMs: z.number(),
-};
-const change = { revision: z.int().min(0), pending: z.array(z.string()) };
+});
+const change = () => ({ revision: z.int().min(0), pending: z.array(z.string()) });
 
 export const tokenRoutes: readonly Route[] = [
   {
@@ -48,7 +50,7 @@ export const tokenRoutes: readonly Route[] = [
     handle: listTokens,
     responses: success(
       "The tokens.",
-      json(z.strictObject({ tokens: z.array(z.strictObject(token)) })),
+      json(() => z.strictObject({ tokens: z.array(z.strictObject(token())) })),
     ),
     errors: READ_ERRORS,
   },
@@ -68,7 +70,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     responses: success(
       "The token.",
-      json(z.strictObject({ ...token, ...change, token: z.string() })),
+      json(() => z.strictObject({ ...token(), ...change(), token: z.string() })),
     ),
     errors: [...RECORD_ERRORS, "bodyInvalid", "tokenInvalid", "tokenExists", "valueTooLarge"],
   },
@@ -84,7 +86,7 @@ export const tokenRoutes: readonly Route[] = [
     query: { name: { ...textParameter("The name or the id of the token.", "ci"), required: true } },
     responses: success(
       "It counts no more.",
-      json(z.strictObject({ name: z.string(), ...change })),
+      json(() => z.strictObject({ name: z.string(), ...change() })),
     ),
     errors: [...RECORD_ERRORS, "tokenMissing"],
   },

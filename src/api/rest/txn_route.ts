@@ -28,27 +28,28 @@ import { transactionSchema } from "./txn_schema.ts";
 
 const count = z.int().min(0);
 
-const answer = z.strictObject({
-  done: z.literal("true"),
-  revision: count,
-  branch: z.enum(["then", "else"]),
-  failedCheck: count.optional(),
-  results: z.array(z.union([
-    z.strictObject({ found: z.literal(false) }),
-    z.strictObject({
-      found: z.literal(true),
-      revision: count,
-      contentType: z.string(),
-      expiresMs: count.optional(),
-      value: z.string().optional(),
-      valueBase64: z.base64().optional(),
-    }),
-    z.strictObject({ existed: z.boolean() }),
-    z.strictObject({ deleted: count }),
-    z.strictObject({ value: z.string() }),
-    z.strictObject({ bytes: count }),
-  ])),
-});
+const answer = () =>
+  z.strictObject({
+    done: z.literal("true"),
+    revision: count,
+    branch: z.enum(["then", "else"]),
+    failedCheck: count.optional(),
+    results: z.array(z.union([
+      z.strictObject({ found: z.literal(false) }),
+      z.strictObject({
+        found: z.literal(true),
+        revision: count,
+        contentType: z.string(),
+        expiresMs: count.optional(),
+        value: z.string().optional(),
+        valueBase64: z.base64().optional(),
+      }),
+      z.strictObject({ existed: z.boolean() }),
+      z.strictObject({ deleted: count }),
+      z.strictObject({ value: z.string() }),
+      z.strictObject({ bytes: count }),
+    ])),
+  });
 
 export const transactRoute: Route = {
   method: "POST",

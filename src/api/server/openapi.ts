@@ -20,19 +20,20 @@ const EVERYWHERE: readonly ErrorCode[] = [
 /** Errors that every route can report unless it is public. */
 const GUARDED: readonly ErrorCode[] = ["unauthenticated", "forbidden", "policyLoading"];
 
-const problemSchema = z.strictObject({
-  type: z.string(),
-  title: z.string(),
-  status: z.int(),
-  detail: z.string(),
-  code: z.enum(errorCodes),
-  effect: z.enum(["none", "unknown"]),
-  retryable: z.boolean(),
-  next: z.string(),
-  leader: z.string().optional(),
-  revision: z.int().min(0).optional(),
-  permission: z.string().optional(),
-});
+const problemSchema = () =>
+  z.strictObject({
+    type: z.string(),
+    title: z.string(),
+    status: z.int(),
+    detail: z.string(),
+    code: z.enum(errorCodes),
+    effect: z.enum(["none", "unknown"]),
+    retryable: z.boolean(),
+    next: z.string(),
+    leader: z.string().optional(),
+    revision: z.int().min(0).optional(),
+    permission: z.string().optional(),
+  });
 
 export function openApiDocument(routes: readonly Route[]): Json {
   const paths: Record<string, Record<string, unknown>> = {};
@@ -53,8 +54,8 @@ export function openApiDocument(routes: readonly Route[]): Json {
     paths,
     components: {
       schemas: {
-        Problem: schemaOf(problemSchema, "output"),
-        DkvProblem: schemaOf(dkvProblemSchema, "output"),
+        Problem: schemaOf(problemSchema(), "output"),
+        DkvProblem: schemaOf(dkvProblemSchema(), "output"),
       },
       securitySchemes: {
         token: {
@@ -104,7 +105,7 @@ function successes({ responses }: Route): Json {
   return Object.fromEntries(
     Object.entries(responses).map(([status, { description, content }]) => {
       const types = Object.entries(content).map(([type, schema]) => {
-        return [type, { schema: schemaOf(schema, "output") }];
+        return [type, { schema: schemaOf(schema?.() ?? null, "output") }];
       });
       return [status, {
         description,

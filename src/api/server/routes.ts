@@ -42,7 +42,7 @@ export const routes: readonly Route[] = [
     description: "This document, in OpenAPI 3.1.",
     permission: "public",
     handle: describeApi,
-    responses: success("The document.", json(z.looseObject({ openapi: z.string() }))),
+    responses: success("The document.", json(() => z.looseObject({ openapi: z.string() }))),
     errors: [],
   },
   {
