@@ -29,9 +29,11 @@ export async function writeLauncher(
 /**
  * Deno parses every module at each start, which takes twice as long as the rest, unless it finds the
  * result in its cache. That is in the library, where the build's trial run fills it for all users, also
- * for those without a home directory.
+ * for those without a home directory. The cache has only the functions that V8 compiled while it loaded
+ * a module, so it is told to compile all of them. That saves a sixth of a node's start, for 5 MiB.
  */
-function script(flags: readonly string[]): string {
+function script(common: readonly string[]): string {
+  const flags = common.map((flag) => flag.startsWith("--v8-flags=") ? `${flag},--no-lazy` : flag);
   const variables = Object.entries(variablesFor(flags))
     .map(([name, value]) => `export ${name}='${value}'`);
   const former = [...FOREIGN_VARIABLES, "DENO_DIR", ...Object.keys(variablesFor(flags))]
