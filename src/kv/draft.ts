@@ -4,7 +4,7 @@ import { latin1Bytes, latin1Text, limits } from "../base/mod.ts";
 import { countsAfter } from "./data.ts";
 import { expiryOf } from "./expiries.ts";
 import { leaseOf, type Leases } from "./leases.ts";
-import type { Item, KeyMutation, KeyRange, Lifetime, Refusal, Revision } from "./types.ts";
+import type { Item, KeyMutation, KeyRange, Lifetime, Listed, Refusal, Revision } from "./types.ts";
 
 /** The state before the transaction. */
 export type Before = {
@@ -29,6 +29,8 @@ export class Draft {
   #bytesCompared = 0;
   /** Changed items by the text of their key; null when deleted. */
   readonly #changed = new Map<string, Item | null>();
+  /** Of a deleted range. They go into `#changed` only if a later step reads, which few do. */
+  #deleted: readonly Listed[] = [];
 
   constructor(before: Before, revision: Revision) {
     this.before = before;
@@ -67,28 +69,38 @@ export class Draft {
 
   get(key: Uint8Array): Item | null {
     this.#items++;
+    this.#noteDeleted();
     const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
     return changed === undefined ? this.before.get(key) ?? null : changed;
   }
 
-  /**
-   * The keys in `range` that may have an item, in order. If they are too many, only so many that
-   * accessing them exceeds the limit.
-   */
-  keysIn(range: KeyRange): Uint8Array[] {
+  /** The items in `range`, in order. If they are too many, only so many that the limit is exceeded. */
+  range(range: KeyRange): Listed[] {
+    this.#noteDeleted();
     const texts = new Set<string>();
     const [low, high] = [latin1Text(range.start), range.end && latin1Text(range.end)];
     for (const text of this.#changed.keys()) {
       if (text >= low && (high === null || text < high)) texts.add(text);
     }
     const room = limits.transactionItemsMax - this.#items;
-    const present = Iterator.from(this.before.items(range, false));
-    if (texts.size === 0) return present.take(Math.max(0, room + 1)).map(([key]) => key).toArray();
-    for (const [key] of present) {
+    const items: Listed[] = [];
+    if (texts.size === 0) {
+      for (const [key, item] of this.before.items(range, false)) {
+        if (items.length > room) break;
+        items.push({ key, item });
+      }
+      this.#items += items.length;
+      return items;
+    }
+    for (const [key] of this.before.items(range, false)) {
       if (texts.size > room) break;
       texts.add(latin1Text(key));
     }
-    return [...texts].sort().map(latin1Bytes);
+    for (const key of [...texts].sort().map(latin1Bytes)) {
+      const item = this.get(key);
+      if (item !== null) items.push({ key, item });
+    }
+    return items;
   }
 
   /** Returns the previous item. */
@@ -119,6 +131,19 @@ export class Draft {
     this.#changed.set(latin1Text(key), null);
     this.mutations.push({ kind: "delete", key });
     return previous;
+  }
+
+  /** Returns the previous items. */
+  deleteRange(range: KeyRange): readonly Listed[] {
+    this.#deleted = this.range(range);
+    for (const { key } of this.#deleted) this.mutations.push({ kind: "delete", key });
+    return this.#deleted;
+  }
+
+  #noteDeleted(): void {
+    if (this.#deleted.length === 0) return;
+    for (const { key } of this.#deleted) this.#changed.set(latin1Text(key), null);
+    this.#deleted = [];
   }
 }
 

@@ -61,7 +61,7 @@ export class Items {
 
   /** Deletes the item in `slot`, whose key is `key`. */
   delete(slot: Slot, key: Uint8Array): void {
-    this.order.remove(this.comparison(key));
+    this.order.remove(slot, this.comparison(key));
     this.#index.remove(this.#hash.keyed(key), slot);
     this.#slabs.release(slot);
     this.#slots.setLease(slot, undefined);

@@ -1,20 +1,20 @@
 /**
- * Finds the slot of a key: a hash table with open addressing and linear probing. It stores hashes
- * next to the slots, so that it can skip other keys and grow without reading any item.
+ * Finds the slot of a key: hash tables with open addressing and linear probing. They store hashes
+ * next to the slots, so that they can skip other keys and grow without reading any item.
  */
 
 import { NO_SLOT, type Slot } from "./slots.ts";
 
-const BUCKETS_MIN = 1024;
-/** The table doubles when more than this many quarters of the buckets are used. */
+/** The first bits of a hash choose the table. A single one would take 50 ms to grow at a million keys. */
+const TABLE_BITS = 6;
+const BUCKETS_MIN = 16;
+/** A table doubles when more than this many quarters of the buckets are used. */
 const USED_QUARTERS_MAX = 3;
 /** It is halved when less than this is used. */
 const USED_SHARE_MIN = 1 / 16;
 
 export class KeyIndex {
-  /** Two numbers per bucket: a hash, and a slot plus one, or 0 when the bucket is empty. */
-  #buckets = new Uint32Array(2 * BUCKETS_MIN);
-  #mask = BUCKETS_MIN - 1;
+  readonly #tables = Array.from({ length: 2 ** TABLE_BITS }, () => new Table());
   #size = 0;
 
   get size(): number {
@@ -22,6 +22,33 @@ export class KeyIndex {
   }
 
   /** The first slot with this hash for which `isIt` returns true, or NO_SLOT. */
+  find(hash: number, isIt: (slot: Slot) => boolean): Slot {
+    return this.#table(hash).find(hash, isIt);
+  }
+
+  /** `slot` must not be in the index. */
+  add(hash: number, slot: Slot): void {
+    this.#size++;
+    this.#table(hash).add(hash, slot);
+  }
+
+  /** `slot` must be in the index. */
+  remove(hash: number, slot: Slot): void {
+    this.#size--;
+    this.#table(hash).remove(hash, slot);
+  }
+
+  #table(hash: number): Table {
+    return this.#tables[hash >>> 32 - TABLE_BITS] as Table;
+  }
+}
+
+class Table {
+  /** Two numbers per bucket: a hash, and a slot plus one, or 0 when the bucket is empty. */
+  #buckets = new Uint32Array(2 * BUCKETS_MIN);
+  #mask = BUCKETS_MIN - 1;
+  #size = 0;
+
   find(hash: number, isIt: (slot: Slot) => boolean): Slot {
     const buckets = this.#buckets;
     for (let at = hash & this.#mask;; at = (at + 1) & this.#mask) {
@@ -31,14 +58,12 @@ export class KeyIndex {
     }
   }
 
-  /** `slot` must not be in the table. */
   add(hash: number, slot: Slot): void {
     if (4 * (this.#size + 1) > USED_QUARTERS_MAX * (this.#mask + 1)) this.#resize(2);
     this.#size++;
     this.#put(hash, slot + 1);
   }
 
-  /** `slot` must be in the table. */
   remove(hash: number, slot: Slot): void {
     const buckets = this.#buckets;
     let at = hash & this.#mask;

@@ -7,7 +7,6 @@ import { comparedBytes, holds, matches, sort, withoutValue } from "./query.ts";
 import type {
   Compare,
   Item,
-  Keys,
   Listed,
   Operation,
   OperationResult,
@@ -38,7 +37,10 @@ function plan(operation: Operation, draft: Draft): Planned {
     case "set":
       return set(operation, draft);
     case "remove": {
-      const deleted = itemsOf(operation.keys, draft, (key) => draft.delete(key));
+      const { keys } = operation;
+      const deleted = keys instanceof Uint8Array
+        ? listed(keys, draft.delete(keys))
+        : draft.deleteRange(keys);
       const items = operation.returnsPrevious ? returned(deleted, draft) : [];
       return ok({ kind: "items", items, count: deleted.length, more: false });
     }
@@ -70,7 +72,8 @@ function heldBefore(compare: Compare, draft: Draft): boolean {
 }
 
 function range(query: RangeQuery, draft: Draft): OperationResult {
-  const all = itemsOf(query.keys, draft, (key) => draft.get(key));
+  const { keys } = query;
+  const all = keys instanceof Uint8Array ? listed(keys, draft.get(keys)) : draft.range(keys);
   const { length: count } = all;
   const matching = query.returns === "count" ? [] : all.filter(({ item }) => matches(query, item));
   for (const { item } of matching) draft.compared(comparedBytes(query, item));
@@ -103,13 +106,8 @@ function lacksLease({ lease }: Put, { before }: Draft): boolean {
   return !!lease && before.leases.get(lease) === undefined;
 }
 
-function itemsOf(keys: Keys, draft: Draft, take: (key: Uint8Array) => Item | null): Listed[] {
-  const items: Listed[] = [];
-  for (const key of keys instanceof Uint8Array ? [keys] : draft.keysIn(keys)) {
-    const item = take(key);
-    if (item !== null) items.push({ key, item });
-  }
-  return items;
+function listed(key: Uint8Array, item: Item | null): Listed[] {
+  return item === null ? [] : [{ key, item }];
 }
 
 /** Counts the items, and keeps only what the outcome of an action can contain. */

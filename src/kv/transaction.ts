@@ -47,10 +47,8 @@ function planStep(step: Step, draft: Draft): Outcome {
       return ok({ kind: "changed", existed: draft.put(step) !== null });
     case "delete":
       return ok({ kind: "changed", existed: draft.delete(step.key) !== null });
-    case "deleteRange": {
-      const deleted = draft.keysIn(step.range).filter((key) => draft.delete(key) !== null);
-      return ok({ kind: "deleted", count: deleted.length });
-    }
+    case "deleteRange":
+      return ok({ kind: "deleted", count: draft.deleteRange(step.range).length });
     case "append":
       return append(step, draft);
     case "combine": {

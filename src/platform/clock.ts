@@ -34,16 +34,24 @@ export function systemClock(): Clock {
  * 2 ms, and mostly for a hash in another thread, which takes 60 µs.
  */
 const TIMER_INTERVAL_MS = 20;
+/** If a timer takes longer, other work ran in its time, and the runtime may not have waited at all. */
+const TIMER_LATE_MS = 3;
 
 function yieldToAll(): () => Promise<void> {
   let timerAt = -Infinity;
+  /** All callers wait together, because one that goes on would keep the runtime busy. */
+  let waiting: Promise<void> | undefined;
+  const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
+  const wait = async (): Promise<void> => {
+    const startedAt = performance.now();
+    await timer();
+    if (performance.now() - startedAt > TIMER_LATE_MS) await timer();
+    [timerAt, waiting] = [performance.now(), undefined];
+  };
   return async () => {
     await crypto.subtle.digest("SHA-1", NOTHING);
-    if (performance.now() - timerAt < TIMER_INTERVAL_MS) {
-      return await new Promise((resolve) => void setImmediate(resolve));
-    }
-    await new Promise((resolve) => setTimeout(resolve, 0));
-    timerAt = performance.now();
+    if (performance.now() - timerAt >= TIMER_INTERVAL_MS) return await (waiting ??= wait());
+    await new Promise((resolve) => void setImmediate(resolve));
   };
 }
 

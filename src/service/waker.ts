@@ -44,6 +44,8 @@ export class Waker {
   /** Each resumes a watch. */
   readonly #due = new Set<() => void>();
   #isWaking = false;
+  /** The number of changes in the last `look`. */
+  #examined = 0;
   /** Functions that stop listening. */
   #silence: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
@@ -88,6 +90,7 @@ export class Waker {
     if (before.revision === state.applied) return;
     this.#seen = state.now;
     if (this.#asleep.size === 0) return;
+    this.#examined = 0;
     const isWhole = state.history.keysSince(before, (key) => this.#concern(key, before));
     if (!isWhole) this.#wakeAll(before);
   }
@@ -101,6 +104,8 @@ export class Waker {
   }
 
   #concern(key: Uint8Array, before: Cursor): void {
+    this.#examined++;
+    if (this.#asleep.size === 0) return;
     const start = latin1Text(key, 0, Math.min(key.length, COMPARED_BYTES));
     for (const length of this.#lengths.keys()) {
       const concerned = length <= start.length && this.#asleep.get(start.slice(0, length));
@@ -122,6 +127,8 @@ export class Waker {
   async #wakeDue(): Promise<void> {
     this.#isWaking = true;
     await null; // the caller may add more
+    // Applying so many changes has filled this turn already.
+    if (this.#examined > limits.watchChangesPerTurnMax) await this.#options.clock.yield();
     for (let woken = 1; this.#due.size > 0; woken++) {
       const resume = this.#due.values().next().value as () => void;
       this.#due.delete(resume);

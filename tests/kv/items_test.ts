@@ -165,7 +165,7 @@ Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enoug
       const sorted = () => [...there].sort((a, b) => a - b);
       for (const { value, freeze } of steps) {
         const compare = (slot: Slot) => value - slot;
-        if (there.delete(value)) order.remove(compare);
+        if (there.delete(value)) order.remove(value, compare);
         else {
           order.add(value, compare);
           there.add(value);
@@ -182,7 +182,8 @@ Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enoug
 });
 
 Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall together", () => {
-  const bit = fc.record({ hash: fc.nat(7), slot: fc.nat(200) });
+  const HASHES = [0, 1, 2, 3, 14, 15, 2 ** 31, 2 ** 32 - 1];
+  const bit = fc.record({ hash: fc.constantFrom(...HASHES), slot: fc.nat(200) });
   fc.assert(fc.property(fc.array(bit, { maxLength: 500 }), (bits) => {
     const index = new KeyIndex();
     const hashes = new Map<Slot, number>();
@@ -198,7 +199,7 @@ Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall 
     }
     assert.equal(index.size, hashes.size);
     for (let slot = 0; slot <= 200; slot++) {
-      for (let hash = 0; hash <= 7; hash++) {
+      for (const hash of HASHES) {
         const expected = hashes.get(slot) === hash ? slot : NO_SLOT;
         assert.equal(index.find(hash, (one) => one === slot), expected);
       }

@@ -141,39 +141,34 @@ function writesOf(operation: WantedOperation): Writes | null {
   if (operation.kind === "remove") return { puts: [], deletes: [textsOf(operation.keys)] };
   if (operation.kind === "range") return { puts: [], deletes: [] };
   const [success, failure] = [writesOfAll(operation.success), writesOfAll(operation.failure)];
-  return success && failure && joined([success, failure]);
+  return success && failure &&
+    { puts: success.puts.concat(failure.puts), deletes: success.deletes.concat(failure.deletes) };
 }
 
-/** Each pair of writes is compared at most once, in the list in which they first meet. */
 function writesOfAll(operations: readonly WantedOperation[]): Writes | null {
-  const parts: Writes[] = [];
+  const puts = new Set<string>();
+  const deletes: Writes["deletes"][number][] = [];
   for (const operation of operations) {
     const own = writesOf(operation);
-    if (own === null || parts.some((other) => overwrites(own, other) || overwrites(other, own))) {
+    if (own === null || own.puts.some((key) => puts.has(key) || isDeleted(key, deletes))) {
       return null;
     }
-    parts.push(own);
+    if (own.deletes.length > 0 && puts.values().some((key) => isDeleted(key, own.deletes))) {
+      return null;
+    }
+    for (const key of own.puts) puts.add(key);
+    deletes.push(...own.deletes);
   }
-  return joined(parts);
+  return { puts: [...puts], deletes };
 }
 
-function overwrites({ puts, deletes }: Writes, other: Writes): boolean {
-  return other.puts.some((key) =>
-    puts.includes(key) ||
-    deletes.some(([start, end]) => key >= start && (end === null || key < end))
-  );
+function isDeleted(key: string, deletes: Writes["deletes"]): boolean {
+  return deletes.some((range) => key >= range[0] && (range[1] === null || key < range[1]));
 }
 
 function textsOf(keys: Keys): [start: string, end: string | null] {
   if (keys instanceof Uint8Array) return [latin1Text(keys), `${latin1Text(keys)}\0`];
   return [latin1Text(keys.start), keys.end && latin1Text(keys.end)];
-}
-
-function joined(parts: readonly Writes[]): Writes {
-  return {
-    puts: parts.flatMap(({ puts }) => puts),
-    deletes: parts.flatMap(({ deletes }) => deletes),
-  };
 }
 
 function all<T, U>(values: readonly T[], convert: (value: T) => Reply<U>): Reply<U[]> {
