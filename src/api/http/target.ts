@@ -20,7 +20,15 @@
  * `..` before they send a URL, as browsers do.
  */
 
-import { EMPTY, err, latin1Text, ok, printableText, type Result } from "../../base/mod.ts";
+import {
+  EMPTY,
+  err,
+  latin1Text,
+  ok,
+  pooledBytes,
+  printableText,
+  type Result,
+} from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import { hexDigit, startsWith } from "./ascii.ts";
 
@@ -73,7 +81,7 @@ export function parseKeyTarget(
   for (; end < target.length && target[end] !== QUESTION; end++) {
     if (target[end] === PERCENT) escapes++;
   }
-  const key = escapes === 0 ? target.slice(start, end) : unescape(target, start, end, escapes);
+  const key = unescape(target, start, end, escapes);
   if (key === null) return err(BROKEN_ESCAPE);
   if (end === target.length) return ok({ key, parameters: NO_PARAMETERS });
   const parameters = parseQuery(latin1Text(target, end + 1, target.length), known);
@@ -179,7 +187,7 @@ function unescape(
   end: number,
   escapes: number,
 ): Uint8Array | null {
-  const out = new Uint8Array(Math.max(0, end - start - 2 * escapes));
+  const out = pooledBytes(Math.max(0, end - start - 2 * escapes));
   let length = 0;
   for (let at = start; at < end; at++) {
     let byte = bytes[at] as number;
