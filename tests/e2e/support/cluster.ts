@@ -27,6 +27,9 @@ export const SINGLE_BINARY = need(
 /** Runs every test with so many client threads. */
 const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
 
+/** A node opens a file for each connection to learn its limit, which takes a seventh of its start. */
+const FEWER_CONNECTIONS = { KEVA_LIMITS_CONNECTIONS_MAX: "1024" };
+
 export const CLIENT_THREADS = "http.client_threads = 2\n";
 
 /** For clients that repeat nothing: on a busy machine, they must meet no timeout and no election. */
@@ -70,6 +73,8 @@ type NodePlace = {
   readonly data: string;
   readonly cwd: string;
   readonly configFile: string;
+  /** For the binary under test. */
+  readonly env?: Readonly<Record<string, string>>;
   readonly openFilesMax?: number | undefined;
   readonly tls?: ClientTls | undefined;
   readonly user?: number | undefined;
@@ -92,6 +97,7 @@ export class Node {
   readonly former: RunningProcess[] = [];
   readonly #cwd: string;
   #configFile: string;
+  readonly #env: Readonly<Record<string, string>>;
   readonly #openFilesMax: number | undefined;
   readonly #user: number | undefined;
 
@@ -103,6 +109,7 @@ export class Node {
     this.binary = place.binary;
     this.#cwd = place.cwd;
     this.#configFile = place.configFile;
+    this.#env = { ...place.env, ...THREADS !== undefined && { KEVA_HTTP_CLIENT_THREADS: THREADS } };
     this.#openFilesMax = place.openFilesMax;
     this.#user = place.user;
     this.client = new HttpClient(this.userPort, this.address, place.tls);
@@ -155,8 +162,7 @@ export class Node {
       args: rest,
       cwd: this.#cwd,
       user: this.#user,
-      ...THREADS !== undefined && this.binary === BINARY &&
-        { env: { KEVA_HTTP_CLIENT_THREADS: THREADS } },
+      ...this.binary === BINARY && { env: this.#env },
     });
   }
 
@@ -228,6 +234,8 @@ export class Cluster {
     this.directory = directory;
     const names = Array.from({ length: options.nodes ?? 3 }, (_, i) => `n${i + 1}`);
     const ports = freePorts(names.length * 2);
+    const isAboutConnections = options.openFilesMax !== undefined ||
+      options.settings?.includes("connections_");
     this.nodes = names.map((name, i) =>
       new Node({
         binary: this.binary,
@@ -236,6 +244,7 @@ export class Cluster {
         ports: [ports[2 * i] as number, ports[2 * i + 1] as number],
         data: options.dataOf?.[name] ?? `${directory}/${name}`,
         cwd: directory,
+        env: isAboutConnections ? {} : FEWER_CONNECTIONS,
         openFilesMax: options.openFilesMax,
         tls: options.tls,
         user: options.user,
