@@ -23,6 +23,7 @@ import { concat, EMPTY, utf8 } from "../../src/base/mod.ts";
 const KEYS = 1_000_000;
 const MANY = 10_000;
 const VALUE = new Uint8Array(100);
+const LONG_VALUE = new Uint8Array(8_000);
 const ALL = prefix("k/");
 
 export const EXTREMES: Readonly<Record<string, (port: number) => Promise<void>>> = {
@@ -94,11 +95,16 @@ export const EXTREMES: Readonly<Record<string, (port: number) => Promise<void>>>
 
   async "500 MB for a watch that nobody reads"(port) {
     const unread = await watch(port, "u/");
-    const value = new Uint8Array(8_000);
-    await putAll(port, 62_500, (at) => ({ key: keyOf("u/", at % 1_000), value }));
+    await putAll(port, 62_500, overwrite, { atOnce: 16 });
     unread.close();
   },
+
+  "500 MB in transactions of 1 MB": (port) => putAll(port, 62_500, overwrite),
 };
+
+function overwrite(at: number): Encodable<typeof m.PUT_REQUEST> {
+  return { key: keyOf("u/", at % 1_000), value: LONG_VALUE };
+}
 
 function prefix(text: string): { key: Uint8Array; range_end: Uint8Array } {
   return { key: utf8(text), range_end: utf8(`${text.slice(0, -1)}0`) };
@@ -128,11 +134,12 @@ async function putAll(
   port: number,
   count: number,
   putOf: (at: number) => Encodable<typeof m.PUT_REQUEST>,
+  { atOnce = m.OPERATIONS_MAX }: { readonly atOnce?: number } = {},
 ): Promise<void> {
   let at = 0;
   const client = async (): Promise<void> => {
     while (at < count) {
-      const length = Math.min(m.OPERATIONS_MAX, count - at);
+      const length = Math.min(atOnce, count - at);
       const success = Array.from({ length }, () => ({ request_put: putOf(at++) }));
       const stream = await Stream.open(port, "KV/Txn", m.TXN_REQUEST, [{ success }]);
       await stream.next(m.TXN_RESPONSE);
