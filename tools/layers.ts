@@ -65,6 +65,7 @@ export const LAYERS: Layer[] = [
       "base",
       "access",
       "keys",
+      "storage",
       "backup",
       "node",
       "service",

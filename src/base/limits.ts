@@ -64,6 +64,13 @@ export const limits = {
 
   /** The common name of a client certificate, in UTF-8. Longer: 401. */
   commonNameBytesMax: 256,
+  /**
+   * Client certificates of the cluster's authority; one command can delete them all. More: expired ones
+   * are deleted, or else 507, effect none.
+   */
+  clientCertificatesMax: 1_000,
+  /** How long one of them is valid. Longer: 400, effect none. */
+  clientCertificateMsMax: 3_650 * 86_400_000,
   /** One policy rule as text, which must fit into a record. Longer: 400, effect none. */
   policyRuleBytesMax: 4 * KIB,
   /**

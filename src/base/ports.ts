@@ -311,6 +311,8 @@ export interface TlsNetwork {
    * to do. Its own expiry is left to `check`.
    */
   faults?(certificate: string, use: CertificateUse): Promise<string[]>;
+  /** Why these certificates cannot be `clientAuthorities`, or null. `check` includes this. */
+  checkAuthorities?(pem: string): string | null;
   /** The credentials must have passed `check`. */
   listen(address: ListenAddress, options: TlsListenOptions): Promise<TlsListener>;
 }
@@ -322,6 +324,12 @@ export type TlsCredentials = {
   readonly privateKey: string;
   /** The authorities that may sign client certificates. Absent: clients need no certificate. */
   readonly clientAuthorities?: string | undefined;
+  /** Further authorities for clients, of which only the listed certificates are accepted. */
+  readonly issued?: {
+    readonly authorities: string;
+    /** SHA-256, in hexadecimal. */
+    readonly fingerprints: readonly string[];
+  };
 };
 
 export type CertificateUse = {
@@ -348,7 +356,7 @@ export type Expiry = {
 
 export type TlsListenOptions = {
   readonly credentials: TlsCredentials;
-  /** Whether clients must have a certificate. Only with `clientAuthorities`. */
+  /** Whether clients must have a certificate. Only with `clientAuthorities` or `issued`. */
   readonly clientsCertified: boolean;
   /** Where all threads count their unfinished handshakes. */
   readonly sharedHandshakes?: SharedAddresses;
@@ -362,10 +370,36 @@ export type TlsListenOptions = {
 export interface TlsListener extends Listener {
   /**
    * Uses other credentials for new handshakes. Open connections stay open, except that clients with
-   * a certificate are disconnected when a client authority was removed.
+   * a certificate are disconnected when it is no longer listed, or one of `clientAuthorities` was
+   * removed.
    */
   use(credentials: TlsCredentials): void;
 }
+
+/** Makes keys (ECDSA on P-256) and certificates, all as PEM. Its results are random. */
+export interface CertificateSigner {
+  newKey(): Promise<{ readonly privateKey: string; readonly publicKey: string }>;
+  /** The certificate, or why `publicKey` cannot be used. */
+  sign(request: CertificateRequest): Promise<Result<string, string>>;
+}
+
+export type CertificateRequest = {
+  /** In hexadecimal. */
+  readonly serial: string;
+  /** The common name. */
+  readonly name: string;
+  readonly publicKey: string;
+  readonly purpose: "authority" | "server" | "client";
+  /** The names and IP addresses of a server. */
+  readonly hosts?: readonly string[];
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+  readonly issuer: {
+    readonly name: string;
+    readonly publicKey: string;
+    readonly privateKey: string;
+  };
+};
 
 // --- Authenticated links between nodes --------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
 import type {
   Address,
+  CertificateSigner,
   Ed25519,
   FileReader,
   Log,
@@ -27,6 +28,7 @@ export type Ports = Omit<NodePorts, "log"> & {
   readonly ed25519: Ed25519;
   readonly secureNetwork: SecureNetwork;
   readonly tlsNetwork: TlsNetwork;
+  readonly certificateSigner: CertificateSigner;
 };
 
 export type Input = {
@@ -59,11 +61,11 @@ export type LogSettings = {
 
 /** The TLS credentials of a node, which it reloads from their files. */
 export type TlsInFiles = {
-  readonly credentials: TlsCredentials;
+  readonly credentials: Partial<TlsCredentials>;
   /** Reads the files again. */
   readonly refresh: Refresh;
   /** What `refresh` has read, or an error if the node could not use it. */
-  readonly source: () => Result<TlsCredentials, string>;
+  readonly source: () => Result<Partial<TlsCredentials>, string>;
 };
 
 /** What is needed to read configuration, keys and certificates, from the disk or from copies. */

@@ -15,17 +15,22 @@ import { watchMembers } from "./members.ts";
 import { Nodes } from "./nodes.ts";
 import { type Answer, type Fetch, type Request, Stamp, Transport } from "./transport.ts";
 import type {
+  AuthorityView,
   BackupStream,
   Bytes,
   CallOptions,
+  CertificateList,
   ClusterStatus,
   DeleteAnswer,
   DrainAnswer,
   FinishedUpgrade,
+  FinishRotationOptions,
   GetOptions,
   GrantOptions,
   Holder,
   Invitation,
+  IssuedCertificate,
+  IssueOptions,
   Item,
   JsonItem,
   KeepOptions,
@@ -49,6 +54,8 @@ import type {
   PutAnswer,
   PutOptions,
   Removal,
+  Revocation,
+  Rotation,
   TokenChange,
   TokenView,
   Transaction,
@@ -87,6 +94,8 @@ export type KevaClientOptions = {
 const TIMEOUT_MS = 5_000;
 const MEMBERS = "/v1/members";
 const LEASES = "/v1/leases";
+const AUTHORITY = "/v1/authority";
+const CERTIFICATES = "/v1/certificates";
 const BYTES = "application/octet-stream";
 const TEXT = "text/plain; charset=utf-8";
 const JSON_TYPE = "application/json";
@@ -461,6 +470,45 @@ export class KevaClient {
     return json(await this.#send(request, options)) as unknown as PolicyVerdict;
   }
 
+  /** The certificate authorities of the cluster that clients should trust. Needs no permission. */
+  async authority(options: CallOptions = {}): Promise<AuthorityView> {
+    return json(await this.#send({ method: "GET", target: AUTHORITY }, options)) as AuthorityView;
+  }
+
+  /** Makes a new authority, unless a rotation is under way. The former one still counts. */
+  rotateAuthority(options: CallOptions = {}): Promise<Rotation> {
+    return this.#changeAuthority({ target: `${AUTHORITY}/rotate` }, options);
+  }
+
+  /** Ends the former authority, and revokes its client certificates. Safe to repeat. */
+  finishRotation(options: FinishRotationOptions = {}): Promise<Rotation> {
+    const target = `${AUTHORITY}/finish${options.force === true ? "?force=true" : ""}`;
+    return this.#changeAuthority({ target }, options);
+  }
+
+  /** The client certificates that the authority has issued and that are not revoked. */
+  async certificates(options: CallOptions = {}): Promise<CertificateList> {
+    const answer = await this.#send({ method: "GET", target: CERTIFICATES }, options);
+    return json(answer) as CertificateList;
+  }
+
+  /** Issues a client certificate. `publicKey` is ECDSA on the curve P-256, as PEM. */
+  issueCertificate(
+    name: string,
+    publicKey: string,
+    options: IssueOptions = {},
+  ): Promise<IssuedCertificate> {
+    const sent = jsonRequest({ name, publicKey, ttlMs: options.ttlMs });
+    return this.#changeAuthority({ target: CERTIFICATES, ...sent }, options);
+  }
+
+  /** Revokes the certificate with this id, or all with this name, and closes their connections. */
+  async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
+    const target = `${CERTIFICATES}?name=${encodeURIComponent(nameOrId)}`;
+    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
+    return json(await this.#send(request, options)) as Revocation;
+  }
+
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
   async close(): Promise<void> {
     await this.#discovery?.close();
@@ -478,6 +526,14 @@ export class KevaClient {
       isRepeatable: true,
       asOf: new Stamp(),
     };
+    return json(await this.#send(request, options)) as T;
+  }
+
+  async #changeAuthority<T>(
+    change: Pick<Request, "target" | "headers" | "body">,
+    options: CallOptions,
+  ): Promise<T> {
+    const request = { method: "POST", ...change, isRepeatable: true, asOf: new Stamp() } as const;
     return json(await this.#send(request, options)) as T;
   }
 

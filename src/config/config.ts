@@ -228,6 +228,7 @@ function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string)
   if (tls.private_key !== undefined && tls.certificate === undefined) {
     return [needs("private_key", "certificate")];
   }
+  if (tls.authority === "cluster") return [];
   if (tls.client_ca !== undefined && tls.certificate === undefined) {
     return [needs("client_ca", "certificate")];
   }
@@ -238,10 +239,12 @@ function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string)
 
 function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
   const { certificate, private_key, client_ca, client_certificates } = tls;
-  if (certificate === undefined || private_key === undefined) return undefined;
+  const lifetimeMs = tls.authority === "cluster" ? durationMs(tls.certificate_lifetime) : null;
+  const hasFiles = certificate !== undefined && private_key !== undefined;
+  if (!hasFiles && lifetimeMs === null) return undefined;
   return {
-    certificate,
-    privateKey: private_key,
+    ...lifetimeMs !== null && { authority: { lifetimeMs } },
+    ...hasFiles && { certificate, privateKey: private_key },
     ...client_ca !== undefined && { clientCa: client_ca },
     clientCertificates: client_certificates,
   };

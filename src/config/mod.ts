@@ -21,11 +21,13 @@ export {
   wishedLogFormat,
 } from "./source.ts";
 export {
+  AUTHORITY_FILE,
   clientHosts,
   isAuthenticated,
   isKeyed,
   isOfJoinedNode,
   listenHost,
+  tlsFiles,
   trustWarnings,
 } from "./trust.ts";
 export type * from "./types.ts";

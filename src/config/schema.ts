@@ -80,6 +80,8 @@ const tables = {
     authorized_keys: pathSetting("none"),
   }),
   tls: table({
+    authority: choiceSetting(["none", "cluster"], "none"),
+    certificate_lifetime: intervalSetting("30d"),
     certificate: pathSetting("none"),
     private_key: pathSetting("none"),
     client_ca: pathSetting("none"),

@@ -1,7 +1,14 @@
 /** Whether nodes and clients are authenticated, and warnings if they are not. */
 
 import { hostAndPort, isLoopback } from "../base/mod.ts";
-import type { ClusterConfig, Config, NodeConfig } from "./types.ts";
+import type { ClusterConfig, Config, NodeConfig, TlsConfig } from "./types.ts";
+
+/** In the data directory of a node with `tls.authority`: what its clients should trust. */
+export const AUTHORITY_FILE = "ca.pem";
+
+export function tlsFiles(tls: TlsConfig | undefined): string[] {
+  return [tls?.certificate, tls?.privateKey, tls?.clientCa].filter((path) => path !== undefined);
+}
 
 /** Whether nodes authenticate each other by keys. */
 export function isKeyed({ nodes, keys }: ClusterConfig): boolean {

@@ -92,11 +92,13 @@ export type BackupConfig = {
   };
 };
 
-/** The PEM files for TLS between clients and nodes. */
+/** TLS between clients and nodes. It has an authority, or the PEM files of a certificate, or both. */
 export type TlsConfig = {
-  readonly certificate: string;
-  readonly privateKey: string;
-  /** Absent: clients are not asked for certificates. */
+  /** Present: the cluster has an authority, whose server certificates last so long. */
+  readonly authority?: { readonly lifetimeMs: number };
+  readonly certificate?: string;
+  readonly privateKey?: string;
+  /** Other authorities of client certificates. */
   readonly clientCa?: string;
   readonly clientCertificates: "optional" | "required";
 };

@@ -1,22 +1,25 @@
 /**
- * Certificates that contain only a key, and what other certificates say. TLS requires
- * certificates, but nodes only check the Ed25519 key. So each key has one certificate, which any
- * process can create: except for the signature, its content follows from the key.
+ * All uses of the library for X.509: certificates that contain only a node's key, those of the
+ * cluster's authority, and what other certificates say.
  */
 
 // It must be loaded before @peculiar/x509. The bundle keeps that order only if no other file imports them.
 import "reflect-metadata";
 import {
+  AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
   ExtendedKeyUsage,
   ExtendedKeyUsageExtension,
   KeyUsageFlags,
   KeyUsagesExtension,
+  Name,
   SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { latin1Text, type PublicKeyBytes } from "../base/mod.ts";
+import { isIP } from "node:net";
+import { type CertificateRequest, latin1Text, type PublicKeyBytes } from "../base/mod.ts";
 
 const ED25519 = { name: "Ed25519" };
 /** Keys do not expire. To revoke one, remove it from the list of authorised keys. */
@@ -24,6 +27,9 @@ const NOT_BEFORE = new Date("1970-01-01T00:00:00Z");
 const NOT_AFTER = new Date("9999-12-31T23:59:59Z");
 
 /**
+ * TLS requires certificates, but nodes only check the Ed25519 key. So each key has one certificate,
+ * which any process can create: except for the signature, its content follows from the key.
+ *
  * The certificate of `key` as PEM, signed with `signer`. The owner of the key signs it to prove the
  * key. A process that only needs it as trust anchor can sign it with any key.
  */
@@ -55,6 +61,38 @@ export async function throwawaySigner(): Promise<CryptoKey> {
 export async function signerOf(privateKeyPem: string): Promise<CryptoKey> {
   const der = Uint8Array.fromBase64(privateKeyPem.replace(/-----[^-]+-----|\s/g, ""));
   return await crypto.subtle.importKey("pkcs8", der, ED25519, false, ["sign"]);
+}
+
+/** As DER. It has the extensions that strict clients demand, such as Python from 3.13 on. */
+export async function signedCertificate(
+  { serial, name, purpose, hosts, issuer, notBeforeMs, notAfterMs }: CertificateRequest,
+  keys: { readonly subject: CryptoKey; readonly issuer: CryptoKeyPair },
+): Promise<ArrayBuffer> {
+  const isAuthority = purpose === "authority";
+  const { keyCertSign, cRLSign, digitalSignature } = KeyUsageFlags;
+  const usage = purpose === "server" ? ExtendedKeyUsage.serverAuth : ExtendedKeyUsage.clientAuth;
+  const names = hosts?.map((value) => ({ type: isIP(value) ? "ip" : "dns", value } as const));
+  // As a plain string, the library would interpret quotes, backslashes and a leading #.
+  const nameOf = (utf8String: string) => new Name([{ CN: [{ utf8String }] }]);
+  const certificate = await X509CertificateGenerator.create({
+    serialNumber: serial,
+    subject: nameOf(name),
+    issuer: nameOf(issuer.name),
+    notBefore: new Date(notBeforeMs),
+    notAfter: new Date(notAfterMs),
+    signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
+    publicKey: keys.subject,
+    signingKey: keys.issuer.privateKey,
+    extensions: [
+      new BasicConstraintsExtension(isAuthority, undefined, true),
+      new KeyUsagesExtension(isAuthority ? keyCertSign | cRLSign : digitalSignature, true),
+      await SubjectKeyIdentifierExtension.create(keys.subject),
+      await AuthorityKeyIdentifierExtension.create(keys.issuer.publicKey),
+      ...isAuthority ? [] : [new ExtendedKeyUsageExtension([usage])],
+      ...names === undefined ? [] : [new SubjectAlternativeNameExtension(names)],
+    ],
+  });
+  return certificate.rawData;
 }
 
 /**

@@ -9,6 +9,7 @@
  */
 
 import type {
+  CertificateSigner,
   Clock,
   Disk,
   Ed25519,
@@ -19,6 +20,7 @@ import type {
   SecureNetwork,
   TlsNetwork,
 } from "../base/mod.ts";
+import { certificateSigner } from "./certificate_signer.ts";
 import { systemClock } from "./clock.ts";
 import { nativeDisk } from "./disk.ts";
 import { ed25519 } from "./ed25519.ts";
@@ -29,6 +31,7 @@ import { tlsNetwork } from "./tls_network.ts";
 import { systemProcess } from "./usage.ts";
 import { systemRandom } from "./random.ts";
 
+export * from "./certificate_signer.ts";
 export * from "./clock.ts";
 export * from "./disk.ts";
 export * from "./ed25519.ts";
@@ -57,6 +60,7 @@ export type RealPorts = {
   readonly network: Network;
   readonly secureNetwork: SecureNetwork;
   readonly tlsNetwork: TlsNetwork;
+  readonly certificateSigner: CertificateSigner;
   readonly process: Process;
 };
 
@@ -70,6 +74,7 @@ export function realPorts(): RealPorts {
     network,
     secureNetwork,
     tlsNetwork,
+    certificateSigner,
     process: systemProcess,
   };
 }

@@ -4,7 +4,8 @@
  * because the client expects to be identified by it.
  */
 
-import type { TLSSocket } from "node:tls";
+import { createHash, X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import {
   type Address,
   limits,
@@ -21,12 +22,13 @@ import { listenTls, type TlsContext } from "./tls_server.ts";
 
 const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificate, or too slow";
 const UNTRUSTED = "it has no certificate of a configured authority";
+const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
 
 export async function listenForClients(
   address: ListenAddress,
   { credentials, clientsCertified, sharedHandshakes, accept, refused }: TlsListenOptions,
 ): Promise<TlsListener> {
-  const isAsked = credentials.clientAuthorities !== undefined;
+  const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
   const handshakes = new UnfinishedHandshakes({
     max: limits.halfOpenClientsMax,
     perAddressMax: limits.halfOpenClientsPerAddressMax,
@@ -35,19 +37,30 @@ export async function listenForClients(
     unproven: UNFINISHED,
     refused,
   });
-  const certified = new Set<SocketConnection>();
+  let current = credentials;
+  let issued = issuedOf(credentials);
+  /** With the fingerprint of a listed certificate, or null for one of `clientAuthorities`. */
+  const certified = new Map<SocketConnection, string | null>();
+  const refuse = (socket: TLSSocket, remote: Address, reason: string): void => {
+    socket.on("error", () => {});
+    socket.destroy();
+    refused(remote, reason);
+  };
   const encrypted = (socket: TLSSocket, remote: Address): void => {
     if (!handshakes.remove(remote)) return void socket.destroy();
     const shown = isAsked ? certificateOf(socket) : undefined;
     // Without a client certificate, the runtime also sets `authorized`.
     if (shown === undefined ? isAsked && clientsCertified : !socket.authorized) {
-      socket.on("error", () => {});
-      socket.destroy();
-      return refused(remote, UNTRUSTED);
+      return refuse(socket, remote, UNTRUSTED);
+    }
+    const fingerprint = shown && createHash("sha256").update(shown).digest("hex");
+    const isListed = fingerprint !== undefined && issued.fingerprints.has(fingerprint);
+    if (shown !== undefined && !isListed && !isOfOthers(socket, current, issued)) {
+      return refuse(socket, remote, UNLISTED);
     }
     const connection = new SocketConnection(socket, remote, shown && nameIn(shown));
     if (shown !== undefined) {
-      certified.add(connection);
+      certified.set(connection, isListed ? fingerprint : null);
       socket.once("close", () => certified.delete(connection));
     }
     accept(connection);
@@ -64,20 +77,47 @@ export async function listenForClients(
     handshakes,
     encrypted,
   });
-  let authorities = credentials.clientAuthorities;
   return {
     address: server.address,
     use: (next) => {
       server.use(contextOf(next));
-      // It is unknown which authority has signed which certificate, so all these connections are
+      // It is unknown which of them has signed which certificate, so all these connections are
       // closed. Clients that are still trusted connect again.
-      if (isWithdrawn(authorities, next.clientAuthorities)) {
-        for (const connection of certified) connection.close();
+      const isAnyWithdrawn = isWithdrawn(current.clientAuthorities, next.clientAuthorities);
+      [current, issued] = [next, issuedOf(next)];
+      for (const [connection, listed] of certified) {
+        if (listed === null ? isAnyWithdrawn : !issued.fingerprints.has(listed)) connection.close();
       }
-      authorities = next.clientAuthorities;
     },
     close: () => server.close(),
   };
+}
+
+type Issued = { readonly issuers: readonly string[]; readonly fingerprints: ReadonlySet<string> };
+
+function issuedOf({ issued }: TlsCredentials): Issued {
+  const authorities = certificateBlocks(issued?.authorities ?? "");
+  return {
+    issuers: authorities.map((pem) => new X509Certificate(pem).subject),
+    fingerprints: new Set(issued?.fingerprints),
+  };
+}
+
+/**
+ * Whether a verified certificate is one of `clientAuthorities`. The runtime does not say which authority
+ * it has found, but a chain that ends at one of `issuers` must name it.
+ */
+function isOfOthers(socket: TLSSocket, credentials: TlsCredentials, { issuers }: Issued): boolean {
+  if (issuers.length === 0) return true;
+  if (credentials.clientAuthorities === undefined) return false;
+  const chain = new Set<DetailedPeerCertificate>();
+  try {
+    let one = socket.getPeerCertificate(true);
+    for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
+    return ![...chain].some(({ raw }) => issuers.includes(new X509Certificate(raw).issuer));
+  } catch {
+    return false; // the client has sent a damaged certificate besides its own
+  }
 }
 
 /** Whether an authority was removed. */
@@ -86,12 +126,10 @@ function isWithdrawn(before = "", now = ""): boolean {
   return certificateBlocks(before).some((one) => !left.includes(one));
 }
 
-function contextOf({ certificate, privateKey, clientAuthorities }: TlsCredentials): TlsContext {
-  return {
-    cert: certificatesOnly(certificate),
-    key: privateKeyOnly(privateKey),
-    ...clientAuthorities !== undefined && { ca: certificatesOnly(clientAuthorities) },
-  };
+function contextOf(credentials: TlsCredentials): TlsContext {
+  const { certificate, privateKey, clientAuthorities = "", issued } = credentials;
+  const ca = certificatesOnly(clientAuthorities) + (issued?.authorities ?? "");
+  return { cert: certificatesOnly(certificate), key: privateKeyOnly(privateKey), ...ca && { ca } };
 }
 
 function certificateOf(socket: TLSSocket): Uint8Array | undefined {

@@ -13,6 +13,7 @@ export const tlsNetwork: TlsNetwork = {
       ? checkPair(certificate, privateKey)
       : err(`the authority of clients: ${fault}`);
   },
+  checkAuthorities,
   faults: async (certificate, use) => {
     const { certificateFaults } = await import("./certificate_faults.ts");
     return certificateFaults(certificate, use);

@@ -2,12 +2,22 @@
 
 import { readPolicyFiles } from "../access/mod.ts";
 import { type HttpServer, InProcessHttp, serveHttp } from "../api/mod.ts";
-import { err, FileCopies, NetworkError, ok, type Result } from "../base/mod.ts";
+import {
+  assert,
+  err,
+  FileCopies,
+  NetworkError,
+  ok,
+  type Result,
+  type TlsCredentials,
+} from "../base/mod.ts";
 import { clientHosts, type Config, isAuthenticated, listenHost } from "../config/mod.ts";
 import { type ClientThreads, startClientThreads } from "./client_threads.ts";
+import { ClusterTls } from "./cluster_tls.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
 import { writeOperatorToken } from "./operator_token.ts";
+import { certificateSigner } from "../platform/mod.ts";
 import {
   Authentication,
   GuardedAccess,
@@ -19,7 +29,7 @@ import {
   Service,
   Tokens,
 } from "../service/mod.ts";
-import { ServerCertificate } from "./server_certificate.ts";
+import { hasCertificate, ServerCertificate, type TlsFiles } from "./server_certificate.ts";
 import { UserPort } from "./user_port.ts";
 
 export type ClientApi = {
@@ -29,8 +39,10 @@ export type ClientApi = {
   readonly policy: PolicyInForce;
   /** Undefined: there is no server. */
   readonly http: HttpServer | undefined;
-  /** Undefined: there is no server with TLS. */
+  /** Undefined: there is no server, or it has no files for TLS. */
   readonly certificate: ServerCertificate | undefined;
+  /** Undefined: the node does not use the authority of the cluster. */
+  readonly clusterTls: ClusterTls | undefined;
 };
 
 type Backend = {
@@ -49,18 +61,38 @@ export async function openClientApi(
   if (!operator.ok) return operator;
   const policy = await policyOf(options, backend.node);
   if (!policy.ok) return policy;
-  const service = serviceOf(options, backend, { operator: operator.value, policy: policy.value });
-  const inProcess = new InProcessHttp({ service, log });
-  const api = { inProcess, operator: operator.value, policy: policy.value };
-  if (options.http === false) return ok({ ...api, http: undefined, certificate: undefined });
-  const http = await serveClients(options, { ...backend, service });
+  const tls = await clusterTlsOf(options, backend.node);
+  if (!tls.ok) return err({ reason: tls.error });
+  const parts = { operator: operator.value, policy: policy.value, clusterTls: tls.value };
+  const service = serviceOf(options, backend, parts);
+  const api = { ...parts, inProcess: new InProcessHttp({ service, log }) };
+  if (options.http === false) {
+    tls.value?.start(undefined);
+    return ok({ ...api, http: undefined, certificate: undefined });
+  }
+  const http = await serveClients(options, { ...backend, service, clusterTls: tls.value });
   return http.ok ? ok({ ...api, ...http.value }) : http;
+}
+
+async function clusterTlsOf(
+  { config, ports, log, tls }: KevaNodeOptions,
+  replica: Node,
+): Promise<Result<ClusterTls | undefined, string>> {
+  if (config.tls?.authority === undefined) return ok(undefined);
+  return await ClusterTls.open({
+    ...config.tls.authority,
+    ports: { certificateSigner, ...ports },
+    config,
+    replica,
+    log,
+    files: tls?.credentials ?? {},
+  });
 }
 
 function serviceOf(
   { config, ports, log }: KevaNodeOptions,
   { node, keyRing }: Backend,
-  { operator, policy }: Pick<ClientApi, "operator" | "policy">,
+  { operator, policy, clusterTls }: Pick<ClientApi, "operator" | "policy" | "clusterTls">,
 ): Service {
   const { valueBytesMax, requestTimeoutMs } = config.limits;
   const required = isAuthenticated(config);
@@ -79,6 +111,7 @@ function serviceOf(
     keyRing,
     tokens: new Tokens({ ...ports, replica: node, log }),
     policies: new Policies({ ...ports, replica: node, log, policy, required }),
+    authority: { certificateSigner, ...ports, log, inUse: clusterTls },
     access: new GuardedAccess(authentication, policy),
   });
 }
@@ -101,7 +134,10 @@ async function policyOf(
 
 async function serveClients(
   { config, ports, log, tls: nodeTls }: KevaNodeOptions,
-  { service, connectionsMax, threads }: Backend & { service: Service },
+  { service, connectionsMax, threads, clusterTls }:
+    & Backend
+    & Pick<ClientApi, "clusterTls">
+    & { service: Service },
 ): Promise<Result<Pick<ClientApi, "http" | "certificate">, StartError>> {
   const { connectionsPerAddressMax } = config.limits;
   const options = {
@@ -115,25 +151,33 @@ async function serveClients(
       .concat(config.http.hosts),
   };
   const clientsCertified = config.tls?.clientCertificates === "required";
-  const tls = nodeTls && { credentials: nodeTls.credentials, clientsCertified };
+  const credentials = clusterTls?.credentials ?? (nodeTls && complete(nodeTls.credentials));
+  const tls = credentials && { credentials, clientsCertified };
   const network = new UserPort({ ports, log, tls });
   try {
     const threaded = threads && await startClientThreads(options, { ...threads, ports, tls });
     const http = threaded ?? await serveHttp({ ...options, network });
-    const listening = { listener: threaded ?? network, counters: http.counters };
+    const port = { listener: threaded ?? network, counters: http.counters };
+    clusterTls?.start(port);
     const certificate = nodeTls &&
       await ServerCertificate.open({
         ports,
         log,
         tls: nodeTls,
         hosts: clientHosts(config),
-        ...listening,
+        counters: http.counters,
+        listener: clusterTls ?? { use: (files) => port.listener.use(complete(files)) },
       });
     return ok({ http, certificate });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     return err({ reason: `cannot listen for clients: ${error.reason}` });
   }
+}
+
+function complete(files: TlsFiles): TlsCredentials {
+  assert(hasCertificate(files), "a node without the cluster's authority has a certificate");
+  return files;
 }
 
 /** If clients need not authenticate, removes the token file of an earlier start. */

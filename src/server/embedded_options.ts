@@ -8,6 +8,7 @@ import {
   nodeConfig,
   type Problem,
   problemText,
+  tlsFiles,
   trustWarnings,
 } from "../config/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
@@ -60,7 +61,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   }
   const { identity, directory, http = true } = options;
   const config = readConfig(options.config, { identity, workingDirectory: directory });
-  if (isKeyed(config) || config.tls !== undefined) {
+  if (isKeyed(config) || tlsFiles(config.tls).length > 0) {
     throw new Error("a node that has keys or a certificate is started with KevaNode.start()");
   }
   for (const warning of trustWarnings(config)) log.warn(warning);

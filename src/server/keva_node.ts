@@ -3,7 +3,13 @@
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
-import { type Config, isAuthenticated, listenHost, type NodeConfig } from "../config/mod.ts";
+import {
+  type Config,
+  isAuthenticated,
+  listenHost,
+  type NodeConfig,
+  tlsFiles,
+} from "../config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
 import { ed25519 } from "../platform/mod.ts";
@@ -67,7 +73,7 @@ export class KevaNode {
   /** Starts the node that `config.self` describes. */
   static async start(options: KevaNodeOptions): Promise<Result<KevaNode, StartError>> {
     const { config, log, keys, tls } = options;
-    if ((tls === undefined) !== (config.tls === undefined)) {
+    if (tls === undefined ? tlsFiles(config.tls).length > 0 : config.tls === undefined) {
       return err({ reason: "config.tls and the certificate that it names are given together" });
     }
     const ports = { ...options.ports, log };
@@ -78,7 +84,7 @@ export class KevaNode {
     const threads = clientThreadsOf(options, halted.resolve);
     const reserved = limits.openFilesReserved +
       (threads?.count ?? 0) * (limits.openFilesPerThread + limits.acceptedAtOnce) +
-      (tls === undefined ? 0 : limits.halfOpenClientsMax);
+      (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
     const connectionsMax = affordable(config.limits.connectionsMax, reserved, ports.process, log);
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     const backup = backupPlan(options);
@@ -136,6 +142,7 @@ export class KevaNode {
     void halted.promise.then(() => {
       api.value.inProcess.close();
       api.value.http?.close();
+      void api.value.clusterTls?.stop();
     });
     return ok(new KevaNode({ config, node, api: api.value, keyRing, halt }, halted.promise));
   }
@@ -185,7 +192,11 @@ export class KevaNode {
   async stop(): Promise<void> {
     const { node, api } = this.#parts;
     api.inProcess.close();
-    await Promise.all([api.http?.drain(DRAIN_TIMEOUT_MS), node.stop(STOP_TIMEOUT_MS)]);
+    await Promise.all([
+      api.http?.drain(DRAIN_TIMEOUT_MS),
+      api.clusterTls?.stop(),
+      node.stop(STOP_TIMEOUT_MS),
+    ]);
   }
 }
 

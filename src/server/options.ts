@@ -1,7 +1,7 @@
 /** What a node is started with. */
 
 import type { Outside } from "../backup/mod.ts";
-import type { Log, SecureNetwork, Threads, TlsNetwork } from "../base/mod.ts";
+import type { CertificateSigner, Log, SecureNetwork, Threads, TlsNetwork } from "../base/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports } from "../node/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
@@ -12,11 +12,13 @@ export type KevaNodeOptions = {
   readonly ports: Omit<Ports, "log"> & {
     readonly secureNetwork: SecureNetwork;
     readonly tlsNetwork: TlsNetwork;
+    /** Absent: that of this runtime. */
+    readonly certificateSigner?: CertificateSigner;
   };
   readonly log: Log;
   /** Absent: nodes do not prove who they are. */
   readonly keys?: NodeKeys | undefined;
-  /** Goes with `config.tls`. */
+  /** The content of the files that `config.tls` names. */
   readonly tls?: NodeTls | undefined;
   /** How to reach stores for backups. Absent: with the variables of this process. */
   readonly outside?: Outside;

@@ -1,4 +1,4 @@
-/** The certificate that a node shows to clients: its renewal, its faults, and its expiry. */
+/** A certificate from files that a node shows to clients: its renewal, its faults, and its expiry. */
 
 import type { TlsCounters } from "../api/mod.ts";
 import type {
@@ -11,12 +11,19 @@ import type {
   TlsNetwork,
 } from "../base/mod.ts";
 
+/** With the authority of the cluster, a node needs none of the files. */
+export type TlsFiles = Partial<TlsCredentials>;
+
+export function hasCertificate(files: TlsFiles): files is TlsCredentials {
+  return files.certificate !== undefined && files.privateKey !== undefined;
+}
+
 /**
  * The server certificate and a function that reads it again. Both only return valid credentials.
  */
 export type NodeTls = {
-  readonly credentials: TlsCredentials;
-  readonly source: () => Result<TlsCredentials, string>;
+  readonly credentials: TlsFiles;
+  readonly source: () => Result<TlsFiles, string>;
   /** Called before `source`, so that it need not wait for a disk. */
   readonly refresh?: Refresh;
 };
@@ -28,7 +35,7 @@ export type ServerCertificateOptions = {
   readonly hosts: CertificateUse["hosts"];
   readonly counters: TlsCounters;
   /** It uses `tls.credentials` at first. */
-  readonly listener: { use(credentials: TlsCredentials): void | Promise<void> };
+  readonly listener: { use(credentials: TlsFiles): void | Promise<void> };
 };
 
 /** For operators who renew certificates by hand. */
@@ -36,7 +43,7 @@ const EXPIRES_SOON_MS = 14 * 24 * 3_600_000;
 
 export class ServerCertificate {
   readonly #options: ServerCertificateOptions;
-  #inUse: TlsCredentials;
+  #inUse: TlsFiles;
 
   private constructor(options: ServerCertificateOptions) {
     this.#options = options;
@@ -67,7 +74,8 @@ export class ServerCertificate {
   }
 
   /** A certificate with faults is used all the same, because some clients may accept it. */
-  async #report(credentials: TlsCredentials): Promise<void> {
+  async #report(credentials: TlsFiles): Promise<void> {
+    if (!hasCertificate(credentials)) return;
     const { log, hosts, counters, ports: { clock, tlsNetwork } } = this.#options;
     const expiry = tlsNetwork.check(credentials);
     if (!expiry.ok) return;

@@ -36,6 +36,10 @@ export const retryAfterSeconds = {
   policyLocksOut: null,
   policyMissing: null,
   policyExists: null,
+  authorityMissing: null,
+  certificateInvalid: null,
+  certificateMissing: null,
+  rotationRefused: null,
   keysAbsent: null,
   keysInvalid: null,
   upgradeIncomplete: null,
@@ -51,6 +55,7 @@ export const retryAfterSeconds = {
 
   // The request is valid, but this node or the cluster could not serve it.
   policyLoading: 1,
+  authorityPending: 1,
   noLeader: 1,
   overloaded: 1,
   leaderChanged: 1,

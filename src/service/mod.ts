@@ -40,6 +40,22 @@ export {
   NO_CREDENTIALS,
   type OperatorToken,
 } from "./authentication.ts";
+export { type AuthorityInUse, createAuthority } from "./authority.ts";
+export {
+  type Authority,
+  decodeTrust,
+  encodeTrust,
+  type Stored,
+  storedTrust,
+  type Trust,
+  trustedCertificates,
+} from "./authority_records.ts";
+export {
+  AUTHORITY_NAME,
+  newAuthority,
+  signCertificate,
+  type SigningPorts,
+} from "./authority_signing.ts";
 export { GuardedAccess } from "./guarded_access.ts";
 export {
   byNode,

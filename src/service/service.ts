@@ -18,6 +18,7 @@ import { ACTIONS_LEVEL, type Listed, type Mutation, type Revision } from "../kv/
 import { type Access, type Caller, type Credentials, nobody, openAccess } from "./access.ts";
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import { Administration, type AdministrationOptions } from "./administration.ts";
+import { AuthorityService, type AuthorityServiceOptions } from "./authority.ts";
 import { sharedClusterView } from "./cluster_view.ts";
 import { Commands, requestName } from "./commands.ts";
 import { checksOf, conditionFailed } from "./conditions.ts";
@@ -75,6 +76,7 @@ type KeyMutation = Extract<Mutation, { key: Uint8Array }>;
 export type ServiceOptions =
   & Omit<AdministrationOptions, "access" | "deadline" | "clusterView" | "gate">
   & Pick<AdminGateOptions, "log">
+  & Pick<AuthorityServiceOptions, "authority">
   & {
     readonly clock: Clock;
     readonly valueBytesMax?: number;
@@ -89,6 +91,7 @@ export class Service {
   readonly requestTimeoutMsMax: number;
   readonly admin: Administration;
   readonly members: MemberService;
+  readonly authority: AuthorityService;
   readonly leases: LeaseService;
   readonly operations: OperationService;
   readonly rangeWatches: RangeWatches;
@@ -121,6 +124,7 @@ export class Service {
     const gate = new AdminGate(parts);
     this.admin = new Administration({ ...parts, gate });
     this.members = new MemberService({ ...parts, gate });
+    this.authority = new AuthorityService({ ...parts, gate });
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
     this.leases = new LeaseService(parts);
@@ -425,7 +429,7 @@ export class Service {
     if (problem?.kind === "diskStalled") {
       return err(refusal("timeout", `This node ${problem.text}.`));
     }
-    const outage = this.#outage();
+    const outage = this.#outage() ?? this.authority.trouble;
     return outage === null ? ok() : err(outage);
   }
 

@@ -29,6 +29,7 @@ export {
   inspectSnapshot,
 } from "./inspect.ts";
 export { type JoiningDirectory, openJoiningDirectory } from "./joining.ts";
+export { writeDurably } from "./segment.ts";
 export { readSideFile, writeSideFile } from "./side_files.ts";
 export { checkUnused, restoreDataDirectory, type RestoredRole } from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";

@@ -4,6 +4,7 @@
  * - `members`: the newest address book that this node knows. The book in the log may be older, and is
  *   applied only when there is a leader. The node needs the addresses to find one.
  * - `peers`: the last start of each other node that this node has seen.
+ * - `authority`: the newest certificate authority of the cluster that this node knows.
  */
 
 import { ByteWriter, err, type Hash, ok, type Result, u32At } from "../base/mod.ts";
@@ -12,7 +13,7 @@ import { writeDurably } from "./segment.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
-type SideFile = "members" | "peers";
+type SideFile = "members" | "peers" | "authority";
 
 const CHECK_BYTES = 4;
 const FILE_BYTES_MAX = 1024 * 1024;

@@ -8,6 +8,7 @@
  */
 
 export type * from "./access.ts";
+export type * from "./authority.ts";
 export type * from "./leases.ts";
 export type * from "./members.ts";
 export type * from "./status.ts";

@@ -8,6 +8,7 @@ import { type HttpLimits, type HttpServer, serveHttp } from "../../src/api/mod.t
 import { nativeHash } from "../../src/platform/mod.ts";
 import {
   Authentication,
+  createAuthority,
   GuardedAccess,
   makeOperatorToken,
   Policies,
@@ -17,6 +18,7 @@ import {
   Tokens,
 } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
+import { fakeSigner } from "../support/fake_signer.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimNetwork } from "../support/sim_network.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
@@ -28,6 +30,8 @@ export type Options = {
   /** Requests without credentials are refused. */
   readonly authenticated?: boolean;
   readonly policy?: PolicyFiles;
+  /** The cluster has level 3 and a certificate authority. */
+  readonly authority?: boolean;
   /** Split the transmitted bytes into random pieces. */
   readonly fragment?: boolean;
   /** Two client threads serve the connections. */
@@ -78,13 +82,19 @@ export class Harness {
     const access = new GuardedAccess(authentication, policy.value);
     const policies = new Policies({ replica, clock, hash, log, policy: policy.value, required });
     const tokens = new Tokens({ replica, clock, hash, random: new SeededRandom(2), log });
+    const random = new SeededRandom(4);
+    const authority = { clock, hash, log, random, certificateSigner: fakeSigner(random) };
+    if (options.authority) {
+      await replica.raiseLevel(3, 0);
+      await createAuthority({ ...authority, replica }, 0);
+    }
     const valueBytesMax = options.valueBytesMax ?? 1024;
     const threads = options.threads ? new MemoryThreads(clock) : undefined;
     const server = await (threads?.serve ?? serveHttp)({
       network: network.on("server"),
       clock,
       log,
-      service: new Service({ replica, clock, valueBytesMax, access, tokens, policies }),
+      service: new Service({ replica, clock, valueBytesMax, access, tokens, policies, authority }),
       address: { host: "server", port: 380 },
       limits: options.limits ?? {},
       hosts: ["n1", "kv.example.com"],

@@ -206,9 +206,12 @@ for (const name of scripts) {
 /**
  * Tested in server_test.ts, key_ring_test.ts and policies_test.ts, because they need several
  * connections, keys of nodes, or Casbin. Only etcd's API can give `itemMissing`, and `leaseLimit`
- * needs thousands of items, as in client/leases_test.ts.
+ * needs thousands of items, as in client/leases_test.ts. Those of the authority are in
+ * service/authority_test.ts and server/cluster_tls_test.ts.
  */
 const ELSEWHERE: ErrorCode[] = [
+  ...["authorityMissing", "authorityPending", "rotationRefused"] as const,
+  ...["certificateInvalid", "certificateMissing"] as const,
   "tooManyConnections",
   "memoryLimit",
   "keysInvalid",

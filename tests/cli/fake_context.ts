@@ -13,6 +13,7 @@ import {
 } from "../../src/base/mod.ts";
 import { type Context, run } from "../../src/cli/mod.ts";
 import {
+  certificateSigner,
   createLog,
   ed25519,
   gunzip,
@@ -72,6 +73,7 @@ export function world(options: WorldOptions = {}): World {
       hash: nativeHash(),
       ed25519,
       tlsNetwork,
+      certificateSigner,
       secureNetwork: { as: () => assert.fail("nothing listens or dials with a key here") },
       disk: memoryDisk(files),
       network: {

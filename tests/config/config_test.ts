@@ -300,6 +300,20 @@ Deno.test("loadConfig() reads TLS settings from the file, variables and flags", 
   );
 });
 
+Deno.test("tls.authority needs no files, and may be combined with them", () => {
+  const text = `${ONE}[tls]\nauthority = "cluster"\nclient_certificates = "required"\n`;
+  assert.deepEqual(load(text).config.tls, {
+    authority: { lifetimeMs: 30 * 86_400_000 },
+    clientCertificates: "required",
+  });
+  const set = ["tls.certificate_lifetime=1m", "tls.client_ca=clients.pem"];
+  assert.deepEqual(load(text, { set }).config.tls, {
+    authority: { lifetimeMs: 60_000 },
+    clientCa: "clients.pem",
+    clientCertificates: "required",
+  });
+});
+
 Deno.test("isLoopback() accepts only addresses and names that are reserved for loopback", () => {
   const inside = ["127.0.0.1", "127.9.9.9", "::1", "localhost", "LOCALHOST", "node1.localhost"];
   const outside = ["128.0.0.1", "127.evil.com", "0.0.0.0", "::", "host1", "::ffff:10.0.0.1"];

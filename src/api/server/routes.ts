@@ -1,6 +1,7 @@
 /** All routes, and the two that describe them. */
 
 import * as z from "zod";
+import { authorityRoutes } from "../rest/authority_routes.ts";
 import { backupRoute } from "../rest/backup_route.ts";
 import { clusterRoutes } from "../rest/cluster_routes.ts";
 import { drainRoutes } from "../rest/drain_routes.ts";
@@ -33,6 +34,7 @@ export const routes: readonly Route[] = [
   ...memberRoutes,
   ...tokenRoutes,
   ...policyRoutes,
+  ...authorityRoutes,
   ...healthRoutes,
   {
     method: "GET",

@@ -121,6 +121,7 @@ async function certificateWarnings(
   config: Config,
   { credentials, expiry }: ReturnType<typeof readCredentials>,
 ): Promise<string[]> {
+  if (credentials.certificate === undefined || expiry === undefined) return [];
   const use = { hosts: clientHosts(config), nowMs: clock.wallTime() };
   const faults = await tlsNetwork.faults?.(credentials.certificate, use) ?? [];
   if (expiry.atMs <= use.nowMs) {
@@ -129,7 +130,9 @@ async function certificateWarnings(
   return faults.map((fault) => `clients may refuse ${config.tls?.certificate}: ${fault}`);
 }
 
-function expiryText({ ports: { clock } }: Context, { atMs, text }: Expiry): string {
+function expiryText({ ports: { clock } }: Context, expiry: Expiry | undefined): string {
+  if (expiry === undefined) return "its certificate would come from the cluster's authority";
+  const { atMs, text } = expiry;
   return atMs > clock.wallTime()
     ? `its certificate is valid until ${text}`
     : `its certificate expired on ${text}, so clients refuse it`;

@@ -2,7 +2,7 @@
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
-import { type Config, trustWarnings } from "../../config/mod.ts";
+import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
 import {
   chooseNode,
   type ConfigChoice,
@@ -18,7 +18,7 @@ import { cuttableNetwork } from "./dev/cuts.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import { keyFiles, nodeKeys } from "../setup/node_keys.ts";
 import { Reloader } from "../setup/reloader.ts";
-import { nodeTls, tlsFiles } from "../setup/tls_files.ts";
+import { nodeTls } from "../setup/tls_files.ts";
 import {
   configFileOption,
   nodeIdentityOption,
@@ -103,7 +103,7 @@ export async function runNode(
   }
   const reloader = new Reloader(context, log, [
     keyFiles(context, config, flags),
-    config.tls === undefined ? [] : tlsFiles(config.tls),
+    tlsFiles(config.tls),
     config.access.policy,
   ]);
   try {

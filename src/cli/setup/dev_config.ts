@@ -60,11 +60,12 @@ export async function prepareDevCluster(
   }
   const loaded = readConfig(context, { configFile });
   if (loaded.config.tls !== undefined) {
+    const [key, names] = loaded.config.tls.authority === undefined
+      ? ["certificate", "tls.certificate and tls.private_key"]
+      : ["authority", "tls.authority"];
     throw new CommandError(
       `"keva dev" does not support TLS, because only this machine can reach its nodes: remove ` +
-        `tls.certificate and tls.private_key (${
-          originText(loaded.origin(["tls", "certificate"]))
-        })`,
+        `${names} (${originText(loaded.origin(["tls", key]))})`,
     );
   }
   return { data: options.data, configFile, config: loaded.config };

@@ -10,7 +10,7 @@ import {
   readableText,
   type TlsCredentials,
 } from "../../base/mod.ts";
-import type { TlsConfig } from "../../config/mod.ts";
+import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
 import type { Context, Reading, TlsInFiles } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { assertPrivate, type Warn, warningOnce } from "./key_file.ts";
@@ -42,25 +42,30 @@ export async function nodeTls(context: Context, config: TlsConfig, log: Log): Pr
   };
 }
 
-export function tlsFiles({ certificate, privateKey, clientCa }: TlsConfig): string[] {
-  return [certificate, privateKey, ...clientCa === undefined ? [] : [clientCa]];
-}
-
-/** Throws {@link CommandError}. */
+/** `expiry` is absent if the node has no certificate of its own. Throws {@link CommandError}. */
 export function readCredentials(
   context: Reading,
   config: TlsConfig,
   warn?: Warn,
-): { readonly credentials: TlsCredentials; readonly expiry: Expiry } {
+): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: Expiry } {
+  const { tlsNetwork } = context.ports;
   const { certificate, privateKey, clientCa } = config;
-  const credentials: TlsCredentials = {
+  const own = certificate === undefined || privateKey === undefined ? undefined : {
     certificate: readPem(context, certificate),
     privateKey: readPem(context, privateKey, { isPrivate: true, warn }),
-    ...clientCa !== undefined && { clientAuthorities: readPem(context, clientCa) },
   };
-  const checked = context.ports.tlsNetwork.check(credentials);
-  if (checked.ok) return { credentials, expiry: checked.value };
-  throw new CommandError(`cannot use ${tlsFiles(config).join(", ")} for TLS: ${checked.error}`);
+  const clients = clientCa === undefined ? {} : { clientAuthorities: readPem(context, clientCa) };
+  const unusable = (reason: string) =>
+    new CommandError(`cannot use ${tlsFiles(config).join(", ")} for TLS: ${reason}`);
+  if (own === undefined) {
+    const fault = clientCa && tlsNetwork.checkAuthorities?.(clients.clientAuthorities ?? "");
+    if (fault) throw unusable(fault);
+    return { credentials: clients };
+  }
+  const credentials = { ...own, ...clients };
+  const checked = tlsNetwork.check(credentials);
+  if (!checked.ok) throw unusable(checked.error);
+  return { credentials, expiry: checked.value };
 }
 
 /** Throws {@link CommandError}. */

@@ -150,9 +150,8 @@ Deno.test("the document has every status of the table of errors", async () => {
 });
 
 Deno.test("a client that uses the document gets the responses that it describes", async () => {
-  const harness = await Harness.start({ authenticated: true });
+  const harness = await Harness.start({ authenticated: true, authority: true });
   const { replica } = harness;
-  await replica.raiseLevel(3, 0);
   const status = replica.status();
   replica.members = [
     { id: "n1", peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },

@@ -1,0 +1,112 @@
+/**
+ * The files about the cluster's authority in a data directory: `ca.pem` for clients, and `authority`
+ * for the next start, when the state may be behind until the node has found a leader.
+ */
+
+import {
+  type Disk,
+  DiskError,
+  err,
+  type Hash,
+  latin1Text,
+  type Log,
+  ok,
+  parsePem,
+  type Result,
+  utf8,
+} from "../base/mod.ts";
+import { AUTHORITY_FILE } from "../config/mod.ts";
+import {
+  AUTHORITY_NAME,
+  decodeTrust,
+  encodeTrust,
+  type Stored,
+  type Trust,
+  trustedCertificates,
+} from "../service/mod.ts";
+import { describeStorageError, readSideFile, writeDurably, writeSideFile } from "../storage/mod.ts";
+
+type Place = { readonly disk: Disk; readonly hash: Hash; readonly path: string };
+
+const PEM_BYTES_MAX = 1024 * 1024;
+
+export class AuthorityFiles {
+  /** False until the first attempt to write them has ended. */
+  wereTried = false;
+  readonly #place: Place;
+  readonly #log: Log;
+  #written: Stored<Trust> | undefined;
+  #writing: Promise<void> | undefined;
+  #trouble: string | null = null;
+
+  constructor(place: Place, log: Log) {
+    this.#place = place;
+    this.#log = log;
+  }
+
+  /** A damaged copy is ignored, because the state has it too. Somebody else's `ca.pem` is refused. */
+  read(): Result<Stored<Trust> | undefined, string> {
+    if (this.#isPemForeign()) {
+      return err(
+        `${this.#pemPath} has a certificate of another authority, and tls.authority would ` +
+          "overwrite it; give the file another name",
+      );
+    }
+    const bytes = readSideFile(this.#place, "authority");
+    const copy = bytes.ok && bytes.value !== undefined ? decodeTrust(bytes.value) : undefined;
+    return ok(copy?.ok ? copy.value : undefined);
+  }
+
+  /** Does nothing while a write is under way, and logs failures. So call it again and again. */
+  keep(trust: Stored<Trust>): void {
+    if (trust === this.#written || this.#writing !== undefined) return;
+    this.#writing = this.#write(trust).then((trouble) => {
+      if (trouble === null) this.#written = trust;
+      else if (trouble !== this.#trouble) {
+        this.#log.warn("authority not stored", { reason: trouble });
+      }
+      this.#trouble = trouble;
+      this.wereTried = true;
+      this.#writing = undefined;
+    });
+  }
+
+  async close(): Promise<void> {
+    await this.#writing;
+  }
+
+  /** Returns why it has failed, or null. */
+  async #write(trust: Stored<Trust>): Promise<string | null> {
+    const copied = await writeSideFile(this.#place, "authority", encodeTrust(trust));
+    if (!copied.ok) return describeStorageError(copied.error);
+    const pem = trustedCertificates(trust.authority);
+    try {
+      // Programs that watch the file should see only real changes.
+      if (pem !== this.#readPem()) await writeDurably(this.#place.disk, this.#pemPath, utf8(pem));
+      return null;
+    } catch (error) {
+      if (error instanceof DiskError) return error.message;
+      throw error;
+    }
+  }
+
+  #isPemForeign(): boolean {
+    const blocks = parsePem(this.#readPem());
+    return blocks.ok &&
+      blocks.value.some(({ bytes }) => !latin1Text(bytes).includes(AUTHORITY_NAME));
+  }
+
+  /** Empty if it cannot be read. */
+  #readPem(): string {
+    try {
+      return latin1Text(this.#place.disk.read(this.#pemPath, PEM_BYTES_MAX));
+    } catch (error) {
+      if (error instanceof DiskError) return "";
+      throw error;
+    }
+  }
+
+  get #pemPath(): string {
+    return `${this.#place.path}/${AUTHORITY_FILE}`;
+  }
+}

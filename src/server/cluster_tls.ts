@@ -1,0 +1,250 @@
+/**
+ * TLS with the authority of the cluster. The node signs its own certificate, so it renews it without
+ * a quorum. The key of that certificate is only in memory.
+ *
+ * Until the node knows the authority, it uses one of its own that nobody trusts. So its port speaks
+ * TLS from the start, and probes that verify nothing get their answers.
+ */
+
+import type { TlsCounters } from "../api/mod.ts";
+import {
+  assert,
+  type Disk,
+  err,
+  type Hash,
+  isWildcard,
+  limits,
+  type Log,
+  ok,
+  parseAddress,
+  parseHost,
+  plainHost,
+  type Result,
+  type TlsCredentials,
+} from "../base/mod.ts";
+import type { Config } from "../config/mod.ts";
+import type { Replica } from "../node/mod.ts";
+import {
+  type Authority,
+  type AuthorityInUse,
+  createAuthority,
+  newAuthority,
+  signCertificate,
+  type SigningPorts,
+  type Stored,
+  storedTrust,
+  type Trust,
+  trustedCertificates,
+} from "../service/mod.ts";
+import { AuthorityFiles } from "./authority_files.ts";
+import { hasCertificate, type TlsFiles } from "./server_certificate.ts";
+
+export type ClusterTlsOptions = {
+  readonly ports: SigningPorts & { readonly disk: Disk; readonly hash: Hash };
+  readonly config: Pick<Config, "self" | "http" | "workingDirectory">;
+  readonly lifetimeMs: number;
+  readonly replica: Replica;
+  readonly log: Log;
+  /** A certificate among them is shown instead of one from the authority. */
+  readonly files: TlsFiles;
+};
+
+export type TlsPort = {
+  readonly listener: { use(credentials: TlsCredentials): void | Promise<void> };
+  readonly counters: TlsCounters;
+};
+
+type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
+  readonly authority: string;
+  readonly hosts: string;
+  readonly madeAtMs: number;
+  readonly expiresMs: number;
+};
+
+/** The wall clock may jump, so it is looked at regularly instead of setting a timer for the renewal. */
+const LOOK_INTERVAL_MS = 1_000;
+/** A new cluster raises its level within this time. */
+const LEVEL_WAIT_MS = 5_000;
+const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
+
+export class ClusterTls implements AuthorityInUse {
+  readonly #options: ClusterTlsOptions;
+  readonly #store: AuthorityFiles;
+  #files: TlsFiles;
+  /** Its revision is -1 while the authority is the node's own. */
+  #trust: Stored<Trust>;
+  #own: OwnCertificate | undefined;
+  #port: TlsPort | undefined;
+  #recordsVersion = -1;
+  #hasServed = false;
+  #isSigning = false;
+  #isCreating = false;
+  #warnOfLevelAt: number | undefined;
+  #unfollow: (() => void) | undefined;
+
+  private constructor(options: ClusterTlsOptions, store: AuthorityFiles, trust: Stored<Trust>) {
+    this.#options = options;
+    this.#store = store;
+    this.#files = options.files;
+    this.#trust = trust;
+  }
+
+  static async open(options: ClusterTlsOptions): Promise<Result<ClusterTls, string>> {
+    const { ports, config, log } = options;
+    const store = new AuthorityFiles({ ...ports, path: config.workingDirectory }, log);
+    const copy = store.read();
+    if (!copy.ok) return err(copy.error);
+    const trust = copy.value ??
+      { revision: -1, authority: await newAuthority(ports), fingerprints: [] };
+    const tls = new ClusterTls(options, store, trust);
+    tls.#follow();
+    if (tls.#isDue) await tls.#renew();
+    return ok(tls);
+  }
+
+  get credentials(): TlsCredentials {
+    const { authority, fingerprints } = this.#trust;
+    const issued = { authorities: trustedCertificates(authority), fingerprints };
+    if (hasCertificate(this.#files)) return { ...this.#files, issued };
+    const own = this.#own;
+    assert(own !== undefined, "a certificate is made when the node starts");
+    const cross = own.authority === authority.id ? authority.former?.crossCertificate : undefined;
+    const certificate = own.certificate + (cross ?? "");
+    return { ...this.#files, certificate, privateKey: own.privateKey, issued };
+  }
+
+  get certificates(): string | null {
+    const isInUse = this.#hasServed && this.#store.wereTried;
+    return isInUse ? trustedCertificates(this.#trust.authority) : null;
+  }
+
+  get isReady(): boolean {
+    return hasCertificate(this.#files) || this.certificates !== null;
+  }
+
+  /** From now on it keeps `port` up to date. Undefined: the node has no port for clients. */
+  start(port: TlsPort | undefined): void {
+    const { replica, ports: { clock } } = this.#options;
+    this.#port = port;
+    const timer = clock.every(LOOK_INTERVAL_MS, () => this.#review());
+    const unlisten = replica.advances.listen(() => {
+      if (replica.state.recordsVersion !== this.#recordsVersion) this.#review();
+    });
+    this.#unfollow = () => {
+      timer.cancel();
+      unlisten();
+    };
+    void this.#publish();
+    this.#review();
+  }
+
+  /** Takes the content of files that have changed. */
+  use(files: TlsFiles): Promise<void> {
+    this.#files = files;
+    return this.#publish();
+  }
+
+  async stop(): Promise<void> {
+    this.#unfollow?.();
+    this.#unfollow = this.#port = undefined;
+    await this.#store.close();
+  }
+
+  #review(): void {
+    if (this.#unfollow === undefined) return;
+    // At once, so that a revocation is in force when this node confirms that it has applied it.
+    if (this.#follow()) void this.#publish();
+    if (this.#isOfCluster) this.#store.keep(this.#trust);
+    else if (!this.#isCreating) void this.#create();
+    if (!this.#isSigning && this.#isDue) void this.#renew().then(() => this.#publish());
+  }
+
+  /** Returns whether the authority or its client certificates have changed. */
+  #follow(): boolean {
+    const { replica } = this.#options;
+    const { recordsVersion: revision, applied } = replica.state;
+    if (revision === this.#recordsVersion) return false;
+    this.#recordsVersion = revision;
+    const stored = applied < this.#trust.revision ? undefined : storedTrust(replica);
+    if (stored === undefined || textOf(stored) === textOf(this.#trust)) return false;
+    this.#trust = { ...stored, revision };
+    return true;
+  }
+
+  get #isOfCluster(): boolean {
+    return this.#trust.revision >= 0;
+  }
+
+  /** Any node may do it, because the leader of a cluster that adopts it may lack the setting. */
+  async #create(): Promise<void> {
+    const { ports, replica, log } = this.#options;
+    this.#isCreating = true;
+    const deadlineAt = ports.clock.now() + limits.requestTimeoutMs;
+    const created = await createAuthority({ ...ports, replica, log }, deadlineAt);
+    this.#isCreating = false;
+    if (created.ok || created.error.code !== "upgradeIncomplete") return;
+    this.#warnOfLevelAt ??= ports.clock.now() + LEVEL_WAIT_MS;
+    if (ports.clock.now() < this.#warnOfLevelAt) return;
+    this.#warnOfLevelAt = Infinity;
+    log.warn(
+      'tls.authority has no effect before "keva upgrade finish"; run it on a node without it',
+    );
+  }
+
+  get #isDue(): boolean {
+    if (hasCertificate(this.#files)) return false;
+    const own = this.#own;
+    if (own?.authority !== this.#trust.authority.id || own.hosts !== this.#hosts.join()) {
+      return true;
+    }
+    const { ports: { clock }, lifetimeMs } = this.#options;
+    const nowMs = clock.wallTime();
+    return own.expiresMs - nowMs < lifetimeMs / 3 || nowMs < own.madeAtMs - LOOK_INTERVAL_MS;
+  }
+
+  async #renew(): Promise<void> {
+    this.#isSigning = true;
+    const isOfCluster = this.#isOfCluster;
+    const own = this.#own = await this.#signedBy(this.#trust.authority);
+    this.#isSigning = false;
+    if (!isOfCluster) return;
+    const { authority, hosts, expiresMs } = own;
+    const expires = Temporal.Instant.fromEpochMilliseconds(expiresMs).toString();
+    this.#options.log.info("certificate in use", { expires, authority, hosts });
+  }
+
+  async #signedBy(authority: Authority): Promise<OwnCertificate> {
+    const { ports, config, lifetimeMs: ttlMs } = this.#options;
+    const [hosts, madeAtMs] = [this.#hosts, ports.clock.wallTime()];
+    const { publicKey, privateKey } = await ports.certificateSigner.newKey();
+    const name = config.self.identity;
+    const wanted = { purpose: "server", name, publicKey, hosts, ttlMs } as const;
+    const signed = await signCertificate(ports, authority, wanted);
+    assert(signed.ok, "the signer takes the keys that it has made");
+    return { ...signed.value, privateKey, authority: authority.id, hosts: hosts.join(), madeAtMs };
+  }
+
+  get #hosts(): string[] {
+    const { config: { self, http }, replica } = this.#options;
+    // Such a node is reached at the address that `keva member move` has recorded.
+    const listed = isWildcard(self.address)
+      ? replica.memberList().members.find(({ id }) => id === self.identity)?.clientAddress
+      : undefined;
+    const address = parseAddress(listed ?? "")?.host ?? self.address;
+    const hosts = [address, self.identity, ...http.hosts, ...LOCAL_HOSTS];
+    return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(plainHost))];
+  }
+
+  async #publish(): Promise<void> {
+    const isComplete = this.#isOfCluster &&
+      (this.#own === undefined || this.#own.authority === this.#trust.authority.id);
+    const port = this.#port;
+    if (port && this.#own) port.counters.certificateEndsAtMs = this.#own.expiresMs;
+    await port?.listener.use(this.credentials);
+    this.#hasServed ||= isComplete;
+  }
+}
+
+function textOf({ authority, fingerprints }: Trust): string {
+  return [trustedCertificates(authority), ...fingerprints].join();
+}

@@ -1,0 +1,43 @@
+/** The certificate authority of a cluster, and the client certificates that it has issued. */
+
+export type AuthorityView = {
+  /** All authorities that clients should trust, as PEM; the newest first. */
+  readonly certificates: string;
+};
+
+export type CertificateView = {
+  /** Its serial number, in hexadecimal. */
+  readonly id: string;
+  /** Its common name. */
+  readonly name: string;
+  /** The id of the authority that has signed it. */
+  readonly authority: string;
+  readonly expiresMs: number;
+};
+
+export type AuthorityIds = {
+  /** The authority that signs new certificates. */
+  readonly authority: string;
+  /** The one before it, until the rotation is finished. */
+  readonly former: string | null;
+};
+
+export type CertificateList = AuthorityIds & { readonly certificates: readonly CertificateView[] };
+
+type Change = {
+  readonly revision: number;
+  /** Nodes that may not have applied the change yet. */
+  readonly pending: readonly string[];
+};
+
+export type IssuedCertificate = CertificateView & Change & {
+  /** As PEM. */
+  readonly certificate: string;
+};
+
+export type Revocation = Change & { readonly revoked: readonly CertificateView[] };
+
+export type Rotation = AuthorityIds & AuthorityView & Revocation & {
+  /** False: the rotation had been begun, or finished, before. */
+  readonly isChanged: boolean;
+};
