@@ -8,6 +8,7 @@ import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { Interruption } from "../io/interruption.ts";
 import { clientCommand, jsonOption, locationOption, timeoutOption } from "../io/options.ts";
+import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { toleranceText } from "../reports/tolerance.ts";
 
@@ -35,7 +36,7 @@ earlier ones for the name, and "keva member remove" withdraws it.
 
 Examples:
   keva member invite host4
-  keva member invite host4 > invitation      for "keva join --file invitation"`;
+  keva member invite host4 --out invitation      for "keva join --file invitation"`;
 
 const REMOVE_EPILOGUE = `
 A leader hands over first. The removed node sends its clients to the others and exits. It cannot
@@ -102,10 +103,15 @@ function inviteCommand(context: Context) {
     .summary("let a new node join")
     .description("Prints the command with which a new node joins the cluster.")
     .argument("<name>", "the name of the new node")
+    .addOption(outOption("the command"))
     .addHelpText("after", INVITE_EPILOGUE)
     .action(async (name, options) => {
       const client = await connect(context, options);
-      printInvitation(context, await client.inviteMember(name), name);
+      await printSecret(
+        context,
+        options.out,
+        async () => joinCommandText(context, await client.inviteMember(name), name),
+      );
     });
 }
 
@@ -149,12 +155,15 @@ function replaceCommand(context: Context) {
     .summary("replace a failed node by a new one with its name")
     .description("Removes a member that is down, and invites a new node with the same name.")
     .argument("<name>", "the member")
+    .addOption(outOption("the command for the new node"))
     .addHelpText("after", REPLACE_EPILOGUE)
     .action(async (name, options) => {
       const client = await connect(context, options);
-      const replaced = await client.replaceMember(name);
-      context.stderr.write(`The old ${removalText(replaced)}\n`);
-      printInvitation(context, replaced, `the new ${name}`);
+      await printSecret(context, options.out, async () => {
+        const replaced = await client.replaceMember(name);
+        context.stderr.write(`The old ${removalText(replaced)}\n`);
+        return joinCommandText(context, replaced, `the new ${name}`);
+      });
     });
 }
 
@@ -176,13 +185,13 @@ function changeCommand(name: string) {
 }
 
 /** Only the command goes to standard output, so that it can be saved in a file. */
-function printInvitation(context: Context, { invitation }: Invitation, where: string): void {
+function joinCommandText(context: Context, { invitation }: Invitation, where: string): string {
   const minutes = limits.invitationMs / 60_000;
   context.stderr.write(
     `Run this once on ${printableText(where)}, within ${minutes} minutes ("keva join --help" ` +
       "explains address and data directory):\n",
   );
-  context.stdout.write(`keva join ${printableText(invitation)}\n`);
+  return `keva join ${printableText(invitation)}\n`;
 }
 
 /** Throws {@link CommandError} if the removal is not complete. */

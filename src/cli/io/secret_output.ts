@@ -1,0 +1,92 @@
+/** Secrets that commands print, or write into the file of `--out`. */
+
+import { Option } from "@commander-js/extra-typings";
+import { DiskError, hex, utf8 } from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { givenFile } from "./given_path.ts";
+
+const STANDARD_OUTPUT = ["-", "/dev/stdout"];
+/** Renaming a file to such a path would replace the device. */
+const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;
+
+export function outOption(what: string) {
+  return new Option(
+    "-o, --out <path>",
+    `write ${what} into this file, which only you can read; a failure leaves it as it is`,
+  );
+}
+
+/**
+ * Prints the text that `make` returns, or replaces the file `out` by it. The path is tried first,
+ * because a secret cannot be shown again.
+ */
+export async function printSecret(
+  context: Context,
+  out: string | undefined,
+  make: () => Promise<string>,
+): Promise<void> {
+  const path = givenFile(context, { flag: "--out", given: out });
+  if (path === undefined || STANDARD_OUTPUT.includes(path)) {
+    return context.stdout.write(await make());
+  }
+  if (DEVICE.test(path) || isDirectory(context, path)) {
+    throw usageError(`--out needs the name of a file, and ${path} is a directory or a device`);
+  }
+  const { disk } = context.ports;
+  let consequence = "nothing was changed";
+  try {
+    const probe = unfinishedPath(context, path);
+    disk.open(probe, "create").close();
+    disk.remove(probe);
+    const text = await make();
+    consequence = "the secret was made but is lost, so revoke or replace it";
+    await writePrivateFile(context, path, text);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot write ${path}: ${error.reason}; ${consequence}`);
+  }
+}
+
+/** Replaces the file as a whole by one with mode 0600. Throws {@link DiskError}. */
+export async function writePrivateFile(
+  context: Context,
+  path: string,
+  text: string,
+): Promise<void> {
+  const { disk } = context.ports;
+  const unfinished = unfinishedPath(context, path);
+  const file = disk.open(unfinished, "create");
+  try {
+    try {
+      file.writeAt(0, utf8(text));
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(unfinished, path);
+  } catch (error) {
+    disk.remove(unfinished);
+    throw error;
+  }
+  const end = path.lastIndexOf("/");
+  try {
+    await disk.syncDirectory(end === -1 ? "." : path.slice(0, Math.max(end, 1)));
+  } catch (error) {
+    // The file is in place, and not every system can sync a directory.
+    if (!(error instanceof DiskError)) throw error;
+  }
+}
+
+function unfinishedPath({ ports: { random } }: Context, path: string): string {
+  return `${path}.${hex(random.bytes(4))}.new`;
+}
+
+function isDirectory({ ports: { disk } }: Context, path: string): boolean {
+  try {
+    return path.endsWith("/") || disk.list(path).length > 0 || disk.exists(`${path}/.`);
+  } catch (error) {
+    if (error instanceof DiskError) return false; // as for a file
+    throw error;
+  }
+}
