@@ -57,6 +57,17 @@ export const limits = {
 
   /** Roles of one token. More: 400, effect none. */
   rolesPerTokenMax: 16,
+  /** Prefixes for which one token gets rules at its creation. More: 400, effect none. */
+  prefixesPerTokenMax: 8,
+  /** How long an invitation for a user is valid by default, and at most. Longer: 400, effect none. */
+  loginMs: 60 * 60 * 1000,
+  loginMsMax: 7 * 24 * 60 * 60 * 1000,
+  /** Open invitations for users. More: 507, effect none. */
+  loginsMax: 1_000,
+  /** The certificates in such an invitation. More: `keva token invite` refuses. */
+  loginAuthorityBytesMax: 16 * KIB,
+  /** Endpoints in such an invitation, and in a profile. More are left out. */
+  profileEndpointsMax: 32,
   /** Cache of verified tokens. Full: it is emptied, and tokens are verified again. */
   knownTokensMax: 1_024,
   /** How long a change of tokens or policy waits until all reachable members have applied it. */

@@ -15,6 +15,7 @@ export * from "./bytes.ts";
 export * from "./file_copies.ts";
 export * from "./half_sip_hash.ts";
 export * from "./health.ts";
+export * from "./invitation_text.ts";
 export * from "./levels.ts";
 export * from "./limits.ts";
 export * from "./meters.ts";

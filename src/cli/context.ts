@@ -121,6 +121,10 @@ export type Context = {
   readonly startNode: StartNode;
   /** The directory for the history of `keva shell`. Undefined if there is no home directory. */
   readonly stateDirectory: string | undefined;
+  /** The directory for profiles. Undefined if there is no home directory. */
+  readonly configDirectory: string | undefined;
+  /** Work beside the command adds a function here, which `run` waits for at the end. */
+  readonly finishing?: (() => Promise<void>)[];
   /** Reads a line from the terminal. Returns "" after Ctrl-C, and null at the end of the input. */
   readonly readLine: (request: LineRequest) => Promise<string | null>;
   hostname(): string;

@@ -23,6 +23,8 @@ const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
   dev: async () => (await import("./commands/dev/command.ts")).devCommand,
   serve: async () => (await import("./commands/serve.ts")).serveCommand,
   join: async () => (await import("./commands/join.ts")).joinCommand,
+  login: async () => (await import("./commands/login.ts")).loginCommand,
+  profile: async () => (await import("./commands/profile.ts")).profileCommand,
   get: async () => (await import("./commands/get.ts")).getCommand,
   put: async () => (await import("./commands/put.ts")).putCommand,
   delete: async () => (await import("./commands/delete.ts")).deleteCommand,
@@ -113,7 +115,8 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "keyring": "keva keys",
   "user": "keva token",
   "auth": "keva token",
-  "login": "keva token",
+  "logout": "keva profile remove",
+  "context": "keva profile",
   "role": "keva policy",
   "acl": "keva policy",
   "acl token": "keva token",
@@ -122,7 +125,7 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "cli": "keva shell",
 };
 
-const CLIENT_OPTION = /^(-e|--(endpoints|token|token-file|cacert|cert|key|timeout))(=|$)/;
+const CLIENT_OPTION = /^(-e|--(endpoints|profile|token|token-file|cacert|cert|key|timeout))(=|$)/;
 
 const VERSION_WORDS = ["--version", "-V", "-v", "version"];
 
@@ -139,7 +142,8 @@ for delete. Exit codes: 0 success, 1 failure, 2 wrong usage.`;
 
 /** Runs the command that the arguments name. Never throws. */
 export async function run(given: Context): Promise<number> {
-  const context = { ...given, env: readVariables(given.env) };
+  const finishing: (() => Promise<void>)[] = [];
+  const context = { ...given, env: readVariables(given.env), finishing };
   try {
     const args = withCommand(context.args);
     if (VERSION_WORDS.includes(args[0] ?? "")) {
@@ -148,7 +152,11 @@ export async function run(given: Context): Promise<number> {
     }
     const program = await buildProgram(context, args[0]);
     if (args.length === 0) program.help({ error: true });
-    await program.parseAsync(args, { from: "user" });
+    try {
+      await program.parseAsync(args, { from: "user" });
+    } finally {
+      await Promise.all(finishing.map((finish) => finish()));
+    }
     return 0;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;

@@ -23,12 +23,14 @@ import type {
   ClusterStatus,
   DeleteAnswer,
   DrainAnswer,
+  EndpointList,
   FinishedUpgrade,
   FinishRotationOptions,
   GetOptions,
   GrantOptions,
   Holder,
   Invitation,
+  InviteOptions,
   IssuedCertificate,
   IssueOptions,
   Item,
@@ -43,9 +45,11 @@ import type {
   ListOptions,
   Lock,
   LockOptions,
+  Login,
   MemberList,
   MemberUpdate,
   NewToken,
+  OpenInvitation,
   PolicyAddOptions,
   PolicyChange,
   PolicyQuestion,
@@ -57,10 +61,12 @@ import type {
   Revocation,
   Rotation,
   TokenChange,
+  TokenOptions,
   TokenView,
   Transaction,
   TransactionAnswer,
   TransactionOptions,
+  UserInvitation,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -93,6 +99,7 @@ export type KevaClientOptions = {
 
 const TIMEOUT_MS = 5_000;
 const MEMBERS = "/v1/members";
+const USER_INVITATIONS = "/v1/tokens/invitations";
 const LEASES = "/v1/leases";
 const AUTHORITY = "/v1/authority";
 const CERTIFICATES = "/v1/certificates";
@@ -367,6 +374,12 @@ export class KevaClient {
     return json(await this.#send({ method: "GET", target: MEMBERS }, options)) as MemberList;
   }
 
+  /** Where the members serve clients. Unlike {@link members}, it needs no permission. */
+  async endpoints(options: CallOptions = {}): Promise<EndpointList> {
+    const target = `${MEMBERS}/endpoints`;
+    return json(await this.#send({ method: "GET", target }, options)) as EndpointList;
+  }
+
   /** The members now and after each change. It reconnects and ends like {@link watch}. */
   watchMembers(options: CallOptions = {}): AsyncGenerator<MemberUpdate, void, void> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
@@ -417,13 +430,37 @@ export class KevaClient {
   async createToken(
     name: string,
     roles: readonly string[] = [],
-    options: CallOptions = {},
+    options: TokenOptions = {},
   ): Promise<NewToken> {
-    const sent = jsonRequest({ name, roles });
+    const { prefixes = [], readOnly = false } = options;
+    // Nodes of earlier versions refuse fields that they do not know.
+    const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
+    const sent = jsonRequest({ name, roles, ...access });
     const request = { method: "POST", target: "/v1/tokens", ...sent, asOf: new Stamp() } as const;
     return json(await this.#send(request, options)) as unknown as NewToken;
   }
 
+  /** Makes a secret with which {@link logIn} gets a token, once. Earlier ones for the name end. */
+  async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
+    const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
+    const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new Stamp() };
+    return json(await this.#send({ method: "POST", ...about }, options)) as UserInvitation;
+  }
+
+  /** The invitations for users that can still be used, without their secrets. */
+  async userInvitations(options: CallOptions = {}): Promise<readonly OpenInvitation[]> {
+    const answer = await this.#send({ method: "GET", target: USER_INVITATIONS }, options);
+    return json(answer)["invitations"] as readonly OpenInvitation[];
+  }
+
+  /** Exchanges an invitation for its token. A repetition with the same nonce gets the same token. */
+  async logIn({ name, secret, nonce }: Login, options: CallOptions = {}): Promise<NewToken> {
+    const sent = jsonRequest({ name, secret, nonce });
+    const request = { method: "POST", target: "/v1/login", ...sent, isRepeatable: true } as const;
+    return json(await this.#send(request, options)) as unknown as NewToken;
+  }
+
+  /** Revokes a token, or the invitation for one. */
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
     const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
     const request = { method: "DELETE", target, asOf: new Stamp() } as const;

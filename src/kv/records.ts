@@ -18,7 +18,14 @@ import {
 import { type Digestible, ItemsDigest } from "./digest.ts";
 import type { Mutation, RecordKind, StateRecord } from "./types.ts";
 
-const KINDS: readonly RecordKind[] = ["token", "policy", "setting", "member", "invitation"];
+const KINDS: readonly RecordKind[] = [
+  "token",
+  "policy",
+  "setting",
+  "member",
+  "invitation",
+  "login",
+];
 const KIND_TAGS = KINDS.map((_, at) => at + 1);
 
 export type RecordName = { readonly of: RecordKind; readonly name: string };

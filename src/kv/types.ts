@@ -47,7 +47,7 @@ export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | 
 export type Keys = Uint8Array | KeyRange;
 
 /** The kind of a record. Level 1 has only access tokens and policy rules. */
-export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation";
+export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation" | "login";
 
 /**
  * Data that the cluster stores for itself, such as tokens. Records are separate from items, so no

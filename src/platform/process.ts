@@ -28,6 +28,8 @@ export type ThisProcess = {
   env(prefix: string): Readonly<Record<string, string>>;
   /** `$XDG_STATE_HOME/keva` or its default. Undefined without a home directory. */
   readonly stateDirectory: string | undefined;
+  /** Keva's folder among the user's settings. Undefined without a home directory. */
+  readonly configDirectory: string | undefined;
   readonly readLine: (request: LineRequest) => Promise<string | null>;
   hostname(): string;
   readonly stdin: {
@@ -89,6 +91,7 @@ export function thisProcess(): ThisProcess {
         Object.entries(Deno.env.toObject()).filter(([name]) => name.startsWith(prefix)),
       ),
     stateDirectory: stateDirectory(),
+    configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
     readLine,
     hostname,
     stdin: {
@@ -138,6 +141,20 @@ function stateDirectory(): string | undefined {
   const [state, home] = [Deno.env.get("XDG_STATE_HOME"), Deno.env.get("HOME")];
   if (state?.startsWith("/")) return `${state}/keva`;
   return home ? `${home}/.local/state/keva` : undefined;
+}
+
+export function configDirectory(
+  os: string,
+  variable: (name: string) => string | undefined,
+): string | undefined {
+  const [config, home] = [variable("XDG_CONFIG_HOME"), variable("HOME")];
+  if (os === "windows") {
+    const base = config || variable("APPDATA");
+    return base ? `${base.replaceAll("\\", "/")}/keva` : undefined;
+  }
+  if (config?.startsWith("/")) return `${config}/keva`;
+  if (!home) return undefined;
+  return os === "darwin" ? `${home}/Library/Application Support/keva` : `${home}/.config/keva`;
 }
 
 class StandardOutput implements Output {

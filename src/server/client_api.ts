@@ -22,6 +22,7 @@ import {
   Authentication,
   GuardedAccess,
   type KeyRing,
+  Logins,
   makeOperatorToken,
   type OperatorToken,
   Policies,
@@ -102,6 +103,8 @@ function serviceOf(
     required,
     operator,
   });
+  const parts = { ...ports, replica: node, log, policy, required };
+  const acceptsCertificates = config.tls?.clientCa !== undefined;
   return new Service({
     replica: node,
     clock: ports.clock,
@@ -109,8 +112,9 @@ function serviceOf(
     valueBytesMax,
     requestTimeoutMs,
     keyRing,
-    tokens: new Tokens({ ...ports, replica: node, log }),
-    policies: new Policies({ ...ports, replica: node, log, policy, required }),
+    tokens: new Tokens({ ...parts, acceptsCertificates }),
+    logins: new Logins(parts),
+    policies: new Policies(parts),
     authority: { certificateSigner, ...ports, log, inUse: clusterTls },
     access: new GuardedAccess(authentication, policy),
   });

@@ -8,6 +8,7 @@ import type {
   FinishedUpgrade,
   KeysView,
   NodeStatus,
+  OpenInvitation,
   PolicyChange,
   PolicyVerdict,
   PolicyView,
@@ -19,8 +20,9 @@ import type { AdminAction, AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
+import type { InviteRequest, LoginRequest, Logins, NewInvitation } from "./logins.ts";
 import type { Policies, PolicyAddOptions, PolicyQuestion } from "./policies.ts";
-import type { NewToken, Tokens } from "./tokens.ts";
+import type { NewToken, TokenRequest, Tokens } from "./tokens.ts";
 import type { RequestOptions } from "./types.ts";
 import { finishUpgrade } from "./upgrade.ts";
 
@@ -33,6 +35,7 @@ export type AdministrationOptions = {
   readonly keyRing?: KeyRing | undefined;
   /** Absent: the routes for tokens must not be called. */
   readonly tokens?: Tokens | undefined;
+  readonly logins?: Logins | undefined;
   /** Absent: the routes for the policy must not be called. */
   readonly policies?: Policies | undefined;
   readonly clusterView: () => Promise<ClusterView>;
@@ -137,7 +140,7 @@ export class Administration {
   /** The answer has the text of the token, which is not stored and cannot be read again. */
   createToken(
     caller: Caller,
-    request: { readonly name: string; readonly roles: readonly string[] },
+    request: TokenRequest,
     options: AdminOptions = {},
   ): Answer<NewToken> {
     const { gate, tokens } = this.#options;
@@ -149,6 +152,28 @@ export class Administration {
     const { gate, tokens } = this.#options;
     const action = { action: "token revoke", ...options };
     return gate.change(caller, action, (terms) => given(tokens).revoke(caller, nameOrId, terms));
+  }
+
+  listInvitations(caller: Caller): Answer<OpenInvitation[]> {
+    const { logins } = this.#options;
+    return this.#administer(caller, logins, (logins, until) => logins.list(until));
+  }
+
+  /** The answer has the secret, which is not stored and cannot be read again. */
+  inviteUser(
+    caller: Caller,
+    request: InviteRequest,
+    options: AdminOptions = {},
+  ): Answer<NewInvitation> {
+    const { gate, logins } = this.#options;
+    const action = { action: "token invite", ...options };
+    return gate.change(caller, action, (terms) => given(logins).invite(caller, request, terms));
+  }
+
+  /** Needs no permission: the secret of the invitation stands for it. */
+  logIn(request: LoginRequest): Answer<NewToken> {
+    const { logins, deadline } = this.#options;
+    return given(logins).redeem(request, deadline());
   }
 
   listPolicy(caller: Caller): Answer<PolicyView> {

@@ -32,6 +32,7 @@ export const retryAfterSeconds = {
   tokenInvalid: null,
   tokenMissing: null,
   tokenExists: null,
+  loginRefused: null,
   policyInvalid: null,
   policyLocksOut: null,
   policyMissing: null,

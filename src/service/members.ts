@@ -14,7 +14,14 @@ import {
 } from "../base/mod.ts";
 import { memberEvents } from "../members/mod.ts";
 import type { Invited, MemberAnswer, MemberTerms, Replica } from "../node/mod.ts";
-import type { ClusterView, MemberList, MemberUpdate, NodeStatus, Removal } from "../wire/mod.ts";
+import type {
+  ClusterView,
+  EndpointList,
+  MemberList,
+  MemberUpdate,
+  NodeStatus,
+  Removal,
+} from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
@@ -67,6 +74,16 @@ export class MemberService {
     if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
     const { leader, commit, applied } = replica.status();
     return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
+  }
+
+  /** For every caller that is let in, because it needs them when its node fails. */
+  endpoints(): Result<EndpointList, ServiceError> {
+    const { replica } = this.#options;
+    const { outage } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { cluster, members } = replica.memberList();
+    const staying = members.filter(({ role }) => role !== "leaving");
+    return ok({ cluster, endpoints: staying.map(({ clientAddress }) => clientAddress) });
   }
 
   get self(): string {

@@ -66,6 +66,7 @@ export {
   type OwnKey,
 } from "./key_ring.ts";
 export type { ListAnswer, ListRequest } from "./list.ts";
+export { Logins } from "./logins.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export type { MemberRequest } from "./members.ts";
 export type { WantedOperation } from "./operations.ts";

@@ -20,7 +20,6 @@ import {
   type Clock,
   err,
   type Hash,
-  hex,
   limits,
   type Log,
   ok,
@@ -34,7 +33,7 @@ import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
 import { Commands } from "./commands.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
-import type { PolicyInForce } from "./policy_in_force.ts";
+import { NOBODY_IS_KNOWN, type PolicyInForce, ruleRecordName } from "./policy_in_force.ts";
 import { changeRecord, settled } from "./record_change.ts";
 import { storedTokens } from "./tokens.ts";
 
@@ -103,7 +102,7 @@ export class Policies {
     if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
       return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
     }
-    const name = this.#nameOf(rule.value);
+    const name = ruleRecordName(this.#options.hash, rule.value);
     return await this.#change(caller, rule.value, {
       event: "policy rule added",
       check: { kind: "record", of: "policy", name, revision: 0 },
@@ -120,7 +119,7 @@ export class Policies {
     const { replica } = this.#options;
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
-    const name = this.#nameOf(rule.value);
+    const name = ruleRecordName(this.#options.hash, rule.value);
     const found = replica.state.records("policy").find((record) => record.name === name);
     const missing = refusal("policyMissing", "The cluster has no such rule.");
     if (found === undefined) return err(missing);
@@ -174,21 +173,12 @@ export class Policies {
     log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
     return ok({ rule: text, ...await settled(this.#options, revision) });
   }
-
-  /** The name of a rule's record is its hash, because a rule can be longer than a name. */
-  #nameOf(rule: Rule): string {
-    return hex(this.#options.hash.sha256(utf8(ruleText(rule))));
-  }
 }
 
 const TOO_LONG = refusal(
   "policyInvalid",
   `The rule is not valid: with its escapes it has more than ${limits.policyRuleBytesMax} bytes.`,
 );
-
-const NOBODY_IS_KNOWN =
-  "Callers do not have to prove who they are on this node, so a policy would shut all of them out: " +
-  'set access.clients = "authenticated" first.';
 
 /** Whether `caller` could still change the policy if `rule` were its only rule. */
 function leavesAdmin(rule: Rule, { name, roles }: Caller): boolean {

@@ -10,6 +10,7 @@ import {
   loadRuleEvaluator,
   parseRule,
   Permissions,
+  type Rule,
   type RuleEvaluator,
   ruleText,
   type SourcedRule,
@@ -19,10 +20,13 @@ import {
   ChangeNotifier,
   err,
   fromUtf8,
+  type Hash,
+  hex,
   type Log,
   ok,
   type Refresh,
   type Result,
+  utf8,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import { refusal, type ServiceError } from "./errors.ts";
@@ -154,15 +158,24 @@ export class PolicyInForce {
 }
 
 /** The rules of which this node has applied the log entries. */
-const storedRules = storedRecords("policy", ({ name, body }): SourcedRule => {
+export const storedRules = storedRecords("policy", ({ name, body }): SourcedRule => {
   const text = fromUtf8(body);
   const rule = text.ok ? parseRule(text.value) : text;
   assert(rule.ok, `policy ${name} is a record that this version can read`);
   return { rule: rule.value, source: CLUSTER };
 });
 
+/** The name of a rule's record is its hash, because a rule can be longer than a name. */
+export function ruleRecordName(hash: Hash, rule: Rule): string {
+  return hex(hash.sha256(utf8(ruleText(rule))));
+}
+
 function textsOf(rules: readonly SourcedRule[]): string[] {
   return rules.map(({ rule }) => ruleText(rule));
 }
 
 const LOADING = err(refusal("policyLoading", "This node is still loading the policy."));
+
+export const NOBODY_IS_KNOWN =
+  "Callers do not have to prove who they are on this node, so a policy would shut all of them out: " +
+  'set access.clients = "authenticated" first.';

@@ -1,7 +1,7 @@
 /** Changes of the cluster's records: its tokens, its policy and its settings. */
 
 import { assert, type Clock, err, limits, ok, type Result, sleep } from "../base/mod.ts";
-import type { Check, Mutation, Outcome, Revision } from "../kv/mod.ts";
+import type { Check, Mutation, Outcome, Revision, StateRecord } from "../kv/mod.ts";
 import type { Failure, Replica } from "../node/mod.ts";
 import { refusal, type ServiceError, writeFailure } from "./errors.ts";
 
@@ -24,6 +24,11 @@ export async function changeRecord(
 ): Promise<Result<Revision | null, ServiceError>> {
   const command = { checks: [change.check], mutations: [change.mutation] };
   return revisionOf(await replica.execute(command, deadlineAt));
+}
+
+/** Holds while the record with this name is as it is now, or still missing. */
+export function unchanged({ state }: Replica, of: StateRecord["kind"], name: string): Check {
+  return { kind: "record", of, name, revision: state.record(of, name)?.revision ?? 0 };
 }
 
 /** The revision of a change of a record; null if its check did not hold. */

@@ -31,6 +31,7 @@ const ID_BYTES = 6;
 const SECRET_BYTES = 32;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
+const BASE64 = { alphabet: "base64url", omitPadding: true } as const;
 const TEXT = /^keva_([0-9a-z]{12})_[A-Za-z0-9_-]{43}$/;
 const ID = /^[0-9a-f]{12}$/;
 
@@ -48,8 +49,24 @@ export function newTokenId(random: Random): string {
 }
 
 export function newTokenText(id: string, random: Random): Secret {
-  const secret = random.bytes(SECRET_BYTES).toBase64({ alphabet: "base64url", omitPadding: true });
-  return new Secret(`keva_${id}_${secret}`);
+  return tokenText(id, random.bytes(SECRET_BYTES));
+}
+
+export function newLoginSecret(random: Random): Secret {
+  return new Secret(random.bytes(SECRET_BYTES).toBase64(BASE64));
+}
+
+/** The token that an invitation gives. It depends on a nonce of the user, so the inviter cannot know it. */
+export function loginTokenText(
+  id: string,
+  { secret, nonce }: { readonly secret: string; readonly nonce: string },
+  hash: Hash,
+): Secret {
+  return tokenText(id, hash.sha256(new ByteWriter().text(secret).text(nonce).finish()));
+}
+
+function tokenText(id: string, secret: Uint8Array): Secret {
+  return new Secret(`keva_${id}_${secret.toBase64(BASE64)}`);
 }
 
 /** The id in the text of a token, or null if `text` is not one. */

@@ -10,23 +10,31 @@ import {
   assert,
   type Clock,
   err,
-  type Hash,
   limits,
   type Log,
   ok,
   type Random,
   type Secret,
 } from "../base/mod.ts";
-import { isName } from "../access/mod.ts";
-import type { Revision } from "../kv/mod.ts";
-import type { Replica } from "../node/mod.ts";
+import { callerName, isName } from "../access/mod.ts";
+import type { Mutation, Revision } from "../kv/mod.ts";
 import type { TokenChange, TokenView } from "../wire/mod.ts";
 import type { Caller } from "./access.ts";
 import { type ChangeTerms, OUTDATED } from "./admin_gate.ts";
-import { type Answer, refusal } from "./errors.ts";
+import { storedCertificates } from "./authority_records.ts";
+import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
-import { changeRecord, settled } from "./record_change.ts";
+import { endOf, LOGIN_LEVEL, openLogins, storedLogin, storedLogins } from "./login_records.ts";
+import { revisionOf, settled, unchanged } from "./record_change.ts";
 import { storedRecords } from "./stored_records.ts";
+import {
+  addedRules,
+  NO_RULES,
+  ownRole,
+  removedRules,
+  rulesOfName,
+  type TokenRulesOptions,
+} from "./token_rules.ts";
 import {
   decodeTokenCheck,
   encodeTokenCheck,
@@ -36,13 +44,20 @@ import {
   type TokenCheck,
 } from "./token_text.ts";
 
-export type TokensOptions = {
-  readonly replica: Replica;
+export type TokensOptions = TokenRulesOptions & {
   readonly clock: Clock;
-  readonly hash: Hash;
   /** Must be unpredictable in production. */
   readonly random: Random;
   readonly log: Log;
+};
+
+export type TokenRequest = {
+  readonly name: string;
+  readonly roles: readonly string[];
+  /** The token gets rules for the keys that begin with these texts. */
+  readonly prefixes?: readonly string[] | undefined;
+  /** These rules do not allow writes. */
+  readonly readOnly?: boolean | undefined;
 };
 
 export type NewToken = TokenView & TokenChange & { readonly token: Secret };
@@ -58,46 +73,64 @@ export class Tokens {
     const { replica } = this.#options;
     const failed = await linearize(replica, deadlineAt);
     if (failed !== null) return err(failed);
-    return ok(storedTokens(replica).map(({ name, check }) => view(name, check)));
+    return ok(storedTokens(replica).map(({ name, check }) => tokenView(name, check)));
   }
 
   async create(
     caller: Caller,
-    request: { readonly name: string; readonly roles: readonly string[] },
+    { name, prefixes = [], readOnly = false, ...request }: TokenRequest,
     { asOf, deadlineAt }: ChangeTerms,
   ): Answer<NewToken> {
     const { replica, clock, random, log } = this.#options;
-    const { name, roles } = request;
-    const invalid = whatIsWrong(name, roles);
+    const { state } = replica;
+    const invalid = whatIsWrong(name, request.roles) ??
+      whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
     if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-    if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
+    if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
+    const login = storedLogin(replica, name);
+    if (login !== undefined && endOf(login, replica) === null) {
+      return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
+    }
     const id = newTokenId(random);
+    const role = ownRole(name, id);
+    const added = prefixes.length === 0
+      ? ok(NO_RULES)
+      : addedRules(this.#options, { role, prefixes, isReadOnly: readOnly, others: this.#names() });
+    if (!added.ok) return added;
+    const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
     const token = newTokenText(id, random);
     const createdAtMs = clock.wallTime();
     const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
-    const changed = await changeRecord(replica, {
-      check: { kind: "record", of: "token", name, revision: 0 },
-      mutation: { kind: "setRecord", of: "token", name, body: encodeTokenCheck(check) },
-    }, deadlineAt);
+    const checks = [
+      { kind: "record", of: "token", name, revision: 0 } as const,
+      ...state.level >= LOGIN_LEVEL ? [unchanged(replica, "login", name)] : [],
+    ];
+    const mutations: Mutation[] = [
+      { kind: "setRecord", of: "token", name, body: encodeTokenCheck(check) },
+      ...added.value.mutations,
+    ];
+    if (login !== undefined) mutations.push({ kind: "deleteRecord", of: "login", name });
+    const changed = revisionOf(await replica.execute({ checks, mutations }, deadlineAt));
     if (!changed.ok) return changed;
-    if (changed.value === null) {
-      return err(refusal("tokenExists", `There is a token named ${name} already.`));
-    }
+    if (changed.value === null) return err(nameTaken(name));
     const { value: revision } = changed;
+    const { rules } = added.value;
     const by = caller.name ?? "nobody";
     log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
-    return ok({ ...view(name, check), ...await settled(this.#options, revision), token });
+    for (const rule of rules) log.info("policy rule added", { rule, by, revision });
+    return ok({ ...tokenView(name, check), ...await this.#change(name, revision, rules), token });
   }
 
+  /** Also an invitation for a token. */
   async revoke(
     caller: Caller,
     nameOrId: string,
     { asOf, deadlineAt }: ChangeTerms,
   ): Answer<TokenChange> {
     const { replica, log } = this.#options;
-    const tokens = storedTokens(replica);
-    const found = tokens.find(({ name }) => name === nameOrId) ??
-      tokens.find(({ check }) => check.id === nameOrId);
+    const all = [...storedTokens(replica), ...storedLogins(replica)];
+    const found = all.find(({ name }) => name === nameOrId) ??
+      all.find(({ check }) => check.id === nameOrId);
     const missing = () => err(refusal("tokenMissing", "No token has this name or id."));
     if (found === undefined) return missing();
     const { name, check: { id } } = found;
@@ -106,15 +139,42 @@ export class Tokens {
         refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
       );
     }
-    const changed = await changeRecord(replica, {
-      check: { kind: "record", of: "token", name, revision: found.revision },
-      mutation: { kind: "deleteRecord", of: "token", name },
+    const of = "expiresMs" in found ? "login" : "token";
+    const { checks, mutations, rules } = removedRules(this.#options, ownRole(name, id));
+    const outcome = await replica.execute({
+      checks: [{ kind: "record", of, name, revision: found.revision }, ...checks],
+      mutations: [{ kind: "deleteRecord", of, name }, ...mutations],
     }, deadlineAt);
+    const changed = revisionOf(outcome);
     if (!changed.ok) return changed;
-    if (changed.value === null) return missing(); // It was revoked meanwhile.
+    // An invitation may have become a token meanwhile, and another rule may be gone.
+    if (changed.value === null) {
+      return of === "login" || checks.length > 0 ? err(OUTDATED) : missing();
+    }
     const { value: revision } = changed;
-    log.info("token revoked", { token: name, id, by: caller.name ?? "nobody", revision });
-    return ok({ name, ...await settled(this.#options, revision) });
+    const by = caller.name ?? "nobody";
+    const event = of === "login" ? "invitation revoked" : "token revoked";
+    log.info(event, { token: name, id, by, revision });
+    for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
+    return ok(await this.#change(name, revision, rules));
+  }
+
+  async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {
+    return {
+      name,
+      ...await settled(this.#options, revision),
+      ...rules.length > 0 && { rules },
+      ...rulesOfName(this.#options, name),
+    };
+  }
+
+  /** Of all callers that the cluster knows. */
+  #names(): string[] {
+    const { replica } = this.#options;
+    const certified = storedCertificates(replica).map(({ name }) => callerName(name))
+      .flatMap((name) => name.ok ? [name.value] : []);
+    const named = [...storedTokens(replica), ...openLogins(replica)].map(({ name }) => name);
+    return [...new Set([...named, ...certified])];
   }
 }
 
@@ -131,17 +191,30 @@ export const storedTokens = storedRecords("token", ({ name, revision, body }): S
   return { name, revision, check: check.value };
 });
 
-function view(name: string, { id, roles, createdAtMs }: TokenCheck): TokenView {
+export function nameTaken(name: string): ServiceError {
+  return refusal("tokenExists", `There is a token named ${name} already.`);
+}
+
+export function tokenView(name: string, { id, roles, createdAtMs }: TokenCheck): TokenView {
   return { name, id, roles, createdAtMs };
 }
 
 const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
 
-function whatIsWrong(name: string, roles: readonly string[]): string | null {
+export function whatIsWrong(name: string, roles: readonly string[]): string | null {
   if (!isName(name)) return `The name of a token is ${NAMES}.`;
   if (!roles.every(isName)) return `The name of a role is ${NAMES}.`;
   if (new Set(roles).size < roles.length) return "A role is given twice.";
   return roles.length > limits.rolesPerTokenMax
     ? `A token has at most ${limits.rolesPerTokenMax} roles.`
     : null;
+}
+
+function whatIsWrongWithAccess({ roles, prefixes = [], readOnly }: TokenRequest): string | null {
+  if (prefixes.length === 0) {
+    return readOnly ? "A token that only reads needs a prefix; * is every key." : null;
+  }
+  return roles.length < limits.rolesPerTokenMax
+    ? null
+    : `A token with prefixes has at most ${limits.rolesPerTokenMax - 1} other roles.`;
 }

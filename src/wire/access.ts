@@ -46,6 +46,25 @@ export type TokenChange = {
   readonly revision: number;
   /** Nodes that may not have applied the change yet. */
   readonly pending: readonly string[];
+  /** The rules that were added or removed together with the token, if any. */
+  readonly rules?: readonly string[];
+  /** Other rules about the name, if any. They apply to every token that has it. */
+  readonly rulesOfName?: readonly string[];
+};
+
+/** An invitation for a user that can still be used. Its token will have the same name, id and roles. */
+export type OpenInvitation = TokenView & {
+  /** In cluster time. */
+  readonly expiresMs: number;
+  /** The token that has made it, if any. The invitation ends when that is revoked. */
+  readonly author?: string;
+};
+
+export type UserInvitation = OpenInvitation & TokenChange & {
+  /** Whoever has it and the name gets the token, once. */
+  readonly secret: string;
+  /** The identity of the cluster, which no other has. */
+  readonly origin: string;
 };
 
 /** The rules that apply on one node. */

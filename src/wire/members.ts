@@ -55,3 +55,6 @@ export type FinishedUpgrade = {
 
 /** `node` can be stopped. `complete` are the other nodes that have all data. */
 export type DrainAnswer = { readonly node: string; readonly complete: readonly string[] };
+
+/** Where the members serve clients, as `host:port`. */
+export type EndpointList = { readonly cluster: string; readonly endpoints: readonly string[] };

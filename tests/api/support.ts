@@ -10,6 +10,7 @@ import {
   Authentication,
   createAuthority,
   GuardedAccess,
+  Logins,
   makeOperatorToken,
   Policies,
   type PolicyFiles,
@@ -81,7 +82,9 @@ export class Harness {
     const authentication = new Authentication({ replica, hash, required, operator });
     const access = new GuardedAccess(authentication, policy.value);
     const policies = new Policies({ replica, clock, hash, log, policy: policy.value, required });
-    const tokens = new Tokens({ replica, clock, hash, random: new SeededRandom(2), log });
+    const parts = { replica, clock, hash, random: new SeededRandom(2), log };
+    const tokens = new Tokens({ ...parts, policy: policy.value, required });
+    const logins = new Logins(parts);
     const random = new SeededRandom(4);
     const authority = { clock, hash, log, random, certificateSigner: fakeSigner(random) };
     if (options.authority) {
@@ -94,7 +97,16 @@ export class Harness {
       network: network.on("server"),
       clock,
       log,
-      service: new Service({ replica, clock, valueBytesMax, access, tokens, policies, authority }),
+      service: new Service({
+        replica,
+        clock,
+        valueBytesMax,
+        access,
+        tokens,
+        logins,
+        policies,
+        authority,
+      }),
       address: { host: "server", port: 380 },
       limits: options.limits ?? {},
       hosts: ["n1", "kv.example.com"],

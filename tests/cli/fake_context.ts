@@ -92,6 +92,7 @@ export function world(options: WorldOptions = {}): World {
     stderr: stderr.output,
     startNode: () => assert.fail("no node was to be started"),
     stateDirectory: undefined,
+    configDirectory: undefined,
     readLine: () => assert.fail("a command waits at the terminal"),
     hostname: () => "thishost",
     openLog: (settings) => log(settings, (line) => stderr.output.write(line)),

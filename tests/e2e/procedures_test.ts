@@ -90,6 +90,12 @@ clusterTest("docs/security.md: the first tokens, and the first rules of a policy
     "policy test": /^allowed: p, ci, app\/, write/,
   });
   assert.equal((await admin.type("keva policy list")).code, 0, "the administrator keeps access");
+  await typeAll(admin, "A token for a prefix", {});
+  const may = async (command: string) => (await admin.try(`keva ${command}`)).code === 0;
+  assert.ok(await may("put app/a 1 --token-file web.token"));
+  assert.ok(await may("get app/a --token-file monitor.token"));
+  assert.ok(!await may("put app/a 2 --token-file monitor.token"));
+  await typeAll(admin, "Invite users", { "token invite": /^keva login kevalogin1_/ });
 });
 
 /** Runs the other commands of a section. `answers` has patterns for their output by command. */

@@ -57,7 +57,7 @@ class Terminal {
   constructor(command: string, state: string) {
     this.#child = new Deno.Command("script", {
       args: ["--quiet", "--flush", "--return", "--command", command, "/dev/null"],
-      env: { XDG_STATE_HOME: state, TERM: "xterm", NO_PROXY: "127.0.0.1" },
+      env: { XDG_STATE_HOME: state, XDG_CONFIG_HOME: state, TERM: "xterm", NO_PROXY: "127.0.0.1" },
       stdin: "piped",
       stdout: "piped",
     }).spawn();

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { thisProcess } from "../../src/platform/mod.ts";
+import { configDirectory } from "../../src/platform/process.ts";
 import { BASH, program, testWith } from "../support/needs.ts";
 
 function writeMuch(method = "write"): Deno.ChildProcess {
@@ -109,4 +110,20 @@ Deno.test("thisProcess() onSignal reports SIGTERM when the launcher has ended", 
   assert.equal((await lines.read()).value, "SIGTERM\n");
   child.kill("SIGKILL");
   await Promise.all([child.status, lines.cancel()]);
+});
+
+Deno.test("configDirectory() is the usual folder of each system, and undefined without a home", () => {
+  const cases: [string, Record<string, string>, string | undefined][] = [
+    ["linux", { HOME: "/home/ann" }, "/home/ann/.config/keva"],
+    ["linux", { HOME: "/home/ann", XDG_CONFIG_HOME: "/etc/ann" }, "/etc/ann/keva"],
+    ["linux", { HOME: "/home/ann", XDG_CONFIG_HOME: "relative" }, "/home/ann/.config/keva"],
+    ["linux", { HOME: "" }, undefined],
+    ["darwin", { HOME: "/Users/ann" }, "/Users/ann/Library/Application Support/keva"],
+    ["darwin", { HOME: "/Users/ann", XDG_CONFIG_HOME: "/Users/ann/c" }, "/Users/ann/c/keva"],
+    ["windows", { APPDATA: "C:\\Users\\ann\\Roaming" }, "C:/Users/ann/Roaming/keva"],
+    ["windows", {}, undefined],
+  ];
+  for (const [os, env, expected] of cases) {
+    assert.equal(configDirectory(os, (name) => env[name]), expected);
+  }
 });

@@ -64,6 +64,11 @@ const TABLE = {
     "The name of the token is taken",
     "Choose another name, or revoke the token that has it.",
   ),
+  loginRefused: row(
+    403,
+    "The invitation is not valid",
+    "Ask for a new one from keva token invite.",
+  ),
   policyInvalid: row(400, "The cluster cannot take such a rule", FIX),
   policyLocksOut: row(
     409,

@@ -70,6 +70,21 @@ export const memberRoutes: readonly Route[] = [
   },
   {
     method: "GET",
+    path: "/v1/members/endpoints",
+    id: "listEndpoints",
+    summary: "Where the members serve clients",
+    description: "Their addresses as far as this node knows them. It needs no permission, so " +
+      "that every client can continue at another node.",
+    permission: "own",
+    handle: (_request, service) => resultResponse(service.members.endpoints()),
+    responses: success(
+      "The addresses, as host:port.",
+      json(() => z.strictObject({ cluster: text, endpoints: z.array(text) })),
+    ),
+    errors: ["joining", "dataWrong"],
+  },
+  {
+    method: "GET",
     path: "/v1/members/watch",
     id: "watchMembers",
     summary: "The members, again after each change",

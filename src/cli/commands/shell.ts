@@ -8,6 +8,7 @@ import { linesOf } from "../io/lines.ts";
 import { clientCommand } from "../io/options.ts";
 import { ShellHistory } from "../io/shell_history.ts";
 import { wordsOf } from "../io/words.ts";
+import { variablesFor } from "../setup/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -57,7 +58,7 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Passes the shell's options to all commands, by the variable that each option has. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const env = { ...context.env };
+  const env = variablesFor(context, { profile: command.getOptionValue("profile" as never) });
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);

@@ -1,12 +1,21 @@
-/** `keva token`: creates, lists and revokes tokens, with which clients authenticate themselves. */
+/** `keva token`: creates, lists and revokes the tokens of clients, and invitations for them. */
 
-import { Command } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
-import type { TokenView } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { Command, Option } from "@commander-js/extra-typings";
+import { limits, printableText } from "../../base/mod.ts";
+import {
+  KevaError,
+  type OpenInvitation,
+  type TokenChange,
+  type TokenView,
+} from "../../client/mod.ts";
+import { clientOf, connect, findTarget } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { usageError } from "../error.ts";
+import { clientCommand, jsonOption, secondsFrom, timeoutOption } from "../io/options.ts";
+import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
+import { describeCluster } from "../setup/invited_cluster.ts";
+import { loginInvitationText } from "../setup/login_invitation.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
@@ -14,14 +23,29 @@ authenticate themselves, create the first token on the machine of a node, with t
 that the node has written into its working directory. The operator token is valid only on this
 node, until it stops.
 
+With --prefix, the same change adds rules for these keys, which go when the token is revoked. If they
+are the first rules, all other clients get the role full-access, so that they work as before.
+
 Examples:
-  keva token create ci --role deploy > ci.token
+  keva token create ci --prefix app/ --out ci.token
+  keva token create ci --role deploy --out ci.token
   keva token create ci --token-file /var/lib/keva/operator.token --endpoints localhost:3801
   KEVA_TOKEN=$(cat ci.token) keva get greeting`;
 
+const INVITE_EPILOGUE = `
+The invitation has the endpoints and the certificate authority of the cluster. Whoever uses it first
+gets the token, so treat it like a password. It replaces an earlier one for the name, and ends when it
+or your token is revoked.
+
+Examples:
+  keva token invite ann --role ops
+  keva token invite ann --ttl 86400 --out invitation      for "keva login --file invitation"`;
+
+const NAME = "at most 64 letters, digits and . _ @ -";
+
 const REVOKE_EPILOGUE = `
 When the command has ended, all reachable nodes refuse the token. It lists the nodes that have not
-confirmed this.
+confirmed this. The rules of "keva token create --prefix" are removed; rules about the name stay.
 
 Examples:
   keva token revoke ci
@@ -29,9 +53,10 @@ Examples:
 
 export function tokenCommand(context: Context) {
   const token = new Command("token")
-    .summary("create, list or revoke tokens of clients")
+    .summary("create, list or revoke tokens of clients, or invite users")
     .description("Creates, lists and revokes tokens, with which clients authenticate themselves.");
   token.addCommand(createCommand(context));
+  token.addCommand(inviteCommand(context));
   token.addCommand(listCommand(context));
   token.addCommand(revokeCommand(context));
   return token;
@@ -41,77 +66,156 @@ function createCommand(context: Context) {
   return clientCommand("create")
     .summary("create a token and print it")
     .description("Creates a token for a client and prints it.")
-    .argument("<name>", "the name of the client: at most 64 letters, digits and . _ @ -")
-    .option(
-      "--role <role>",
-      "a role of the client; may be repeated",
-      (role: string, all: string[]) => [...all, role],
-      [],
-    )
+    .argument("<name>", `the name of the client: ${NAME}`)
+    .addOption(listOption("--role <role>", "a role of the client"))
+    .addOption(listOption("--prefix <prefix>", "let it read, watch and write these keys; * is all"))
+    .option("--read-only", "with --prefix: do not let it write")
+    .addOption(outOption("the token"))
     .addOption(timeoutOption())
     .addHelpText("after", CREATE_EPILOGUE)
     .action(async (name, options) => {
+      const { role, prefix: prefixes, readOnly = false, out } = options;
+      if (readOnly && prefixes.length === 0) {
+        throw usageError("--read-only needs --prefix; write --prefix '*' for all keys");
+      }
       const client = await connect(context, options);
-      const { token, pending } = await client.createToken(name, options.role);
-      context.stdout.write(`${printableText(token)}\n`);
-      context.stderr.write("keva: store the token now; it cannot be shown again\n");
-      warnOfPending(context, pending, "may not accept it yet");
+      await printSecret(context, out, async () => {
+        const created = await client.createToken(name, role, { prefixes, readOnly });
+        if (out === undefined) note(context, "store the token now; it cannot be shown again");
+        report(context, created, CREATED);
+        return `${printableText(created.token)}\n`;
+      });
     });
+}
+
+function inviteCommand(context: Context) {
+  return clientCommand("invite")
+    .summary("print an invitation for keva login")
+    .description("Prints the command with which a user gets a token and a profile, once.")
+    .argument("<name>", `the name of the future token: ${NAME}`)
+    .addOption(listOption("--role <role>", "a role of the user"))
+    .option("--ttl <seconds>", "how long it is valid", secondsFrom, limits.loginMs / 1000)
+    .addOption(outOption("the command"))
+    .addOption(timeoutOption())
+    .addHelpText("after", INVITE_EPILOGUE)
+    .action(async (name, options) => {
+      const target = await findTarget(context, options);
+      await printSecret(context, options.out, async () => {
+        const cluster = await describeCluster(context, target);
+        const ttlMs = Math.round(options.ttl * 1000);
+        const invited = await clientOf(context, target)
+          .inviteUser(name, { roles: options.role, ttlMs });
+        report(context, invited, CREATED);
+        context.stderr.write(
+          `Run this once as ${name}, within ${duration(ttlMs) ?? `${options.ttl} s`}:\n`,
+        );
+        return `keva login ${
+          loginInvitationText(context.ports.hash, { ...cluster, ...invited })
+        }\n`;
+      });
+    });
+}
+
+function listOption<const Flag extends string>(flag: Flag, what: string) {
+  return new Option(flag, `${what}; may be repeated`)
+    .argParser<string[]>((value, all) => [...all, value]).default([] as string[], "none");
 }
 
 function listCommand(context: Context) {
   return clientCommand("list")
-    .summary("list all tokens")
-    .description("Lists all tokens by name, without their secrets.")
-    .addOption(jsonOption("print them as JSON"))
+    .summary("list all tokens and open invitations")
+    .description("Lists all tokens and open invitations by name, without their secrets.")
+    .option("--invited", "list only the invitations")
+    .addOption(jsonOption("print the tokens as JSON, or with --invited the invitations"))
     .addOption(timeoutOption())
     .action(async (options) => {
       const client = await connect(context, options);
-      const tokens = await client.tokens();
-      const text = options.json ? JSON.stringify(tokens) + "\n" : describe(context, tokens);
-      context.stdout.write(text);
+      const tokens = options.invited ? [] : await client.tokens();
+      if (options.json && !options.invited) return context.stdout.write(jsonLine(tokens));
+      const invitations = await client.userInvitations().catch((error) => {
+        // A node of an earlier version.
+        if (error instanceof KevaError && error.code === "routeUnknown") return [];
+        throw error;
+      });
+      if (options.json) return context.stdout.write(jsonLine(invitations));
+      const now = context.ports.clock.wallTime();
+      const tables = [
+        ...tokens.length > 0 ? [tokenTable(tokens, now)] : [],
+        ...invitations.length > 0 ? [invitationTable(invitations, now)] : [],
+      ];
+      const none = `There are no ${options.invited ? "invitations" : "tokens"}.\n`;
+      context.stdout.write(tables.join("\n") || none);
     });
 }
 
 function revokeCommand(context: Context) {
   return clientCommand("revoke")
-    .summary("revoke a token")
-    .description("Revokes a token, so that the nodes refuse it from now on.")
+    .summary("revoke a token or an invitation")
+    .description("Revokes a token or an invitation, so that the nodes refuse it from now on.")
     .argument("<name>", 'the name or id, as "keva token list" shows them')
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
     .action(async (nameOrId, options) => {
       const client = await connect(context, options);
-      const { name, pending } = await client.revokeToken(nameOrId);
-      context.stdout.write(`revoked ${printableText(name)}\n`);
-      warnOfPending(context, pending, "may still accept the token");
+      const revoked = await client.revokeToken(nameOrId);
+      context.stdout.write(`revoked ${printableText(revoked.name)}\n`);
+      report(context, revoked, REVOKED);
     });
 }
 
-function describe(context: Context, tokens: readonly TokenView[]): string {
-  if (tokens.length === 0) return "There are no tokens.\n";
-  const now = context.ports.clock.wallTime();
-  const rows = tokens.map(({ name, id, roles, createdAtMs }) => [
-    name,
-    id,
-    roles.join(",") || "-",
-    age(now - createdAtMs),
-  ]);
+function jsonLine(value: unknown): string {
+  return `${JSON.stringify(value)}\n`;
+}
+
+function tokenTable(tokens: readonly TokenView[], now: number): string {
+  const rows = tokens.map((
+    token,
+  ) => [...cellsOf(token), duration(now - token.createdAtMs) ?? "new"]);
   return table([["NAME", "ID", "ROLES", "AGE"], ...rows].map((row) => row.map(printableText)));
+}
+
+function invitationTable(invitations: readonly OpenInvitation[], now: number): string {
+  const rows = invitations.map((one) => [
+    ...cellsOf(one),
+    duration(one.expiresMs - now) ?? "< 1 min",
+    one.author ?? "-",
+  ]);
+  const head = ["INVITED", "ID", "ROLES", "LEFT", "BY"];
+  return table([head, ...rows].map((row) => row.map(printableText)));
+}
+
+function cellsOf({ name, id, roles }: TokenView): string[] {
+  return [name, id, roles.join(",") || "-"];
 }
 
 const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
 
 /** Rounded down to the largest unit, because the clocks of the machines may differ. */
-function age(ms: number): string {
+function duration(ms: number): string | undefined {
   const unit = UNITS.find(([, unitMs]) => ms >= unitMs);
-  return unit === undefined ? "new" : `${Math.floor(ms / unit[1])} ${unit[0]}`;
+  return unit && `${Math.floor(ms / unit[1])} ${unit[0]}`;
 }
 
-function warnOfPending(context: Context, pending: readonly string[], what: string): void {
+const CREATED = {
+  rule: "added the rule",
+  ruleOfName: "an earlier rule applies to this name",
+  pending: "may not accept it yet",
+};
+const REVOKED = {
+  rule: "removed the rule",
+  ruleOfName: 'a later token with this name gets this rule, unless you run "keva policy remove"',
+  pending: "may still accept the token",
+};
+
+function report(context: Context, change: TokenChange, words: typeof CREATED): void {
+  const { rules = [], rulesOfName = [], pending } = change;
+  for (const rule of rules) note(context, `${words.rule}: ${rule}`);
+  for (const rule of rulesOfName) note(context, `${words.ruleOfName}: ${rule}`);
   for (const node of pending) {
-    context.stderr.write(
-      `keva: ${printableText(node)} has not confirmed the change, and ${what}\n`,
-    );
+    note(context, `${node} has not confirmed the change, and ${words.pending}`);
   }
+}
+
+function note(context: Context, text: string): void {
+  context.stderr.write(`keva: ${printableText(text)}\n`);
 }

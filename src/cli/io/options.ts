@@ -61,6 +61,7 @@ export function locationOption<const Flag extends string>(flag: Flag, what: stri
 export function clientCommand(name: string) {
   return new Command(name)
     .addOption(endpointsOption())
+    .addOption(profileOption())
     .addOption(tokenOption())
     .addOption(tokenFileOption())
     .addOption(cacertOption())
@@ -73,7 +74,14 @@ function endpointsOption() {
     "-e, --endpoints <host:port>",
     "the nodes to use, in this order, separated by commas; https://host:port for TLS (default: " +
       "$KEVA_ENDPOINTS, else the nodes in ./keva.toml, else those of `keva dev` in this directory, " +
-      "else localhost:380)",
+      "else those of the current profile, else localhost:380)",
+  );
+}
+
+export function profileOption() {
+  return new Option(
+    "--profile <name>",
+    "use this profile of `keva login` (default: $KEVA_PROFILE)",
   );
 }
 
@@ -99,14 +107,14 @@ function cacertOption() {
   );
 }
 
-function certOption() {
+export function certOption() {
   return new Option(
     "--cert <path>",
     "your client certificate for TLS (default: $KEVA_CERT)",
   );
 }
 
-function privateKeyOption() {
+export function privateKeyOption() {
   return new Option("--key <path>", "the private key of the certificate (default: $KEVA_KEY)");
 }
 

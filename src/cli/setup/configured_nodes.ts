@@ -20,6 +20,15 @@ export function configuredNodes(context: Context, first?: string): string[] | nu
     .map(({ address, userPort }) => `${scheme}://${hostAndPort(address, userPort)}`);
 }
 
+/** The variable or file that client commands follow here instead of the current profile, if any. */
+export function overridingSource(context: Context, profile: string): string | undefined {
+  const { env, ports: { disk } } = context;
+  const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
+    .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
+    .find((name) => env[name] !== undefined);
+  return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => disk.exists(path));
+}
+
 /** What is configured about the store for backups. */
 export function configuredStore(context: Context): BackupConfig["store"] {
   return configHere(context)?.backup?.store ?? {};

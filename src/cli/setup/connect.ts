@@ -1,15 +1,45 @@
-/** Connects client commands to the cluster. */
+/**
+ * Connects client commands to the cluster.
+ *
+ * Invariant: the token of a profile goes only to the endpoints of the profile, or to servers that its
+ * authority proves to be nodes of its cluster.
+ */
 
+import { Secret, type TlsTrust } from "../../base/mod.ts";
 import { KevaClient, KevaError, parseEndpoints, PORT_STANDARD, urlOf } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
-import { givenToken, givenTrust, type TokenOptions, type TrustOptions } from "./credentials.ts";
+import { CommandError, usageError } from "../error.ts";
+import {
+  givenToken,
+  givenTrust,
+  type TokenOptions,
+  type Trust,
+  trusting,
+  type TrustOptions,
+} from "./credentials.ts";
+import { isAmong, updateMeanwhile } from "./profile_update.ts";
+import { type Profile, Profiles } from "./profiles.ts";
 
 export type ConnectOptions = TokenOptions & TrustOptions & {
   readonly endpoints?: string | undefined;
+  readonly profile?: string | undefined;
   /** Seconds. */
   readonly timeout: number;
 };
+
+/** Where requests go, and with which credentials. */
+export type Target = {
+  /** As URLs. */
+  readonly endpoints: readonly string[];
+  /** The endpoints are from the flag or the variable. */
+  readonly isGiven: boolean;
+  readonly token: Secret | undefined;
+  readonly trust: Trust | undefined;
+  readonly timeoutMs: number;
+};
+
+/** They may be about another cluster than the profile that a flag names. */
+const CLUSTER_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CACERT"];
 
 /**
  * `first`: the node to begin with, if the configuration names it. The operator token is valid only
@@ -20,7 +50,7 @@ export async function connect(
   options: ConnectOptions,
   first?: string,
 ): Promise<KevaClient> {
-  return clientOf(context, options, await endpoints(context, options, first));
+  return clientOf(context, await findTarget(context, options, first));
 }
 
 /** One client per node, for requests that every node has to answer. */
@@ -28,60 +58,152 @@ export async function connectEach(
   context: Context,
   options: ConnectOptions,
 ): Promise<{ readonly endpoint: string; readonly client: KevaClient }[]> {
-  const known = await endpoints(context, options);
-  const isGiven = (options.endpoints ?? context.env["KEVA_ENDPOINTS"]) !== undefined;
-  const urls = isGiven ? known : await currentMembers(clientOf(context, options, known), known);
+  const target = await findTarget(context, options);
+  const urls = target.isGiven ? target.endpoints : await currentMembers(context, target);
   return urls.map((url) => ({
     endpoint: url.replace(/^http:\/\//, ""),
-    client: clientOf(context, options, [url]),
+    client: clientOf(context, { ...target, endpoints: [url] }),
   }));
 }
 
 /** The configuration may be from before a change of members. It counts if no node can tell. */
-async function currentMembers(client: KevaClient, configured: string[]): Promise<string[]> {
-  const scheme = configured[0]?.split("://")[0];
+async function currentMembers(context: Context, target: Target): Promise<readonly string[]> {
+  const scheme = target.endpoints[0]?.split("://")[0];
   try {
-    const { members } = await client.members();
+    const { members } = await clientOf(context, target).members();
     return members.map(({ clientAddress }) => `${scheme}://${clientAddress}`);
   } catch (error) {
-    if (error instanceof KevaError) return configured;
+    if (error instanceof KevaError) return target.endpoints;
     throw error;
   }
 }
 
-function clientOf(context: Context, options: ConnectOptions, endpoints: string[]): KevaClient {
-  const token = givenToken(context, options);
+export function clientOf(context: Context, target: Target): KevaClient {
+  const { endpoints, timeoutMs, trust, token } = target;
   return new KevaClient({
     endpoints,
-    timeoutMs: options.timeout * 1000,
-    fetch: givenTrust(context, options) ?? context.fetch,
+    timeoutMs,
+    fetch: trust?.fetch ?? context.fetch,
     discover: false, // takes longer than it saves for a single command
     ...token && { token: token.reveal() },
   });
 }
 
+/** The variables that count. `--profile` is a flag, so it wins over those about the cluster. */
+export function variablesFor(
+  { env }: Context,
+  { profile }: Pick<ConnectOptions, "profile">,
+): Record<string, string> {
+  const ignored = profile === undefined ? [] : CLUSTER_VARIABLES;
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !ignored.includes(name)));
+}
+
 /**
- * The URLs of the nodes from the first of these that exists: the flag, the variable, the
- * configuration, the one of `keva dev`, the default.
+ * The endpoints are from the first of these that exists: the flag, the variable, a profile that is
+ * named, the configuration, the one of `keva dev`, the current profile, the default.
  */
-async function endpoints(
-  context: Context,
+export async function findTarget(
+  outer: Context,
   options: ConnectOptions,
   first?: string,
-): Promise<string[]> {
-  const given = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
+): Promise<Target> {
+  const context = { ...outer, env: variablesFor(outer, options) };
+  const named = options.profile ?? context.env["KEVA_PROFILE"];
+  const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
+  const configured = text === undefined && named === undefined
+    ? (await import("./configured_nodes.ts")).configuredNodes(context, first)
+    : null;
+  const isNeeded = text === undefined && configured === null;
+  const profile = findProfile(context, { named, isNeeded });
   // With --cacert, the user expects encryption.
   const isTrusting = (options.cacert ?? context.env["KEVA_CACERT"]) !== undefined;
-  const scheme = isTrusting ? "https" : "http";
-  if (given !== undefined) {
-    const parsed = parseEndpoints(given, scheme);
-    const source = options.endpoints === undefined ? "KEVA_ENDPOINTS" : "--endpoints";
-    if (!parsed.ok) throw usageError(`${source}: ${parsed.error}`);
-    for (const { warning } of parsed.value) {
-      if (warning !== undefined) context.stderr.write(`keva: warning: ${source}: ${warning}\n`);
-    }
-    return parsed.value.map(urlOf);
+  const expectsTls = isTrusting || (named !== undefined && Boolean(profile?.authority));
+  const others = text === undefined
+    ? configured
+    : givenEndpoints(context, { text, options, expectsTls, profile });
+  const given: Target = {
+    endpoints: others ?? profile?.endpoints ??
+      [`${isTrusting ? "https" : "http"}://localhost:${PORT_STANDARD}`],
+    isGiven: text !== undefined,
+    token: givenToken(context, options),
+    trust: givenTrust(context, options),
+    timeoutMs: options.timeout * 1000,
+  };
+  if (profile === undefined) return given;
+  const secret = new Secret(profile.token);
+  // A token would override the name in a client certificate.
+  const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
+  if (others === null) return atProfile(context, { ...given, token: given.token ?? own }, profile);
+  const trust = pinnedFor(context, given, profile);
+  return trust === undefined ? given : { ...given, token: given.token ?? own, trust };
+}
+
+/** Throws {@link CommandError} if the authority is damaged. Undefined without TLS. */
+export function profileTrust(
+  context: Context,
+  { name, authority }: Pick<Profile, "name" | "authority">,
+  own?: TlsTrust["own"],
+): Trust | undefined {
+  if (authority === "") return undefined;
+  const trust = trusting(context, { authorities: authority, own });
+  if (trust.ok) return trust.value;
+  throw new CommandError(new Profiles(context).damaged(name));
+}
+
+/** A damaged profile is an error only if the command needs it. */
+function findProfile(
+  context: Context,
+  { named, isNeeded }: { readonly named: string | undefined; readonly isNeeded: boolean },
+): Profile | undefined {
+  if (named !== undefined) return new Profiles(context).get(named);
+  if (context.configDirectory === undefined) return undefined;
+  const profiles = new Profiles(context);
+  const { current } = profiles;
+  if (current === undefined) return undefined;
+  if (isNeeded) return profiles.get(current);
+  const profile = profiles.read(current);
+  return profile.ok ? profile.value : undefined;
+}
+
+function atProfile(context: Context, target: Target, profile: Profile): Target {
+  const { trust, timeoutMs } = target;
+  const pinned = profileTrust(context, profile, trust?.own);
+  updateMeanwhile(context, profile, { fetch: pinned?.fetch ?? context.fetch, timeoutMs });
+  return { ...target, trust: trust?.authorities === undefined ? pinned : trust };
+}
+
+/** For endpoints from elsewhere: a trust that admits only the cluster of the profile, if any does. */
+function pinnedFor(context: Context, target: Target, profile: Profile): Trust | undefined {
+  const { authority, isExternal } = profile;
+  const mayBeOwn = (url: string) =>
+    url.startsWith("https://") && (!isExternal || profile.endpoints.includes(url));
+  if (authority === "" || !target.endpoints.every(mayBeOwn)) return undefined;
+  const { authorities, own } = target.trust ?? {};
+  if (authorities !== undefined) return isAmong(authorities, authority) ? target.trust : undefined;
+  const pinned = trusting(context, { authorities: authority, own });
+  return pinned.ok ? pinned.value : undefined;
+}
+
+type GivenEndpoints = {
+  readonly text: string;
+  readonly options: ConnectOptions;
+  readonly expectsTls: boolean;
+  readonly profile: Profile | undefined;
+};
+
+/** Without a scheme, the nodes of the profile have theirs. */
+function givenEndpoints(
+  context: Context,
+  { text, options, expectsTls, profile }: GivenEndpoints,
+): string[] {
+  const source = options.endpoints === undefined ? "KEVA_ENDPOINTS" : "--endpoints";
+  const secure = parseEndpoints(text, "https");
+  const areKnown = secure.ok &&
+    secure.value.every((one) => profile?.endpoints.includes(urlOf(one)));
+  const parsed = expectsTls || areKnown ? secure : parseEndpoints(text, "http");
+  if (!parsed.ok) throw usageError(`${source}: ${parsed.error}`);
+  for (const { warning } of parsed.value) {
+    if (warning !== undefined) context.stderr.write(`keva: warning: ${source}: ${warning}\n`);
   }
-  const { configuredNodes } = await import("./configured_nodes.ts");
-  return configuredNodes(context, first) ?? [`${scheme}://localhost:${PORT_STANDARD}`];
+  return parsed.value.map(urlOf);
 }

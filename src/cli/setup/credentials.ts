@@ -2,6 +2,7 @@
 
 import {
   DiskError,
+  ok,
   printableText,
   readableText,
   type Result,
@@ -63,9 +64,17 @@ export type TrustOptions = {
   readonly key?: string | undefined;
 };
 
+/** TLS settings, and a `fetch` that uses them. */
+export type Trust = TlsTrust & { readonly fetch: Fetch };
+
 /** From flags, else from variables. Undefined if there are none. */
-export function givenTrust(context: Context, options: TrustOptions): Fetch | undefined {
-  return readTrust(context, { ...options, prefix: "KEVA_" }, (trust) => context.tlsFetch(trust));
+export function givenTrust(context: Context, options: TrustOptions): Trust | undefined {
+  return readTrust(context, { ...options, prefix: "KEVA_" }, (trust) => trusting(context, trust));
+}
+
+export function trusting(context: Context, trust: TlsTrust): Result<Trust, string> {
+  const made = context.tlsFetch(trust);
+  return made.ok ? ok({ ...trust, fetch: made.value }) : made;
 }
 
 /** The same for variables with any `prefix`. `use` makes a client, or says what is wrong. */
@@ -85,13 +94,13 @@ export function readTrust<T>(
     throw usageError("a client certificate needs its private key: give both --cert and --key");
   }
   if (cacert === undefined && cert === undefined) return undefined;
-  const trusting = use({
+  const made = use({
     authorities: cacert === undefined ? undefined : readPem(context, cacert),
     own: cert === undefined || key === undefined
       ? undefined
       : { certificate: readPem(context, cert), privateKey: readPem(context, key) },
   });
-  if (trusting.ok) return trusting.value;
+  if (made.ok) return made.value;
   const paths = [cacert, cert, key].filter((path) => path !== undefined);
-  throw new CommandError(`cannot use ${paths.join(", ")} for TLS: ${trusting.error}`);
+  throw new CommandError(`cannot use ${paths.join(", ")} for TLS: ${made.error}`);
 }

@@ -77,9 +77,9 @@ Deno.test("Router.handle() does not catch failed assertions", async () => {
 
 Deno.test("only routes that change nothing use GET", () => {
   for (const { method, path, id, permission } of routes) {
-    const changes = permission === "write" || permission === "admin";
+    const changes = permission === "write" || permission === "admin" || id === "logIn";
     // Reading tokens and rules needs the permission to change them.
-    const isAdminRead = ["listTokens", "listPolicy", "backup"].includes(id);
+    const isAdminRead = ["listTokens", "listUserInvitations", "listPolicy", "backup"].includes(id);
     assert.equal(method !== "GET" || isAdminRead, changes, `${method} ${path}`);
   }
 });
@@ -95,7 +95,8 @@ Deno.test("every route states the permission that the service checks", async () 
   const service = new Service({ replica: new FakeReplica(), clock: new VirtualClock(), access });
   const log = new MemoryLog();
   const router = new Router({ routes, service, log, counters: new HttpCounters() });
-  for (const { method, path, permission, key, query = {}, body } of routes) {
+  for (const { method, path, id, permission, key, query = {}, body } of routes) {
+    if (id === "logIn") continue; // It checks a secret instead.
     asked.clear();
     const parameters = Object.entries(query).filter(([, { required }]) => required)
       .map(([name, { example }]) => `${name}=${encodeURIComponent(example)}`);

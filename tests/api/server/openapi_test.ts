@@ -152,6 +152,7 @@ Deno.test("the document has every status of the table of errors", async () => {
 Deno.test("a client that uses the document gets the responses that it describes", async () => {
   const harness = await Harness.start({ authenticated: true, authority: true });
   const { replica } = harness;
+  replica.memberLevels = new Map([["n1", 3]]); // or finishing the upgrade would lower the level
   const status = replica.status();
   replica.members = [
     { id: "n1", peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },
@@ -197,8 +198,8 @@ Deno.test("a client that uses the document gets the responses that it describes"
       }
     }
   }
-  // The nodes have no keys in this test.
-  const ALWAYS_REFUSED = ["post /v1/cluster/keys/reload"];
+  // The nodes have no keys in this test, and no example can have the secret of an invitation.
+  const ALWAYS_REFUSED = ["post /v1/cluster/keys/reload", "post /v1/login"];
   const never = [...called].filter(([name, statuses]) =>
     !ALWAYS_REFUSED.includes(name) && ![...statuses].some((status) => status < 300)
   );

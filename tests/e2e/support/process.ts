@@ -1,5 +1,6 @@
 /** Child processes whose output tests can wait for. */
 
+import { tmpdir } from "node:os";
 import { PATIENCE_MS, until } from "../../support/wait.ts";
 
 export type Ending = { readonly code: number; readonly signal: string | null };
@@ -146,7 +147,7 @@ function commandOptions(
     args: [...args],
     ...(cwd !== undefined && { cwd }),
     clearEnv: true,
-    env: { ...inheritedEnvironment(), ...env },
+    env: { ...inheritedEnvironment(env), ...env },
     stdin: stdin === undefined ? "null" : "piped",
     stdout: "piped",
     stderr: "piped",
@@ -155,10 +156,15 @@ function commandOptions(
   };
 }
 
+/** As XDG_CONFIG_HOME, so that no test uses the profiles of whoever runs it. */
+const NO_PROFILES = `${tmpdir()}/keva-tests-without-profiles`;
+
 /** Without Keva's variables, because they would configure the nodes under test. */
-function inheritedEnvironment(): Record<string, string> {
-  const all = Object.entries(Deno.env.toObject());
-  return Object.fromEntries(all.filter(([name]) => !name.startsWith("KEVA_")));
+function inheritedEnvironment(own: ProcessOptions["env"]): Record<string, string> {
+  const kept = Object.entries(Deno.env.toObject())
+    .filter(([name]) => !name.startsWith("KEVA_") && name !== "XDG_CONFIG_HOME");
+  const hasOwnHome = own?.["HOME"] !== undefined && own["HOME"] !== Deno.env.get("HOME");
+  return { ...Object.fromEntries(kept), ...!hasOwnHome && { XDG_CONFIG_HOME: NO_PROFILES } };
 }
 
 /** The standard output of a command that must succeed. */

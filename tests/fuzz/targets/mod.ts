@@ -10,7 +10,7 @@ import { actions, commands, images, memberships, outcomes, replies } from "./kv.
 import { calls, invitations } from "./members.ts";
 import { greetings, peerFrames, peerMessages } from "./peers.ts";
 import { policies } from "./policies.ts";
-import { tokens } from "./tokens.ts";
+import { loginInvitations, logins, tokens } from "./tokens.ts";
 import { directory, snapshots, wal } from "./storage.ts";
 
 export const TARGETS: readonly Target[] = [
@@ -39,5 +39,7 @@ export const TARGETS: readonly Target[] = [
   authorisedKeys,
   privateKeys,
   tokens,
+  logins,
+  loginInvitations,
   policies,
 ];

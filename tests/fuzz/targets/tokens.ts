@@ -1,5 +1,14 @@
-/** Stored tokens. */
+/** Stored tokens, and invitations for them. */
 
+import assert from "node:assert/strict";
+import { packInvitation } from "../../../src/base/mod.ts";
+import {
+  certificatesText,
+  loginInvitationText,
+  parseLoginInvitation,
+} from "../../../src/cli/setup/login_invitation.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { decodeLogin, encodeLogin } from "../../../src/service/login_records.ts";
 import { decodeTokenCheck, encodeTokenCheck } from "../../../src/service/token_text.ts";
 import type { Target } from "../target.ts";
 import { expectSame } from "./check.ts";
@@ -18,5 +27,44 @@ export const tokens: Target = {
     if (!decoded.ok) return decoded.error;
     expectSame(encodeTokenCheck(decoded.value), input, "written again");
     return `${decoded.value.roles.length} roles`;
+  },
+};
+
+export const logins: Target = {
+  name: "logins",
+  smokeCases: 1_500,
+  seeds: () => {
+    const check = { id: "0123456789ab", createdAtMs: 7, roles: ["ops"], ...hashed };
+    return [null, { name: "ann", revision: 3 }]
+      .map((author) => encodeLogin({ check, origin: "00ff", expiresMs: 9, author }));
+  },
+  run(input) {
+    const decoded = decodeLogin(input);
+    if (!decoded.ok) return decoded.error;
+    expectSame(encodeLogin(decoded.value), input, "written again");
+    return decoded.value.author === null ? "without an author" : "with an author";
+  },
+};
+
+const hash = nativeHash();
+
+/** The input is the body of an invitation. */
+export const loginInvitations: Target = {
+  name: "login-invitations",
+  smokeCases: 1_500,
+  seeds: () => {
+    const text = loginInvitationText(hash, {
+      ...{ clusterName: "keva", origin: "00ff", name: "ann", secret: "secret" },
+      endpoints: ["https://host1:380", "https://[::1]:3801"],
+      authority: certificatesText([Uint8Array.of(1, 2, 3)]),
+    });
+    const packed = text.slice("kevalogin1_0000".length);
+    return [Uint8Array.fromBase64(packed, { alphabet: "base64url" }).subarray(4)];
+  },
+  run(input) {
+    const parsed = parseLoginInvitation(hash, packInvitation(hash, "user", input));
+    if (!parsed.ok) return parsed.error;
+    assert.deepEqual(parseLoginInvitation(hash, loginInvitationText(hash, parsed.value)), parsed);
+    return "valid";
   },
 };

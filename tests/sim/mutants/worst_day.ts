@@ -43,6 +43,13 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "worst-day-invitation-used-twice",
+    story: "Two users who log in at the same moment both get a token.",
+    ...of("service/logins.ts"),
+    find: '[{ kind: "record", of: "login", name, revision: login.revision }];',
+    replace: "[];",
+  },
+  {
     name: "worst-day-successor-replaced",
     story: "A repeated replacement removes the successor.",
     ...of("node/members/changes.ts"),

@@ -8,6 +8,7 @@ import { limits, type Result } from "../../../src/base/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
+  Logins,
   Policies,
   PolicyInForce,
   Service,
@@ -107,6 +108,21 @@ export class Commands {
     await site.wait(2 * cluster.electionTimeoutMs);
   }
 
+  /** Sends them at the same moment, each to any node. Null for those without an answer. */
+  async race<T>(commands: readonly Command<T>[]): Promise<(Answer<T> | null)[]> {
+    const site = this.#site;
+    const services = [];
+    for (const _ of commands) services.push(await this.#serviceOf(site.pick(site.awake)));
+    const answers: (Answer<T> | null)[] = commands.map(() => null);
+    for (const [at, command] of commands.entries()) {
+      site.say(command.text);
+      void command.send(services[at] as Service, {}).then((answer) => answers[at] = answer);
+    }
+    const endMs = site.cluster.clock.now() + PATIENCE_MS;
+    while (answers.includes(null) && site.cluster.clock.now() < endMs) await site.wait(20);
+    return answers;
+  }
+
   /** Null without an answer. */
   async #send<T>(command: Command<T>, id: string, asOf?: string): Promise<Answer<T> | null> {
     const site = this.#site;
@@ -127,7 +143,8 @@ export class Commands {
       const policy = await PolicyInForce.open(parts);
       assert.ok(policy.ok);
       const policies = new Policies({ ...parts, policy: policy.value, required: true });
-      return new Service({ ...parts, tokens: new Tokens(parts), policies });
+      const tokens = new Tokens({ ...parts, policy: policy.value, required: true });
+      return new Service({ ...parts, tokens, logins: new Logins(parts), policies });
     };
     if (!this.#services.has(replica)) this.#services.set(replica, open());
     return this.#services.get(replica) as Promise<Service>;

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { locationText } from "../../../src/base/mod.ts";
-import { nobody } from "../../../src/service/mod.ts";
+import { type NewToken, nobody } from "../../../src/service/mod.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
 import { type Command, Commands } from "./commands.ts";
 import { Site, type SiteOptions } from "./site.ts";
@@ -36,6 +36,7 @@ class Operator {
     const mistakes = [
       () => this.#removeAndAddAgain(),
       () => this.#changeAccess(),
+      () => this.#shareInvitation(),
       () => this.#drainAndUndo(),
       () => this.#wipe(),
       () => this.#rollBack(),
@@ -136,6 +137,42 @@ class Operator {
     }
   }
 
+  /** Two users have one invitation, and repeat their logins while a node is frozen. */
+  async #shareInvitation(): Promise<void> {
+    const site = this.#site;
+    const commands = this.#commands;
+    const name = "ann";
+    const invited = await commands.run({
+      text: `token invite ${name}`,
+      send: ({ admin }, options) => admin.inviteUser(nobody, { name, roles: [] }, options),
+    });
+    const secret = invited?.secret.reveal() as string;
+    const logins = ["first", "second"].map((nonce): Command<NewToken> => ({
+      text: `login of the ${nonce} user`,
+      send: ({ admin }) => admin.logIn({ name, secret, nonce }),
+    }));
+    const tokens = new Set<string>();
+    const refused = new Set<number>();
+    await site.until("one token and one refusal", async () => {
+      for (const [user, answer] of (await commands.race(logins)).entries()) {
+        if (answer?.ok) tokens.add(`${user} ${answer.value.token.reveal()}`);
+        else if (answer?.error.code === "loginRefused") refused.add(user);
+      }
+      assert.ok(tokens.size <= 1, "an invitation has given two tokens");
+      assert.ok(refused.size <= 1, "a valid invitation was refused");
+      return tokens.size + refused.size === 2;
+    });
+    commands.freeze(site.pick(site.members));
+    const winner = refused.has(0) ? 1 : 0;
+    const again = await commands.run(logins[winner] as Command<NewToken>);
+    assert.ok(tokens.has(`${winner} ${again?.token.reveal()}`), "a repetition got another token");
+    await commands.run({
+      text: `token revoke ${name}`,
+      send: ({ admin }, options) => admin.revokeToken(nobody, name, options),
+      done: ["tokenMissing"],
+    });
+  }
+
   #assertAccess(): void {
     const { state } = this.#site.cluster.node(this.#site.members[0] as string);
     assert.deepEqual(
@@ -143,6 +180,7 @@ class Operator {
       [this.#hasToken, this.#hasRule],
       "a late command has changed a token or a rule",
     );
+    assert.deepEqual(state.records("login"), [], "a late command has made an invitation");
   }
 
   /** If a late copy drains the node again, the cluster never settles. */

@@ -1,0 +1,183 @@
+/**
+ * `keva login`: exchanges an invitation for a token, and stores a profile.
+ *
+ * The nonce is on disk before it is sent. So after a crash or a lost answer, the same command gets the
+ * same token.
+ */
+
+import { Command } from "@commander-js/extra-typings";
+import { hex, ok, printableText, readableText, utf8 } from "../../base/mod.ts";
+import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { readWhole } from "../io/input.ts";
+import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
+import { overridingSource } from "../setup/configured_nodes.ts";
+import { givenTrust, trusting, type TrustOptions } from "../setup/credentials.ts";
+import { type LoginInvitation, parseLoginInvitation } from "../setup/login_invitation.ts";
+import { isOfOtherAuthority, update } from "../setup/profile_update.ts";
+import { checkProfileName, type Profile, Profiles } from "../setup/profiles.ts";
+
+const EPILOGUE = `
+"keva init" and "keva token invite" print invitations. Each works once. If this command fails or is
+interrupted, run it again on the same machine.
+
+The profile has the endpoints, the certificate authority and the token. It becomes the current one,
+which commands use unless flags, variables or ./keva.toml name other nodes. See "keva profile".
+
+Examples:
+  keva login kevalogin1_02c4…
+  keva login --file invitation --profile staging`;
+
+const TIMEOUT_SECONDS = 10;
+const NONCE_BYTES = 32;
+const NONCE = /^[0-9a-f]{64}$/;
+/** Leaves room for a number behind it. */
+const NAME_LENGTH_MAX = 56;
+
+type Invitation = Required<LoginInvitation>;
+
+export function loginCommand(context: Context) {
+  return new Command("login")
+    .summary("get a token with an invitation, and store a profile")
+    .description("Exchanges an invitation for a token, and stores what later commands need.")
+    .argument("[text...]", "the invitation; line breaks and spaces in it do no harm")
+    .option("-f, --file <path>", "read the invitation from this file; - is standard input")
+    .option("--profile <name>", "the name of the new profile (default: that of the cluster)")
+    .addOption(certOption())
+    .addOption(privateKeyOption())
+    .addOption(timeoutOption().default(TIMEOUT_SECONDS))
+    .addHelpText("after", EPILOGUE)
+    .action(async (words, options) => {
+      const wanted = options.profile === undefined ? undefined : checkProfileName(options.profile);
+      const invitation = await readInvitation(context, words, options.file);
+      const profiles = new Profiles(context);
+      const connection = {
+        fetch: pinnedFetch(context, invitation, options),
+        timeoutMs: options.timeout * 1000,
+      };
+      const profile = await profiles.locked(() =>
+        logIn(context, { profiles, invitation, wanted, connection })
+      );
+      await update(context, profile, connection);
+      report(context, profile);
+    });
+}
+
+async function readInvitation(
+  context: Context,
+  words: readonly string[],
+  file: string | undefined,
+): Promise<Invitation> {
+  const missing = 'give the invitation from "keva token invite", as an argument or with --file';
+  if ((words.length === 0) === (file === undefined)) throw usageError(missing);
+  const text = file === undefined
+    ? ok(words.join(""))
+    : readableText(await readWhole(context, { file, missing }));
+  const invitation = text.ok ? parseLoginInvitation(context.ports.hash, text.value) : text;
+  if (invitation.ok) return invitation.value;
+  throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);
+}
+
+/** Trusts only the authority of the invitation, whatever KEVA_CACERT says. */
+function pinnedFetch(context: Context, { authority }: Invitation, options: TrustOptions): Fetch {
+  if (authority === "") return context.fetch;
+  const { KEVA_CACERT: _, ...env } = context.env;
+  const { own } = givenTrust({ ...context, env }, options) ?? {};
+  const trust = trusting(context, { authorities: authority, own });
+  if (trust.ok) return trust.value.fetch;
+  throw new CommandError(`the invitation cannot be used for TLS: ${trust.error}`);
+}
+
+type Attempt = {
+  readonly profiles: Profiles;
+  readonly invitation: Invitation;
+  /** The name from the flag. */
+  readonly wanted: string | undefined;
+  readonly connection: { readonly fetch: Fetch; readonly timeoutMs: number };
+};
+
+async function logIn(context: Context, attempt: Attempt): Promise<Profile> {
+  const { profiles, invitation } = attempt;
+  const { hash, random } = context.ports;
+  const secretHash = hex(hash.sha256(utf8(invitation.secret)));
+  const nonceFile = `login-${secretHash.slice(0, 16)}`;
+  const stored = profiles.names().map((name) => profiles.read(name))
+    .flatMap((read) => read.ok ? [read.value] : []);
+  let profile = stored.find((one) => one.invitation === secretHash);
+  if (profile === undefined) {
+    const name = profileName(attempt, stored);
+    const earlier = profiles.readFile(nonceFile) ?? "";
+    const nonce = NONCE.test(earlier) ? earlier : hex(random.bytes(NONCE_BYTES));
+    await profiles.writeFile(nonceFile, nonce);
+    const token = await redeem(attempt, { nonce, nonceFile });
+    const { clusterName: cluster, name: user, origin, endpoints, authority, isExternal } =
+      invitation;
+    profile = {
+      ...{ name, cluster, origin, user, token, endpoints, members: [] },
+      ...{ authority, isExternal, invitation: secretHash },
+    };
+    await profiles.write(profile);
+  }
+  await profiles.use(profile.name);
+  profiles.removeFile(nonceFile);
+  return profile;
+}
+
+async function redeem(
+  { profiles, invitation, connection }: Attempt,
+  { nonce, nonceFile }: { readonly nonce: string; readonly nonceFile: string },
+): Promise<string> {
+  const client = new KevaClient({
+    ...connection,
+    endpoints: invitation.endpoints,
+    discover: false,
+  });
+  try {
+    return (await client.logIn({ ...invitation, nonce })).token;
+  } catch (error) {
+    if (!(error instanceof KevaError)) throw error;
+    if (error.code === "loginRefused" && error.effect === "none") profiles.removeFile(nonceFile);
+    if (!isOfOtherAuthority(error)) throw error;
+    throw new CommandError(
+      `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +
+        "authority: another cluster answers there, or the authority was replaced; ask for a new invitation",
+    );
+  }
+}
+
+/** Only a profile of the same user in the same cluster is replaced. Its token has been revoked. */
+function profileName(
+  { profiles, invitation, wanted }: Attempt,
+  stored: readonly Profile[],
+): string {
+  const { origin, name: user, clusterName } = invitation;
+  const replaced = stored.filter((one) => one.origin === origin && one.user === user)
+    .map(({ name }) => name);
+  if (wanted !== undefined) {
+    if (!profiles.has(wanted) || replaced.includes(wanted)) return wanted;
+    throw new CommandError(
+      `the profile ${wanted} is for another cluster or user; choose another name, or run ` +
+        `"keva profile remove ${wanted}"`,
+    );
+  }
+  if (replaced[0] !== undefined) return replaced[0];
+  const base = clusterName.replace(/[^\w.@-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "")
+    .slice(0, NAME_LENGTH_MAX) || "keva";
+  for (let count = 1;; count++) {
+    const name = count === 1 ? base : `${base}-${count}`;
+    if (!profiles.has(name)) return name;
+  }
+}
+
+function report(context: Context, { name, cluster, user, authority }: Profile): void {
+  context.stdout.write(
+    `${printableText(`Logged in to ${cluster} as ${user}. The current profile is ${name}.`)}\n`,
+  );
+  if (authority === "") {
+    context.stderr.write("keva: warning: the cluster has no TLS, so the token is sent in clear\n");
+  }
+  const source = overridingSource(context, name);
+  if (source === undefined) return;
+  context.stderr.write(`keva: ${source} wins over it here, unless you give --profile ${name}\n`);
+}

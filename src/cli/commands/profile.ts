@@ -1,0 +1,208 @@
+/** `keva profile`: the profiles of `keva login`. */
+
+import { Argument, Command } from "@commander-js/extra-typings";
+import { printableText } from "../../base/mod.ts";
+import { KevaClient, KevaError } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { jsonOption, profileOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+import { profileTrust } from "../setup/connect.ts";
+import { givenTrust, type Trust } from "../setup/credentials.ts";
+import { certificatesIn, certificatesText } from "../setup/login_invitation.ts";
+import { isAmong, update } from "../setup/profile_update.ts";
+import { checkProfileName, type Profile, Profiles } from "../setup/profiles.ts";
+
+const EPILOGUE = `
+Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless
+flags, variables or ./keva.toml name other nodes.
+
+Examples:
+  keva profile list
+  keva profile use staging
+  keva get greeting --profile production
+  eval "$(keva profile env)" && etcdctl get greeting`;
+
+const GET_EPILOGUE = `
+Example:
+  curl --cacert "$(keva profile get cacert)" -H "Authorization: Bearer $(keva profile get token)" \\
+    "$(keva profile get endpoint)/v1/storage/key/greeting"`;
+
+const TRUST_EPILOGUE = `
+A profile follows the rotations of the built-in authority by itself. Use this command if it was not
+used during a whole rotation, or if another authority was replaced. A node must prove itself with the
+new authority first.
+
+Example:
+  keva profile trust ca.pem`;
+
+const FIELDS = ["endpoint", "endpoints", "cacert", "token"] as const;
+const TIMEOUT_MS = 3_000;
+
+type Choice = { readonly profile?: string | undefined };
+
+export function profileCommand(context: Context) {
+  const profile = new Command("profile")
+    .summary("list, choose or remove the profiles of keva login")
+    .description("Manages profiles: the endpoints, authority and token for one cluster each.")
+    .addHelpText("after", EPILOGUE);
+  profile.addCommand(listCommand(context));
+  profile.addCommand(useCommand(context));
+  profile.addCommand(removeCommand(context));
+  profile.addCommand(getCommand(context));
+  profile.addCommand(envCommand(context));
+  profile.addCommand(trustCommand(context));
+  return profile;
+}
+
+function listCommand(context: Context) {
+  return new Command("list")
+    .summary("list all profiles")
+    .description("Lists all profiles, without their tokens. A * marks the current one.")
+    .addOption(jsonOption("print them as JSON"))
+    .action((options) => {
+      const profiles = new Profiles(context);
+      const { current } = profiles;
+      const all = profiles.names().map((name) => {
+        const read = profiles.read(name);
+        if (!read.ok) context.stderr.write(`keva: ${printableText(read.error)}\n`);
+        const { cluster = "-", user = "-", endpoints = [] } = read.ok ? read.value : {};
+        return { name, isCurrent: name === current, cluster, user, endpoints };
+      });
+      if (options.json) return context.stdout.write(`${JSON.stringify(all)}\n`);
+      if (all.length === 0) return context.stdout.write("There are no profiles.\n");
+      const rows = all.map(({ name, isCurrent, cluster, user, endpoints }) =>
+        [isCurrent ? `${name} *` : name, cluster, user, endpoints.join(",")].map(printableText)
+      );
+      context.stdout.write(table([["NAME", "CLUSTER", "USER", "ENDPOINTS"], ...rows]));
+    });
+}
+
+function useCommand(context: Context) {
+  return new Command("use")
+    .summary("choose the current profile")
+    .description("Makes a profile the one that commands use by default.")
+    .argument("<name>", "the profile")
+    .action(async (name) => {
+      const profiles = new Profiles(context);
+      await profiles.locked(() => profiles.use(profiles.get(name).name));
+      context.stdout.write(`The current profile is ${name}.\n`);
+    });
+}
+
+function removeCommand(context: Context) {
+  return new Command("remove")
+    .summary("remove a profile from this machine")
+    .description('Removes a profile. Its token stays valid until "keva token revoke".')
+    .argument("<name>", "the profile")
+    .action(async (name) => {
+      const profiles = new Profiles(context);
+      const read = profiles.read(checkProfileName(name));
+      if (!read.ok && !profiles.has(name)) throw new CommandError(read.error);
+      await profiles.locked(() => Promise.resolve(profiles.remove(name)));
+      const rest = read.ok ? ` The token ${read.value.user} is valid until it is revoked.` : "";
+      context.stdout.write(`The profile ${name} is removed.${printableText(rest)}\n`);
+    });
+}
+
+function getCommand(context: Context) {
+  return new Command("get")
+    .summary("print one value of a profile, for other programs")
+    .description("Prints a node that answers, all endpoints, the authority's file, or the token.")
+    .addArgument(new Argument("<value>", "what to print").choices(FIELDS))
+    .addOption(profileOption())
+    .addHelpText("after", GET_EPILOGUE)
+    .action(async (field, options) => {
+      const value = field === "token"
+        ? chosen(context, options).token
+        : (await valuesOf(context, options))[field];
+      if (value === undefined) throw new CommandError("the cluster of this profile has no TLS");
+      context.stdout.write(`${value}\n`);
+    });
+}
+
+function envCommand(context: Context) {
+  return new Command("env")
+    .summary("print a profile as variables for a shell")
+    .description(
+      "Prints commands for sh that set the variables of keva and etcdctl, with the token.",
+    )
+    .addOption(profileOption())
+    .action(async (options) => {
+      const { endpoints, cacert, token } = await valuesOf(context, options);
+      const variables = {
+        KEVA_ENDPOINTS: endpoints,
+        KEVA_CACERT: cacert,
+        KEVA_TOKEN: token,
+        ETCDCTL_ENDPOINTS: endpoints,
+        ETCDCTL_CACERT: cacert,
+        ETCDCTL_USER: `keva:${token}`,
+      };
+      for (const [name, value] of Object.entries(variables)) {
+        const quoted = value?.replaceAll("'", "'\\''");
+        context.stdout.write(
+          quoted === undefined ? `unset ${name}\n` : `export ${name}='${quoted}'\n`,
+        );
+      }
+    });
+}
+
+function trustCommand(context: Context) {
+  return new Command("trust")
+    .summary("give a profile another certificate authority")
+    .description("Replaces the certificate authority of a profile.")
+    .argument("<path>", "the file with the certificates of the authority")
+    .addOption(profileOption())
+    .addHelpText("after", TRUST_EPILOGUE)
+    .action(async (path, options) => {
+      const { name, endpoints: known } = chosen(context, options);
+      const { authorities = "", ...trust } = givenTrust(context, { cacert: path }) as Trust;
+      const endpoints = known.map(withTls);
+      const client = new KevaClient({ endpoints, fetch: trust.fetch, discover: false });
+      const builtIn = await client.authority().catch((error) => {
+        // Any answer shows that the certificate of a node is valid.
+        if (error instanceof KevaError && error.status !== undefined) return { certificates: "" };
+        throw error;
+      });
+      const profiles = new Profiles(context);
+      await profiles.locked(() => {
+        const profile = profiles.get(name);
+        return profiles.write({
+          ...profile,
+          endpoints: profile.endpoints.map(withTls),
+          members: profile.members.map(withTls),
+          authority: certificatesText(certificatesIn(authorities)),
+          isExternal: !isAmong(authorities, builtIn.certificates),
+        });
+      });
+      context.stdout.write(`The profile ${name} trusts ${printableText(path)}.\n`);
+    });
+}
+
+function withTls(url: string): string {
+  return url.replace(/^http:/, "https:");
+}
+
+function chosen(context: Context, { profile }: Choice): Profile {
+  const profiles = new Profiles(context);
+  const name = profile ?? context.env["KEVA_PROFILE"] ?? profiles.current;
+  if (name !== undefined) return profiles.get(name);
+  throw new CommandError('there is no current profile; run "keva login" or "keva profile use"');
+}
+
+/** Asks the cluster first, because other programs do not keep the profile current. */
+async function valuesOf(
+  context: Context,
+  choice: Choice,
+): Promise<Record<typeof FIELDS[number], string | undefined>> {
+  const stored = chosen(context, choice);
+  const options = {
+    fetch: profileTrust(context, stored)?.fetch ?? context.fetch,
+    timeoutMs: TIMEOUT_MS,
+  };
+  const { name, endpoints, token } = await update(context, stored, options);
+  const cacert = stored.authority === ""
+    ? undefined
+    : await new Profiles(context).authorityFile(name);
+  return { endpoint: endpoints[0], endpoints: endpoints.join(","), cacert, token };
+}

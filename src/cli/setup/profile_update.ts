@@ -1,0 +1,151 @@
+/**
+ * Keeps a profile current: it learns the members and the authority from the cluster.
+ *
+ * This happens beside every command that uses the profile, because the node that it knows may be gone
+ * before the next one. Only a change is written.
+ */
+
+import { bytesEqual, isLoopback, isWildcard, limits } from "../../base/mod.ts";
+import {
+  type Endpoint,
+  type Fetch,
+  KevaClient,
+  KevaError,
+  parseEndpoint,
+  urlOf,
+} from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { certificatesIn, certificatesText } from "./login_invitation.ts";
+import { type Profile, Profiles } from "./profiles.ts";
+
+export type UpdateOptions = {
+  /** It must trust only the authority of the profile. */
+  readonly fetch: Fetch;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+  readonly onFailure?: (error: KevaError) => void;
+};
+
+/** How long a command that has ended waits for the answers. */
+const GRACE_MS = 500;
+
+export function updateMeanwhile(context: Context, profile: Profile, options: UpdateOptions): void {
+  const { finishing, ports: { clock } } = context;
+  if (finishing === undefined) return;
+  const ending = new AbortController();
+  let isUntrusted = false;
+  const onFailure = (error: KevaError) => isUntrusted ||= isOfOtherAuthority(error);
+  const updating = update(context, profile, { ...options, signal: ending.signal, onFailure });
+  finishing.push(async () => {
+    const timer = clock.after(GRACE_MS, () => ending.abort());
+    await updating.finally(() => timer.cancel());
+    if (!isUntrusted) return;
+    context.stderr.write(
+      `keva: if the authority of the profile ${profile.name} was replaced, run "keva profile trust"\n`,
+    );
+  });
+}
+
+/** Whether the server's certificate is not signed by a trusted authority. */
+export function isOfOtherAuthority({ code, cause }: KevaError): boolean {
+  return code === "tlsFailed" && /UnknownIssuer|BadSignature/.test(String(cause));
+}
+
+/** Returns the current profile. If the cluster or the disk fails, the stored one stays. */
+export async function update(
+  context: Context,
+  profile: Profile,
+  options: UpdateOptions,
+): Promise<Profile> {
+  const [endpoints, authority] = await Promise.all([
+    unlessFailed(newEndpoints(profile, options), options),
+    unlessFailed(newAuthority(profile, options), options),
+  ]);
+  const updated = { ...profile, ...endpoints, ...authority };
+  const isSame = (other: Profile) => JSON.stringify(other) === JSON.stringify(profile);
+  if (isSame(updated)) return profile;
+  const profiles = new Profiles(context);
+  try {
+    await profiles.locked(async () => {
+      const stored = profiles.read(profile.name);
+      if (stored.ok && isSame(stored.value)) await profiles.write(updated);
+    }, 0);
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  }
+  return updated;
+}
+
+/** The URLs of members, without those that mean another machine to whoever reaches `reached`. */
+export function memberUrls(addresses: readonly string[], reached: string): string[] {
+  const scheme = reached.startsWith("https:") ? "https" : "http";
+  return addresses.flatMap((address) => {
+    const endpoint = parseEndpoint(address, scheme);
+    if (!endpoint.ok || isWildcard(bareHost(endpoint.value))) return [];
+    const url = urlOf(endpoint.value);
+    return isLocal(url) && !isLocal(reached) ? [] : [url];
+  });
+}
+
+export function isLocal(url: string): boolean {
+  const endpoint = parseEndpoint(url);
+  return endpoint.ok && isLoopback(bareHost(endpoint.value));
+}
+
+function bareHost({ host }: Endpoint): string {
+  return host.replace(/^\[|\]$/g, "");
+}
+
+/** Whether every certificate in `some` is also in `all`. Both are PEM. */
+export function isAmong(some: string, all: string): boolean {
+  const known = certificatesIn(all);
+  return certificatesIn(some).every((one) => known.some((other) => bytesEqual(one, other)));
+}
+
+/** The node that has answered comes first, so that later commands do not wait for a dead one. */
+async function newEndpoints(profile: Profile, options: UpdateOptions): Promise<Partial<Profile>> {
+  let [reached = ""] = profile.endpoints;
+  const noting: Fetch = async (input, init) => {
+    const response = await options.fetch(input, init);
+    reached = profile.endpoints.find((url) => String(input).startsWith(`${url}/`)) ?? reached;
+    return response;
+  };
+  const answer = await clientOf(profile, noting).endpoints(options);
+  const members = memberUrls(Array.isArray(answer.endpoints) ? answer.endpoints : [], reached);
+  if (members.length === 0) return {};
+  const staying = [reached, ...profile.endpoints]
+    .filter((url) => members.includes(url) || !profile.members.includes(url));
+  const endpoints = [...new Set([...staying, ...members])].slice(0, limits.profileEndpointsMax);
+  return { endpoints, members };
+}
+
+async function newAuthority(profile: Profile, options: UpdateOptions): Promise<Partial<Profile>> {
+  if (profile.authority === "" || profile.isExternal) return {};
+  const { certificates } = await clientOf(profile, options.fetch).authority(options);
+  const all = certificatesIn(String(certificates));
+  const [newest] = all;
+  if (newest === undefined) return {};
+  // A node that is cut off may not know of a rotation yet.
+  const isBehind = certificatesIn(profile.authority).slice(1).some((one) =>
+    bytesEqual(one, newest)
+  );
+  return isBehind ? {} : { authority: certificatesText(all) };
+}
+
+function clientOf({ endpoints, token }: Profile, send: Fetch): KevaClient {
+  return new KevaClient({ endpoints, token, fetch: send, discover: false });
+}
+
+async function unlessFailed<T>(
+  asking: Promise<T>,
+  { onFailure }: UpdateOptions,
+): Promise<T | undefined> {
+  try {
+    return await asking;
+  } catch (error) {
+    if (!(error instanceof KevaError)) throw error;
+    onFailure?.(error);
+    return undefined;
+  }
+}

@@ -1,0 +1,222 @@
+/**
+ * The profiles of `keva login`, in the user's folder for settings.
+ *
+ * ```
+ * profiles/NAME.json   a profile; one file, so that it changes as a whole
+ * profiles/NAME.pem    a copy of its authority, for other programs
+ * current              the name of the profile that commands use
+ * login-HASH           the nonce of a login that has not finished
+ * lock                 held by whoever changes any of these
+ * ```
+ */
+
+import { DiskError, type DiskLock, err, ok, type Result, sleep } from "../../base/mod.ts";
+import { parseEndpoint } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { writePrivateFile } from "../io/secret_output.ts";
+import { readTextFile } from "../io/text_file.ts";
+
+export type Profile = {
+  readonly name: string;
+  readonly cluster: string;
+  /** Tells clusters with the same name apart. */
+  readonly origin: string;
+  /** The name of the token. */
+  readonly user: string;
+  readonly token: string;
+  /** As URLs, in the order in which they are tried. */
+  readonly endpoints: readonly string[];
+  /** Those of them that were members lately. The others, such as load balancers, always stay. */
+  readonly members: readonly string[];
+  /** As PEM. Empty without TLS. */
+  readonly authority: string;
+  /** The authority is not the built-in one, so it may also sign for other servers. */
+  readonly isExternal: boolean;
+  /** The hash of the secret with which the token was got. */
+  readonly invitation: string;
+};
+
+const NAME = /^[A-Za-z0-9][\w.@-]{0,63}$/;
+const TEXT_FIELDS = ["cluster", "origin", "user", "token", "authority", "invitation"] as const;
+const CURRENT = "current";
+const LOCK_WAIT_MS = 10_000;
+const LOCK_POLL_MS = 20;
+
+export function checkProfileName(name: string): string {
+  if (NAME.test(name)) return name;
+  throw usageError(
+    "the name of a profile is 1 to 64 letters, digits and . _ @ -, the first a letter or a digit",
+  );
+}
+
+export class Profiles {
+  readonly directory: string;
+  readonly #context: Context;
+
+  /** Throws {@link CommandError} without a home directory. */
+  constructor(context: Context) {
+    if (context.configDirectory === undefined) {
+      throw new CommandError("there is no folder for profiles; set HOME or XDG_CONFIG_HOME");
+    }
+    this.directory = context.configDirectory;
+    this.#context = context;
+  }
+
+  /** The name of the profile that commands use by default, if there is one. */
+  get current(): string | undefined {
+    const name = this.readFile(CURRENT)?.trim() ?? "";
+    return NAME.test(name) && this.has(name) ? name : undefined;
+  }
+
+  names(): string[] {
+    const path = `${this.directory}/profiles`;
+    try {
+      return this.#context.ports.disk.list(path).filter((file) => file.endsWith(".json"))
+        .map((file) => file.slice(0, -".json".length)).filter((name) => NAME.test(name)).sort();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      throw new CommandError(`cannot read ${path}: ${error.reason}`);
+    }
+  }
+
+  has(name: string): boolean {
+    try {
+      return this.#context.ports.disk.exists(`${this.directory}/${fileOf(name)}`);
+    } catch (error) {
+      if (error instanceof DiskError) return false;
+      throw error;
+    }
+  }
+
+  read(name: string): Result<Profile, string> {
+    if (!this.has(checkProfileName(name))) {
+      return err(`there is no profile ${name}; "keva profile list" shows those that there are`);
+    }
+    const profile = parse(name, this.readFile(fileOf(name)) ?? "");
+    return profile === null ? err(this.damaged(name)) : ok(profile);
+  }
+
+  /** Throws {@link CommandError}. */
+  get(name: string): Profile {
+    const profile = this.read(name);
+    if (profile.ok) return profile.value;
+    throw new CommandError(profile.error);
+  }
+
+  damaged(name: string): string {
+    return `the profile ${this.directory}/${fileOf(name)} is damaged or cannot be read; ` +
+      `run "keva profile remove ${name}", and log in again`;
+  }
+
+  /** The path of the copy of the authority, which is written again if it differs. */
+  async authorityFile(name: string): Promise<string> {
+    const file = authorityFileOf(name);
+    if (this.readFile(file) !== this.get(name).authority) {
+      await this.locked(() => this.write(this.get(name)));
+    }
+    return `${this.directory}/${file}`;
+  }
+
+  /** Undefined if the file cannot be read. */
+  readFile(file: string): string | undefined {
+    return readTextFile(this.#context, `${this.directory}/${file}`);
+  }
+
+  /** Runs `change` while no other process changes profiles. Throws {@link CommandError}. */
+  async locked<T>(change: () => Promise<T>, waitMs = LOCK_WAIT_MS): Promise<T> {
+    try {
+      const lock = await this.#lock(waitMs);
+      try {
+        return await change();
+      } finally {
+        lock.release();
+      }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      throw new CommandError(`cannot write in ${this.directory}: ${error.reason}`);
+    }
+  }
+
+  // The following methods need the lock.
+
+  async write({ name, ...fields }: Profile): Promise<void> {
+    if (fields.authority !== "") await this.writeFile(authorityFileOf(name), fields.authority);
+    await this.writeFile(fileOf(name), `${JSON.stringify(fields, null, 2)}\n`);
+  }
+
+  async use(name: string): Promise<void> {
+    await this.writeFile(CURRENT, `${name}\n`);
+  }
+
+  remove(name: string): void {
+    if (this.current === name) this.removeFile(CURRENT);
+    this.removeFile(authorityFileOf(name));
+    this.removeFile(fileOf(name));
+  }
+
+  /** Does nothing if the file has this text. */
+  async writeFile(file: string, text: string): Promise<void> {
+    if (this.readFile(file) === text) return;
+    await writePrivateFile(this.#context, `${this.directory}/${file}`, text);
+  }
+
+  removeFile(file: string): void {
+    this.#context.ports.disk.remove(`${this.directory}/${file}`);
+  }
+
+  async #lock(waitMs: number): Promise<DiskLock> {
+    const { disk, clock } = this.#context.ports;
+    const giveUpAt = clock.now() + waitMs;
+    disk.makeDirectory(`${this.directory}/profiles`);
+    while (true) {
+      const lock = disk.lock(`${this.directory}/lock`);
+      if (lock.ok) {
+        this.#removeLeftovers();
+        return lock.value;
+      }
+      if (clock.now() >= giveUpAt) {
+        throw new CommandError("another keva command is changing the profiles; try again");
+      }
+      await sleep(clock, LOCK_POLL_MS);
+    }
+  }
+
+  /** A process that was killed may have left a file with a token. */
+  #removeLeftovers(): void {
+    for (const folder of ["", "profiles/"]) {
+      for (
+        const file of this.#context.ports.disk.list(`${this.directory}/${folder}`.slice(0, -1))
+      ) {
+        if (/\.[0-9a-f]{8}\.new$/.test(file)) this.removeFile(`${folder}${file}`);
+      }
+    }
+  }
+}
+
+function fileOf(name: string): string {
+  return `profiles/${name}.json`;
+}
+
+function authorityFileOf(name: string): string {
+  return `profiles/${name}.pem`;
+}
+
+/** Fields of later versions are kept. */
+function parse(name: string, text: string): Profile | null {
+  let fields: Record<string, unknown>;
+  try {
+    fields = { ...JSON.parse(text) };
+  } catch {
+    return null;
+  }
+  const { endpoints, members, isExternal, token, authority } = fields;
+  const scheme = authority === "" ? "http://" : "https://";
+  const areUrls = (list: unknown): list is string[] =>
+    Array.isArray(list) &&
+    list.every((url) => typeof url === "string" && url.startsWith(scheme) && parseEndpoint(url).ok);
+  const isValid = TEXT_FIELDS.every((field) => typeof fields[field] === "string") &&
+    /^[\w-]+$/.test(String(token)) && typeof isExternal === "boolean" &&
+    areUrls(members) && areUrls(endpoints) && endpoints.length > 0;
+  return isValid ? { ...fields, name } as Profile : null;
+}

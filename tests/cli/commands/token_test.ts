@@ -1,0 +1,73 @@
+/** `keva token` with prefixes, invitations and `--out`. */
+
+import assert from "node:assert/strict";
+import { laptopTest } from "../laptop.ts";
+
+laptopTest(
+  "keva token create --prefix makes a token for these keys only",
+  async ({ site, laptop }) => {
+    await laptop.logIn(site, "ann");
+    const created = await laptop.keva([
+      "token",
+      "create",
+      "ci",
+      "--prefix",
+      "app/",
+      "-o",
+      "ci.token",
+    ]);
+    assert.equal(created.stdout, "");
+    assert.match(created.stderr, /added the rule: p, role:ci\.\w{12}, app\/, write\n/);
+    assert.match(created.stderr, /added the rule: g, ann, role:full-access\n/);
+    await laptop.ok(["put", "app/a", "1", "--token-file", "ci.token"]);
+    assert.match(await laptop.fails(["put", "b", "1", "--token-file", "ci.token"]), /"write"/);
+    await laptop.ok(["put", "b", "1"]);
+    assert.match((await laptop.keva(["token", "revoke", "ci"])).stderr, /removed the rule/);
+    assert.doesNotMatch(await laptop.ok(["policy", "list"]), /app\//);
+    assert.match(await laptop.fails(["token", "create", "ci", "--read-only"]), /needs --prefix/);
+    assert.match(
+      (await laptop.keva(["token", "revoke", "root"])).stderr,
+      /a later token with this name gets this rule.*: g, root, role:full-access\n/,
+    );
+  },
+);
+
+laptopTest("keva token lists and revokes open invitations", async ({ site, laptop }) => {
+  await laptop.logIn(site, "ann");
+  await laptop.ok(["token", "invite", "bob", "--role", "ops", "--ttl", "9000", "--out", "bob"]);
+  assert.match(await laptop.ok(["token", "list"]), /\n\nINVITED.*\nbob +\w{12} +ops +2 h +ann$/);
+  const names = async (...flags: string[]) =>
+    JSON.parse(await laptop.ok(["token", "list", "--json", ...flags]))
+      .map(({ name }: { name: string }) => name);
+  assert.deepEqual([await names(), await names("--invited")], [["ann", "root"], ["bob"]]);
+  assert.equal(await laptop.ok(["token", "revoke", "bob"]), "revoked bob");
+  assert.deepEqual(await names("--invited"), []);
+  assert.match(await laptop.fails(["login", "--file", "bob"]), /has ended/);
+});
+
+laptopTest(
+  "--out keeps its file after a failure, and makes no secret that it cannot write",
+  async (test) => {
+    const { site, laptop } = test;
+    await laptop.logIn(site, "ann");
+    laptop.disk.makeDirectory("out");
+    await laptop.ok(["token", "create", "ci", "--out", "out/secret"]);
+    const token = laptop.read("out/secret");
+    assert.match(token, /^keva_\S+\n$/);
+    const refused = ["token create ci", "token invite ci", "member invite n1", "member replace n1"];
+    for (const command of refused) {
+      await laptop.fails([
+        ...command.split(" "),
+        "--out",
+        "out/secret",
+      ]);
+    }
+    assert.deepEqual([laptop.disk.list("out"), laptop.read("out/secret")], [["secret"], token]);
+    for (const path of ["missing/secret", "out", "out/", "/dev/null", "~/secret", ""]) {
+      await laptop.fails(["token", "create", "other", "--out", path]);
+    }
+    assert.match(await laptop.ok(["token", "create", "other", "--out", "-"]), /^keva_/);
+    await laptop.ok(["member", "invite", "n2", "--out", "out/secret"]);
+    assert.match(laptop.read("out/secret"), /^keva join keva1_\S+\n$/);
+  },
+);
