@@ -263,6 +263,8 @@ export class NetworkError extends Error {
 export interface Connection {
   /** Where the other side is, for logs and per-address limits. */
   readonly remote: Address;
+  /** Where this side is. Only of connections that were dialed, and not on every network. */
+  readonly local?: Address | undefined;
   /**
    * The common name of the client's verified certificate; empty when the certificate has none or
    * several. Absent when the client sent no certificate.
@@ -298,7 +300,12 @@ export interface Network {
   resolve?(host: string): Promise<string[]>;
   /** The targets of the SRV records of `name`. Rejects and may be absent like `resolve`. */
   resolveService?(name: string): Promise<Address[]>;
+  /** The IP addresses of this machine. May be absent like `resolve`. */
+  ownAddresses?(): OwnAddress[];
 }
+
+/** `device`: the name of the network interface. */
+export type OwnAddress = { readonly host: string; readonly device: string };
 
 // --- TLS for clients --------------------------------------------------------------------------
 

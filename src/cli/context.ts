@@ -18,7 +18,7 @@ import type {
   TlsTrust,
 } from "../base/mod.ts";
 import type { Gunzip, Outside } from "../backup/mod.ts";
-import type { Fetch } from "../client/mod.ts";
+import type { Fetch, KevaClient } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports as NodePorts, StartError } from "../node/mod.ts";
 import type { MemberList } from "../wire/mod.ts";
@@ -80,6 +80,8 @@ export type StartOptions = {
   readonly keys?: NodeKeys | undefined;
   readonly tls?: TlsInFiles | undefined;
   readonly outside: Outside;
+  /** False: the node opens no port for clients. */
+  readonly http?: boolean;
 };
 
 export type RunningNode = {
@@ -93,6 +95,8 @@ export type RunningNode = {
   readonly isHaltPermanent?: boolean;
   /** Undefined while the node serves no clients. */
   readonly members?: MemberList["members"] | undefined;
+  /** A client that needs no connection, and may do everything. */
+  client(): KevaClient;
   /** Reloads the authorised keys, the certificate and the policy from their files. Logs errors. */
   reload(): void;
   /** Transfers leadership, completes the running requests, and closes. */

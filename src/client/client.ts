@@ -392,6 +392,17 @@ export class KevaClient {
     return this.#changeMember({ method: "POST", target: MEMBERS, name }, options);
   }
 
+  /** Makes an invitation for `count` nodes, which choose their names. The earlier such one ends. */
+  inviteMembers(count: number, options: CallOptions = {}): Promise<Invitation> {
+    const target = `${MEMBERS}/invitation?count=${encodeURIComponent(count)}`;
+    return this.#changeMember({ method: "POST", target }, options);
+  }
+
+  /** Ends the invitation of {@link inviteMembers}, if there is one. */
+  withdrawInvitation(options: CallOptions = {}): Promise<MemberList> {
+    return this.#changeMember({ method: "DELETE", target: `${MEMBERS}/invitation` }, options);
+  }
+
   /** Removes a member for good, or withdraws its invitation. Refused if writes would stop. */
   removeMember(name: string, options: CallOptions = {}): Promise<Removal> {
     return this.#changeMember({ method: "DELETE", target: MEMBERS, name }, options);
@@ -552,10 +563,12 @@ export class KevaClient {
   }
 
   async #changeMember<T>(
-    { method, target, name }: Pick<Request, "method" | "target"> & { readonly name: string },
+    { method, target, name }: Pick<Request, "method" | "target"> & { readonly name?: string },
     options: CallOptions,
   ): Promise<T> {
-    const named = withParameters(target, { name: encodeURIComponent(name) });
+    const named = name === undefined
+      ? target
+      : withParameters(target, { name: encodeURIComponent(name) });
     const request = {
       method,
       target: named,

@@ -6,6 +6,7 @@
  * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version
  * admission     kind u8 (3), book
  * refusal       kind u8 (4), final u8, reason
+ * conflict      kind u8 (5), what u8 (0: name, 1: address), reason; from level 3 on
  * ```
  */
 
@@ -43,14 +44,18 @@ export type Application = Pick<BookEntry, "location" | "keys" | "version"> & {
   readonly isSpare: boolean;
 };
 
+/** What a member has already. Only for nodes whose invitation has no name, which may choose again. */
+export type Conflict = "name" | "address";
+
 export type CallMessage =
   | Introduction
   | Application
   | { readonly kind: "admission"; readonly book: Book }
   /** `isFinal`: nothing was changed, and asking again would not help. */
-  | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string };
+  | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string }
+  | { readonly kind: "conflict"; readonly what: Conflict; readonly reason: string };
 
-const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4 } as const;
+const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4, conflict: 5 } as const;
 /** What is in an application must fit into a record. */
 const APPLICATION_BYTES_MAX = 1024;
 
@@ -67,6 +72,8 @@ export function encodeCall(message: CallMessage): Uint8Array {
       return writeBook(writer, message.book).finish();
     case "refusal":
       return writer.u8(Number(message.isFinal)).text(message.reason).finish();
+    case "conflict":
+      return writer.u8(Number(message.what === "address")).text(message.reason).finish();
   }
 }
 
@@ -92,6 +99,8 @@ function readCall(reader: ByteReader): CallMessage {
       };
     case KINDS.admission:
       return { kind: "admission", book: readBook(reader) };
+    case KINDS.conflict:
+      return { kind: "conflict", what: reader.flag() ? "address" : "name", reason: reader.text() };
     default:
       return { kind: "refusal", isFinal: reader.flag(), reason: reader.text() };
   }

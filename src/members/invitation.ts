@@ -28,8 +28,12 @@ import {
   writeLocation,
 } from "./book.ts";
 
+/** The name in an invitation for a number of nodes. No node can have it. */
+export const ANY_NAME = "";
+
 export type Invitation = {
   readonly clusterName: string;
+  /** {@link ANY_NAME} if the new nodes choose their names. */
   readonly name: NodeId;
   readonly era: Uint8Array;
   /** In a cluster with keys it is also a private key, with which the new node may connect. */

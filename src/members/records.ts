@@ -26,12 +26,16 @@ import {
   writeBookEntry,
   writeKeys,
 } from "./book.ts";
+import { ANY_NAME } from "./invitation.ts";
 
 /** The first level with an address book. */
 export const BOOK_LEVEL = 2;
 
 /** The first level at which invitations have authors, and a cluster knows its predecessor. */
 export const ORIGIN_LEVEL = 3;
+
+/** The first level with invitations for a number of nodes. */
+export const COUNT_LEVEL = 3;
 
 const HEAD = { of: "setting", name: "members" } as const;
 
@@ -44,6 +48,8 @@ export type StoredInvitation = {
   /** The public key that belongs to its secret; none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly usedBy: { readonly directory: string; readonly host: string } | null;
+  /** Only with {@link ANY_NAME}: how many nodes it still admits. `usedBy` stays null. */
+  readonly count?: number;
   /** The record of the token that has made it. Without that record, it counts as withdrawn. */
   readonly author?: { readonly name: string; readonly revision: number };
 };
@@ -127,6 +133,14 @@ export function returnHash(hash: Hash, name: NodeId): string {
   return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
 
+/**
+ * The name of the record that says that an invitation without a name has admitted a data directory.
+ * It is a used invitation for that member, so that all members have one. No secret has this hash.
+ */
+export function admissionHash(hash: Hash, invitation: string, directory: string): string {
+  return hex(hash.sha256(utf8(`the invitation ${invitation} has admitted ${directory}`)));
+}
+
 /** Also deletes the oldest removed members and invitations above their limits. */
 export function changeCommand(book: StoredBook, change: BookChange): Write {
   const { entries = [], invitations = [] } = change;
@@ -154,7 +168,9 @@ export function changeCommand(book: StoredBook, change: BookChange): Write {
 
 /** The invitations that can still be used at `nowMs`. */
 export function openInvitations(book: StoredBook, nowMs: number): StoredInvitation[] {
-  return book.invitations.filter(({ usedBy, expiresMs }) => usedBy === null && nowMs < expiresMs);
+  return book.invitations.filter(({ usedBy, count, expiresMs }) =>
+    usedBy === null && count !== 0 && nowMs < expiresMs
+  );
 }
 
 /** Whether a node has ever joined this cluster, or was told to leave it. */
@@ -162,20 +178,24 @@ export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
   return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
 }
 
-function invitationBody({ name, expiresMs, keys, usedBy, author }: StoredInvitation): Uint8Array {
+function invitationBody(invitation: StoredInvitation): Uint8Array {
+  const { name, expiresMs, keys, usedBy, count = 0, author } = invitation;
   const writer = writeKeys(new ByteWriter().text(name).u64(expiresMs), keys);
   writer.u8(Number(usedBy !== null));
   if (usedBy !== null) writer.text(usedBy.directory).text(usedBy.host);
+  if (name === ANY_NAME) writer.u8(count);
   if (author !== undefined) writer.text(author.name).u64(author.revision);
   return writer.finish();
 }
 
 function readInvitation(reader: ByteReader): Omit<StoredInvitation, "hash"> {
+  const name = reader.text();
   return {
-    name: reader.text(),
+    name,
     expiresMs: reader.u64(),
     keys: readKeys(reader),
     usedBy: reader.flag() ? { directory: reader.text(), host: reader.text() } : null,
+    ...name === ANY_NAME && { count: reader.u8() },
     ...reader.remaining > 0 && { author: { name: reader.text(), revision: reader.u64() } },
   };
 }

@@ -156,6 +156,10 @@ export type MemberTerms = {
 
 export interface MemberOperations {
   invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited>;
+  /** Invites nodes that choose their names. The earlier invitation of this kind ends. */
+  inviteSeveral(count: number, terms: MemberTerms): MemberAnswer<Invited>;
+  /** Ends the invitation of `inviteSeveral`, if there is one. */
+  withdraw(terms: MemberTerms): MemberAnswer<void>;
   /** Removes a member, or withdraws the invitation for this name. */
   remove(name: NodeId, terms: MemberTerms): MemberAnswer<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
@@ -174,6 +178,8 @@ export type MemberError = Omit<Failure, "code"> & {
     | "outdated"
     | "upgradeIncomplete"
     | "recordsFull";
+  /** For a new node that may choose again. */
+  readonly conflict?: "name" | "address";
 };
 
 export type Invited = {

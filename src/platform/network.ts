@@ -47,6 +47,8 @@ export const network: Network = {
     dialEach(address, timeoutMs, (one, ms) => mapErrors(one, () => dial(one, ms))),
   resolve: addressesOf,
   resolveService: targetsOf,
+  ownAddresses: () =>
+    Deno.networkInterfaces().map(({ address, name }) => ({ host: address, device: name })),
 };
 
 /**
@@ -130,6 +132,10 @@ export class TcpConnection implements Connection {
     } catch {
       // The other side has already reset the connection. The first read reports it.
     }
+  }
+
+  get local(): Address {
+    return { host: this.#tcp.localAddr.hostname, port: this.#tcp.localAddr.port };
   }
 
   // These two methods are called most often, so they avoid a closure and a second promise.

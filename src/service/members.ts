@@ -23,7 +23,7 @@ import type {
   Removal,
 } from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
-import type { AdminGate, AdminOptions } from "./admin_gate.ts";
+import type { AdminAction, AdminGate, AdminOptions } from "./admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
 import type { RequestOptions } from "./types.ts";
 
@@ -46,6 +46,9 @@ type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commi
 };
 
 const NO_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
+const NO_COUNT = err(
+  refusal("parameterInvalid", `The count must be a number from 1 to ${limits.nodesMax - 1}.`),
+);
 
 export class MemberService {
   readonly #options: MemberServiceOptions;
@@ -136,6 +139,30 @@ export class MemberService {
     );
   }
 
+  inviteSeveral(
+    caller: Caller,
+    request: AdminOptions & { readonly count: number },
+  ): Answer<Invited> {
+    const { count } = request;
+    if (!Number.isInteger(count) || count < 1 || count >= limits.nodesMax) {
+      return Promise.resolve(NO_COUNT);
+    }
+    const members = this.#options.replica.memberOperations;
+    return this.#admitted(
+      caller,
+      { ...request, action: "member invite", subject: `${count} nodes` },
+      (terms) => members.inviteSeveral(count, terms),
+    );
+  }
+
+  withdraw(caller: Caller, request: AdminOptions): Answer<MemberList> {
+    const { replica } = this.#options;
+    return this.#admitted(caller, { ...request, action: "member withdraw" }, async (terms) => {
+      const withdrawn = await replica.memberOperations.withdraw(terms);
+      return withdrawn.ok ? ok(replica.memberList()) : withdrawn;
+    });
+  }
+
   replace(caller: Caller, request: MemberRequest): Answer<Invited & Removal> {
     const members = this.#options.replica.memberOperations;
     return this.#change(
@@ -172,15 +199,19 @@ export class MemberService {
     run: (terms: MemberTerms) => MemberAnswer<T>,
   ): Answer<T> {
     if (!isNodeName(request.name)) return NO_NAME;
+    return await this.#admitted(caller, { ...request, subject: request.name }, run);
+  }
+
+  #admitted<T>(
+    caller: Caller,
+    request: AdminAction & AdminOptions,
+    run: (terms: MemberTerms) => MemberAnswer<T>,
+  ): Answer<T> {
     const author = caller.token === undefined ? null : caller.name;
-    return await this.#options.gate.change(
-      caller,
-      { ...request, subject: request.name },
-      async (terms) => {
-        const answer = await run({ ...terms, author });
-        return answer.ok ? answer : err(writeFailure(answer.error));
-      },
-    );
+    return this.#options.gate.change(caller, request, async (terms) => {
+      const answer = await run({ ...terms, author });
+      return answer.ok ? answer : err(writeFailure(answer.error));
+    });
   }
 }
 

@@ -96,6 +96,15 @@ export function readIdentity(
   return parseIdentity(bytes.value, hash, path);
 }
 
+/** The node to which a data directory belongs. Undefined if that cannot be read. */
+export function ownerName(
+  { disk, hash }: { disk: Disk; hash: Hash },
+  directory: string,
+): string | undefined {
+  const identity = readIdentity(disk, hash, identityPath(directory));
+  return identity.ok ? identity.value?.node : undefined;
+}
+
 function parseIdentity(
   bytes: Uint8Array,
   hash: Hash,

@@ -61,6 +61,17 @@ export async function openJoiningDirectory(
   });
 }
 
+export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array): boolean {
+  const used = attempt(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
+  return used.ok && bytesEqual(used.value, invitationHash);
+}
+
+/** Whether a node has asked to join with this directory, and may have been admitted. */
+export function mayHaveJoined({ disk, path }: Place): boolean {
+  return [joiningPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
+}
+
+type Place = Pick<NewDirectory, "disk" | "path">;
 type Found = { readonly id: Uint8Array; readonly state: "new" | "interrupted" | "complete" };
 
 async function findId(
@@ -72,8 +83,7 @@ async function findId(
   if (!identity.ok) return identity;
   if (identity.value !== undefined) {
     const { cluster, node, directory } = identity.value;
-    const used = attempt(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
-    if (used.ok && bytesEqual(used.value, invitationHash)) {
+    if (node === options.node && hasJoinedWith(options, invitationHash)) {
       return ok({ id: directory, state: "complete" });
     }
     const owner = !bytesEqual(cluster, clusterOf(options))

@@ -21,17 +21,27 @@
 export { BackupReader, type BackupSource } from "./backup.ts";
 export { openDataDirectory } from "./directory.ts";
 export { describeStorageError, type StorageError, type StorageErrorCode } from "./errors.ts";
-export { clusterOf } from "./identity.ts";
+export { clusterOf, ownerName } from "./identity.ts";
 export {
   inspectDirectory,
   type InspectOptions,
   inspectSegment,
   inspectSnapshot,
 } from "./inspect.ts";
-export { type JoiningDirectory, openJoiningDirectory } from "./joining.ts";
+export {
+  hasJoinedWith,
+  type JoiningDirectory,
+  mayHaveJoined,
+  openJoiningDirectory,
+} from "./joining.ts";
 export { writeDurably } from "./segment.ts";
 export { readSideFile, writeSideFile } from "./side_files.ts";
-export { checkUnused, restoreDataDirectory, type RestoredRole } from "./restore.ts";
+export {
+  checkUnused,
+  removeUnfinished,
+  restoreDataDirectory,
+  type RestoredRole,
+} from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";
 export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
 export { openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";

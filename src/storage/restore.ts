@@ -78,6 +78,19 @@ export function checkUnused(place: Place): Result<void, StorageError> {
     : ok(undefined);
 }
 
+/**
+ * Removes what a restore has left that was killed. The caller must know that no node has run here,
+ * because a missing identity alone does not prove that.
+ */
+export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
+  return attempt(() => {
+    if (disk.exists(identityPath(path))) return;
+    for (const folder of [`${path}/wal`, `${path}/snapshots`]) {
+      for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
+    }
+  });
+}
+
 export function isUsed({ disk, path }: Place): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
     disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMPORARY));

@@ -17,7 +17,13 @@ export type MemberList = {
   readonly leader: string | null;
   readonly members: readonly ListedMember[];
   /** Those that can still be used. */
-  readonly invitations: readonly { readonly name: string; readonly expiresMs: number }[];
+  readonly invitations: readonly {
+    /** Empty if the new nodes choose their names. */
+    readonly name: string;
+    readonly expiresMs: number;
+    /** Only without a name: how many nodes it still admits. */
+    readonly count?: number;
+  }[];
 };
 
 export type MemberEvent = {
@@ -31,8 +37,9 @@ export type MemberUpdate = MemberList & {
 };
 
 export type Invitation = {
+  /** Empty if the new nodes choose their names. */
   readonly name: string;
-  /** For `keva join`. Whoever has it can join once, and read all data. */
+  /** For `keva join`. Whoever has it can join, and read all data. */
   readonly invitation: string;
   readonly expiresMs: number;
 };

@@ -141,8 +141,7 @@ clusterTest("keva.service starts and drains a joined node, and does not restart 
   const node = await addNode(cluster, "n4");
   await node.stop();
   const unit = Deno.readTextFileSync(`${ROOT}/docs/keva.service`)
-    .replaceAll("/etc/keva/keva.toml", cluster.configFile).replaceAll("/var/lib/keva", node.data)
-    .replaceAll("%H", "n4");
+    .replaceAll("/etc/keva/keva.toml", cluster.configFile).replaceAll("/var/lib/keva", node.data);
   const words = (name: string) =>
     new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1]?.split(" ") ?? assert.fail(name);
   const start = () => node.run(words("ExecStart").slice(1));
@@ -150,7 +149,7 @@ clusterTest("keva.service starts and drains a joined node, and does not restart 
   await node.ready();
 
   const env = Object.fromEntries(words("Environment").map((word) => word.split("=")));
-  const drain = words("ExecStop").slice(1, 3);
+  const drain = words("ExecStop").slice(1, 4);
   // Without the file of the founders, only the node's own file can say where it is.
   await printed(BINARY, { args: drain, env: { ...env, KEVA_CONFIG_FILE: `${node.data}/none` } });
 

@@ -95,7 +95,7 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
 
     const unit = await asRoot("cat /usr/lib/systemd/system/keva.service");
     const setting = (name: string) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? "";
-    const [binary = "", ...args] = setting("ExecStart").replace("%H", "n1").split(" ");
+    const [binary = "", ...args] = setting("ExecStart").split(" ");
     const user = [`--reuid=${setting("User")}`, `--regid=${setting("Group")}`, "--clear-groups"];
     const node = cluster.node("n1");
     node.binary = binary;

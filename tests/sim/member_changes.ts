@@ -4,13 +4,20 @@
  *
  * - Every change that has begun is finished when the faults end.
  * - A new voter has data, and a majority of the new voters has an address book with it (M4).
- * - An invitation admits one node, and a removed node never returns (M2).
+ * - An invitation admits no more nodes than it was made for, no two members have one name, and a
+ *   removed node never returns (M2).
  * - A removed node that can reach a member ends its process.
  */
 
 import assert from "node:assert/strict";
 import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
-import { entryOf, isSettled, type StoredBook, storedBook } from "../../src/members/mod.ts";
+import {
+  COUNT_LEVEL,
+  entryOf,
+  isSettled,
+  type StoredBook,
+  storedBook,
+} from "../../src/members/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
 import { clusterId } from "../../src/node/startup/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -36,6 +43,13 @@ export type MemberChangesOptions = {
   readonly onWrong: (error: unknown) => void;
 };
 
+type Joining = {
+  readonly how?: "invite" | "replace";
+  readonly isSpare?: boolean;
+  /** Absent: one is made for the name. */
+  readonly invitation?: string | undefined;
+};
+
 const NAMES = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"];
 const MEMBERS_MAX = 5;
 const POLL_MS = 100;
@@ -51,6 +65,7 @@ export class MemberChanges {
   /** The newest book that any node has applied. */
   #newest: StoredBook | null = null;
   #recordsVersion = 0;
+  #level = 0;
   /** The data directories of members that were leaving or gone. */
   readonly #leaving = new Set<string>();
   readonly #usedInvitations = new Map<string, string>();
@@ -98,10 +113,12 @@ export class MemberChanges {
 
   #checkBook({ state }: Node): void {
     this.#recordsVersion = state.recordsVersion;
+    this.#level = state.level;
     this.#newest = storedBook(state, CLUSTER);
     if (this.#newest === null) return;
     const { entries, removed } = this.#newest;
     assert.ok(entries.some(({ goal }) => goal === "voter"), "all voters are leaving");
+    assert.equal(new Set(entries.map(({ id }) => id)).size, entries.length, "a name is used twice");
     for (const { id, directory, goal } of [...entries, ...removed]) {
       if (goal === "leaving" || goal === "removed") this.#leaving.add(directory);
       else assert.ok(!this.#leaving.has(directory), `M2: ${id} has returned`);
@@ -150,7 +167,32 @@ export class MemberChanges {
       const names = [this.#pick(members), ...random.chance(1, 3) ? [this.#pick(members)] : []];
       return void await Promise.all(names.map((name) => this.#remove(name)));
     }
-    await this.#add(NAMES.find((name) => !members.includes(name)) as string);
+    const free = NAMES.filter((name) => !members.includes(name));
+    if (this.#level < COUNT_LEVEL || dice % 2 === 0) return await this.#add(free[0] as string);
+    await this.#addSeveral(free, Math.min(2, MEMBERS_MAX - members.length));
+  }
+
+  /** `count` nodes join at once with one invitation. Then another one tries it. */
+  async #addSeveral(free: readonly string[], count: number): Promise<void> {
+    const { cluster, random } = this.#options;
+    const [stranger, ...names] = free.slice(0, count + 1).reverse() as [string, ...string[]];
+    for (const name of [stranger, ...names]) this.#scrap(name);
+    let invitation: string | undefined;
+    await this.#until(`an invitation for ${count} nodes`, async () => {
+      invitation = (await this.#ask(({ members }) => members.inviteSeveral(nobody, { count })))
+        ?.invitation.reveal();
+      return invitation !== undefined;
+    });
+    const text = invitation as string;
+    await Promise.all(
+      names.map((name) => this.#join(name, { isSpare: random.chance(1, 4), invitation: text })),
+    );
+    if (names.every((name) => this.#usedInvitations.get(name) === text)) {
+      const joined = await cluster.join(stranger, text, { timeoutMs: 0 });
+      assert.ok(!joined.ok, `an invitation for ${count} nodes has admitted another one`);
+      this.#scrap(stranger);
+    }
+    for (const name of names) this.#usedInvitations.delete(name);
   }
 
   async #add(name: string): Promise<void> {
@@ -162,7 +204,7 @@ export class MemberChanges {
       assert.ok(!joined.ok, `an invitation has admitted a second ${name}`);
       this.#scrap(name);
     }
-    await this.#join(name, "invite", random.chance(1, 4));
+    await this.#join(name, { isSpare: random.chance(1, 4) });
   }
 
   async #replace(name: string): Promise<void> {
@@ -175,18 +217,20 @@ export class MemberChanges {
     this.#scrap(name);
     // The cluster takes this for a repeated command if the member has not recorded its version yet.
     if (entryOf(this.#newest, name)?.version !== "") {
-      return await this.#join(name, "replace", false);
+      return await this.#join(name, { how: "replace" });
     }
     await this.#until(`the removal of ${name}`, async () => {
       await this.#remove(name);
       return entryOf(this.#newest, name) === undefined;
     });
-    await this.#join(name, "invite", false);
+    await this.#join(name, {});
   }
 
-  async #join(name: string, how: "invite" | "replace", isSpare: boolean): Promise<void> {
+  async #join(
+    name: string,
+    { how = "invite", isSpare = false, invitation }: Joining,
+  ): Promise<void> {
     const { cluster, nemesis, random, trace } = this.#options;
-    let invitation: string | undefined;
     await this.#until(`${name} joins after ${how}`, async () => {
       invitation ??= (await this.#ask(({ members }) => members[how](nobody, { name })))
         ?.invitation.reveal();

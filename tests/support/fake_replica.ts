@@ -160,6 +160,8 @@ export class FakeReplica implements Replica {
 
   readonly memberOperations: MemberOperations = {
     invite: (name) => this.#answer({ name, ...INVITED }),
+    inviteSeveral: () => this.#answer({ name: "", ...INVITED }),
+    withdraw: () => this.#answer(undefined),
     remove: (name) => this.#answer({ name, ...REMOVED }),
     replace: (name) => this.#answer({ name, ...INVITED, ...REMOVED }),
     move: () => this.#answer(undefined),

@@ -237,8 +237,8 @@ export class SimCluster {
   async join(
     id: string,
     text: string,
-    { isSpare = false, timeoutMs = 10_000, location = this.locationOf(id) } = {},
-  ): Promise<Result<void, { reason: string }>> {
+    { isSpare = false, timeoutMs = 10_000, location = this.locationOf(id), name = id } = {},
+  ): ReturnType<typeof joinCluster> {
     const [random, hash] = [this.#random, this.#hash];
     const invitation = parseInvitation(hash, text);
     assert(invitation.ok, "an invitation is valid");
@@ -249,7 +249,7 @@ export class SimCluster {
     const invited = simEndpoint(network, hash.sha256(invitation.value.secret));
     const joined = await joinCluster({
       ports: { clock, disk, network, process, random, hash, log: this.#log(id) },
-      invitation: invitation.value,
+      invitation: { ...invitation.value, name: invitation.value.name || name },
       directory: "data",
       location,
       listen: peerAddressOf(this.locationOf(id)),

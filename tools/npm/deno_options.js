@@ -26,7 +26,7 @@ export const PERMISSIONS = [
   "--allow-write",
   "--allow-net",
   "--allow-env",
-  "--allow-sys=hostname,osUptime,setPriority,statfs,uid",
+  "--allow-sys=hostname,networkInterfaces,osUptime,setPriority,statfs,uid",
   "--allow-run",
 ];
 

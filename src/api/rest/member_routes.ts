@@ -44,7 +44,9 @@ const list = () =>
       clientAddress: text,
       version: text,
     })),
-    invitations: z.array(z.strictObject({ name: text, expiresMs: z.number() })),
+    invitations: z.array(
+      z.strictObject({ name: text, expiresMs: z.number(), count: z.number().optional() }),
+    ),
   });
 const invited = { name: text, invitation: text, expiresMs: z.number() };
 const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
@@ -113,6 +115,41 @@ export const memberRoutes: readonly Route[] = [
     errors,
   },
   {
+    method: "POST",
+    path: "/v1/members/invitation",
+    id: "inviteMembers",
+    summary: "Invite a number of nodes",
+    description:
+      "Makes an invitation for keva join with which the nodes choose their names. It is " +
+      "valid for 15 minutes, and replaces the earlier one of this kind. Its name is empty.",
+    permission: "admin",
+    handle: unnamedChange(async (members, caller, request, parameters) => {
+      const digits = parameters.get("count") ?? "";
+      const count = /^\d+$/.test(digits) ? Number(digits) : NaN;
+      return revealed(await members.inviteSeveral(caller, { ...request, count }));
+    }),
+    query: {
+      count: { ...textParameter("How many nodes it admits.", "2"), required: true },
+      timeout,
+    },
+    headers: asOfHeader,
+    responses: success("The invitation.", json(() => z.strictObject(invited))),
+    errors,
+  },
+  {
+    method: "DELETE",
+    path: "/v1/members/invitation",
+    id: "withdrawInvitation",
+    summary: "Withdraw the invitation for a number of nodes",
+    description: "Nodes that have joined with it stay. Safe to repeat.",
+    permission: "admin",
+    handle: unnamedChange((members, caller, request) => members.withdraw(caller, request)),
+    query: { timeout },
+    headers: asOfHeader,
+    responses: success("The members.", json(list)),
+    errors,
+  },
+  {
     method: "DELETE",
     path: "/v1/members",
     id: "removeMember",
@@ -164,22 +201,27 @@ export const memberRoutes: readonly Route[] = [
   },
 ];
 
-function change(
-  run: (
-    members: Service["members"],
-    caller: Caller,
-    request: MemberRequest,
-    parameters: Parameters,
-  ) => Promise<Result<unknown, HttpError>>,
-): Handler {
-  return async (received, service, caller, { parameters }) => {
+type Change<Request> = (
+  members: Service["members"],
+  caller: Caller,
+  request: Request,
+  parameters: Parameters,
+) => Promise<Result<unknown, HttpError>>;
+
+function change(run: Change<MemberRequest>): Handler {
+  return unnamedChange((members, caller, request, parameters) => {
     const name = parameters.get("name");
-    if (name === undefined) {
-      return resultResponse(wrong("name is missing: it is the name of the member."));
-    }
+    return name === undefined
+      ? Promise.resolve(wrong("name is missing: it is the name of the member."))
+      : run(members, caller, { ...request, name }, parameters);
+  });
+}
+
+function unnamedChange(run: Change<Omit<MemberRequest, "name">>): Handler {
+  return async (received, service, caller, { parameters }) => {
     const options = timeoutOf(parameters, service);
     if (!options.ok) return problemResponse(options.error);
-    const request = { name, ...options.value, ...asOfIn(received) };
+    const request = { ...options.value, ...asOfIn(received) };
     return resultResponse(await run(service.members, caller, request, parameters));
   };
 }

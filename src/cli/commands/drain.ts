@@ -3,6 +3,7 @@
 import { listText, printableText } from "../../base/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -14,7 +15,11 @@ If writes would stop without the node, because another one is down, cut off, wit
 or behind, the exit code is 1 and the node goes on as before. --timeout includes the time for the
 other nodes to catch up.
 
+Without a name, the command drains the node of --working-directory, with the operator token and the
+authority in that directory.
+
 Examples:
+  keva drain --working-directory /var/lib/keva
   keva drain host3 && ssh host3 systemctl restart keva
   keva drain host3 --timeout 60
   keva drain host3 --undo`;
@@ -25,12 +30,19 @@ export function drainCommand(context: Context) {
   return clientCommand("drain")
     .summary("prepare a node for being stopped")
     .description("Prepares a node for being stopped, and says whether that is safe.")
-    .argument("<node>", 'the name of the node, as "keva status" shows it')
+    .argument("[node]", 'the name of the node, as "keva status" shows it')
+    .option("-w, --working-directory <path>", "instead of a name: the data directory of the node")
     .option("--undo", "return a drained node to service without a restart")
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
-    .action(async (node, options) => {
-      const client = await connect(context, options, node);
+    .action(async (given, options) => {
+      if ((given === undefined) === (options.workingDirectory === undefined)) {
+        throw usageError("give either the name of the node, or its --working-directory");
+      }
+      const { node, ...access } = given === undefined
+        ? (await import("../setup/own_node.ts")).ownAccess(context, options)
+        : { node: given };
+      const client = await connect(context, { ...access, ...options }, node);
       const name = printableText(node);
       if (options.undo === true) {
         await client.endDrain(node);

@@ -1,41 +1,49 @@
 /** `keva join`: adds this machine to a running cluster, and then runs its node. */
 
 import { Command } from "@commander-js/extra-typings";
-import { readPolicyFiles } from "../../access/mod.ts";
-import {
-  isSameLocation,
-  type Location,
-  NetworkError,
-  ok,
-  readableText,
-  type Timer,
-} from "../../base/mod.ts";
-import { type Config, listenHost, type LoadedConfig, usualDirectory } from "../../config/mod.ts";
+import { limits, ok, readableText, type Result, type Timer } from "../../base/mod.ts";
+import { listenHost, type LoadedConfig } from "../../config/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
-import { type Invitation, parseInvitation } from "../../members/mod.ts";
-import { joinCluster } from "../../node/mod.ts";
+import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
+import { joinCluster, type JoinError } from "../../node/mod.ts";
+import { mayHaveJoined } from "../../storage/mod.ts";
 import {
   chooseNode,
   CONFIG_FILE,
   namedFile,
   openFirstLog,
-  parseConfig,
   reachable,
   readConfig,
-  workingDirectory,
 } from "../setup/config_file.ts";
 import type { Context, RunningNode } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { readWhole } from "../io/input.ts";
+import { checkJoinConfig, hasKeys, joinSettings } from "../setup/join_config.ts";
 import {
-  checkJoinConfig,
-  flagsOf,
-  hasKeys,
-  joinConfigText,
-  usualLocation,
-} from "../setup/join_config.ts";
+  DRAFT_FILE,
+  isBesideMember,
+  type JoinDirectory,
+  joinDirectory,
+  joinLocation,
+  type JoinWish,
+} from "../setup/join_place.ts";
+import { USUAL_PORTS } from "../setup/new_address.ts";
+import {
+  addressesText,
+  checkFlags,
+  checkStart,
+  givenName,
+  newConfig,
+  type NewNode,
+  type NewNodeFlags,
+  nodeIn,
+  onDisk,
+  serveText,
+  usualName,
+} from "../setup/new_node.ts";
 import { ownKey } from "../setup/node_keys.ts";
 import {
+  addressOption,
   locationOption,
   seedOption,
   setOption,
@@ -45,13 +53,15 @@ import {
 } from "../io/options.ts";
 import { runNode } from "./serve.ts";
 import { writeTextFile } from "../io/text_file.ts";
-import { readCredentials } from "../setup/tls_files.ts";
 import { toleranceText } from "../reports/tolerance.ts";
 
 const EPILOGUE = `
-"keva member invite" prints the invitation. The node gets the data from the leader, and then becomes a
-voter. It makes its own key, and writes keva.toml into its data directory, with the settings of the
-inviting node. Files that those name, such as a certificate, must be on this machine too.
+"keva init" and "keva member invite" print the invitation. The node gets the data from the leader, and
+then becomes a voter. It makes its own key, and writes keva.toml into its data directory, with the
+settings of the inviting node. Files that those name, such as a policy, must be on this machine too.
+
+If the invitation has no name, the node takes the host name, with a number if a member has it already.
+It takes the ports of the inviting node, or the next free ones.
 
 To start the node again, repeat the command, or use the "keva serve" that it prints.
 
@@ -72,10 +82,15 @@ export function joinCommand(context: Context) {
       "the invitation; other users of this machine can see it here, so prefer --file",
     )
     .option("-f, --file <path>", "the file with the invitation; - for standard input")
-    .addOption(locationOption(
-      "--listen",
-      "the addresses of this node (default: its name, with the ports of the inviting node)",
-    ))
+    .option(
+      "-i, --node-identity <name>",
+      "the name of this node, if the invitation has none (default: $KEVA_NODE_IDENTITY, else the " +
+        "host name)",
+    )
+    .addOption(
+      addressOption("the name in the invitation, else the address that reaches the cluster"),
+    )
+    .addOption(locationOption("--listen", "the address and the ports of this node"))
     .addOption(workingDirectoryOption())
     .option("--spare", "serve clients, but vote only in place of a failed voter")
     .option("--no-serve", "end after joining, so that a service manager can start the node")
@@ -86,17 +101,34 @@ export function joinCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (words, given) => {
       const invitation = await readInvitation(context, words, given.file);
-      const options = withSeeds(given);
-      const choice = await join(context, invitation, options);
-      const { configFile, nodeIdentity, workingDirectory } = choice;
-      const command = ["keva serve -c", shellWord(configFile), "-i", shellWord(nodeIdentity), "-w"];
-      context.stdout.write(
-        `${nodeIdentity} has joined ${invitation.clusterName}. From now on it starts with: ` +
-          `${command.join(" ")} ${shellWord(workingDirectory)}\n`,
-      );
-      if (!options.serve) return;
-      await runNode(context, choice, (node) => reportRole(context, node, nodeIdentity));
+      const name = fixedName(context, invitation, given);
+      const wish = { ...withSeeds(given), invitation, name, timeoutMs: given.timeout * 1000 };
+      const directory = await joinDirectory(context, wish);
+      try {
+        const choice = await join(context, { ...wish, directory });
+        const { nodeIdentity, addresses } = choice;
+        context.stdout.write(
+          `${nodeIdentity} has joined ${invitation.clusterName}. From now on it starts with: ` +
+            `${serveText(context, choice)}\n${addresses}\n`,
+        );
+        if (!given.serve) return;
+        await runNode(context, choice, {
+          observe: (node) => reportRole(context, node, nodeIdentity),
+        });
+      } finally {
+        directory.lock.release();
+      }
     });
+}
+
+function fixedName(
+  context: Context,
+  { name }: Invitation,
+  flags: NewNodeFlags,
+): string | undefined {
+  if (name === ANY_NAME) return givenName(context, flags);
+  if ((flags.nodeIdentity ?? name) === name) return name;
+  throw usageError(`this invitation is for a node named ${name}; leave out --node-identity`);
 }
 
 async function readInvitation(
@@ -114,14 +146,10 @@ async function readInvitation(
   throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);
 }
 
-type JoinChoice = {
-  readonly listen?: Location | undefined;
+type Joining = JoinWish & {
+  readonly directory: JoinDirectory;
   readonly configFile?: string | undefined;
-  readonly workingDirectory?: string | undefined;
   readonly spare?: true | undefined;
-  readonly set: readonly string[];
-  /** Seconds. */
-  readonly timeout: number;
 };
 
 type Joined = {
@@ -129,41 +157,97 @@ type Joined = {
   readonly nodeIdentity: string;
   readonly workingDirectory: string;
   readonly set: readonly string[];
+  readonly addresses: string;
 };
 
-/** Checks all that the node needs before it asks, so that no member is added that cannot start. */
-async function join(
+async function join(context: Context, joining: Joining): Promise<Joined> {
+  const { directory: { path }, set } = joining;
+  const { disk } = context.ports;
+  const named = namedFile(context, joining);
+  const configFile = named ?? `${path}/${CONFIG_FILE}`;
+  openFirstLog(context, { configFile, set });
+  const own = named === undefined ? nodeIn(context, configFile) : undefined;
+  try {
+    const joined = named === undefined && own === undefined
+      ? await joinAsNew(context, joining, configFile)
+      : await apply(context, joining, {
+        configFile,
+        name: joining.name ?? own?.name ?? usualName(context),
+        loaded: readConfig(context, { configFile, set }),
+      });
+    if (!joined.ok) throw new CommandError(joined.error.reason);
+    return joined.value;
+  } finally {
+    onDisk(() => {
+      const isOpen = !disk.exists(configFile) && mayHaveJoined({ disk, path });
+      if (!isOpen) disk.remove(`${path}/${DRAFT_FILE}`);
+    });
+  }
+}
+
+/** Chooses name and addresses, again if a member has them, and writes the configuration. */
+async function joinAsNew(
   context: Context,
-  invitation: Invitation,
-  options: JoinChoice,
-): Promise<Joined> {
-  const { name } = invitation;
-  const directory = workingDirectory(context, options) ?? usualDirectory(name);
-  const named = namedFile(context, options);
-  const configFile = named ?? `${directory}/${CONFIG_FILE}`;
-  const choice = { configFile, nodeIdentity: name, workingDirectory: directory, set: options.set };
-  openFirstLog(context, choice);
-  const isWritten = named !== undefined || context.ports.disk.exists(configFile);
-  const { loaded, text } = isWritten
-    ? { loaded: readConfig(context, choice), text: undefined }
-    : newConfig(context, invitation, { ...options, ...choice });
+  joining: Joining,
+  configFile: string,
+): Promise<Result<Joined, JoinError>> {
+  const { invitation, directory, listen, address, set } = joining;
+  const draftFile = `${directory.path}/${DRAFT_FILE}`;
+  const configOf = (node: NewNode) =>
+    newConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
+  // The cluster may have admitted an earlier run with these.
+  const draft = nodeIn(context, draftFile);
+  let { number } = directory;
+  let name = joining.name ?? draft?.name ?? usualName(context, number);
+  const isDraftWanted = listen === undefined &&
+    (address ?? draft?.location.host) === draft?.location.host;
+  let location = isDraftWanted ? draft?.location : undefined;
+  const { config } = configOf({ name, location: { host: "localhost", ...USUAL_PORTS } }).loaded;
+  const search = { ...joining, config, log: context.openLog(config.log), portOffset: number - 1 };
+  const refused: number[] = [];
+  while (true) {
+    location ??= await joinLocation(context, { ...search, name, refused });
+    const { loaded, text } = configOf({ name, location });
+    await writeTextFile(context, draftFile, text);
+    const joined = await apply(context, joining, { configFile, name, loaded });
+    if (joined.ok) await writeTextFile(context, configFile, text);
+    if (joined.ok || number + refused.length >= 2 * limits.nodesMax) return joined;
+    const { conflict } = joined.error;
+    if (conflict === "name" && joining.name === undefined) {
+      name = usualName(context, ++number);
+      continue;
+    }
+    // On a machine of its own, the member with this address is a former node of that machine.
+    if (conflict !== "address" || listen || !await isBesideMember(context, invitation)) {
+      return joined;
+    }
+    refused.push(location.peerPort);
+    location = undefined;
+  }
+}
+
+async function apply(
+  context: Context,
+  joining: Joining,
+  { configFile, name, loaded }: { configFile: string; name: string; loaded: LoadedConfig },
+): Promise<Result<Joined, JoinError>> {
+  const { invitation, directory: { path }, set, timeoutMs } = joining;
+  const choice = { configFile, nodeIdentity: name, workingDirectory: path, set };
   const { config } = await reachable(context, chooseNode(context, loaded, choice));
   checkJoinConfig(config, invitation);
-  const location = { ...config.self, host: config.self.address };
-  if (options.listen !== undefined && !isSameLocation(options.listen, location)) {
-    throw usageError(`--listen differs from the address of ${name} in ${configFile}; leave it out`);
-  }
+  checkFlags(config, joining, configFile);
   await checkStart(context, config);
+  const location = { ...config.self, host: config.self.address };
   const joined = await joinCluster({
     ports: { ...context.ports, log: context.openLog(config.log) },
-    invitation,
-    directory,
+    invitation: { ...invitation, name },
+    directory: path,
     location,
     listen: { host: listenHost(config, config.self), port: location.peerPort },
     seeds: config.cluster.seeds ?? [],
     version: context.version,
-    isSpare: options.spare === true,
-    timeoutMs: options.timeout * 1000,
+    isSpare: joining.spare === true,
+    timeoutMs,
     ...hasKeys(invitation) && {
       keys: {
         own: (await ownKey(context, config)).key,
@@ -171,34 +255,7 @@ async function join(
       },
     },
   });
-  if (!joined.ok) throw new CommandError(joined.error.reason);
-  if (text !== undefined) await writeTextFile(context, configFile, text);
-  return choice;
-}
-
-function newConfig(
-  context: Context,
-  invitation: Invitation,
-  { listen, configFile: path, set }: JoinChoice & Joined,
-): { readonly loaded: LoadedConfig; readonly text: string } {
-  const node = { invitation, location: listen ?? usualLocation(invitation) };
-  const first = parseConfig(context, { path, text: joinConfigText(node) }, set);
-  const text = joinConfigText(node, flagsOf(first));
-  return { loaded: parseConfig(context, { path, text }, set), text };
-}
-
-async function checkStart(context: Context, config: Config): Promise<void> {
-  const { disk, network } = context.ports;
-  if (config.tls !== undefined) readCredentials(context, config.tls);
-  const policy = readPolicyFiles(disk, config.access.policy);
-  if (!policy.ok) throw new CommandError(policy.error);
-  const address = { host: listenHost(config, config.self), port: config.self.userPort };
-  try {
-    (await network.listen(address, (connection) => connection.close())).close();
-  } catch (error) {
-    if (!(error instanceof NetworkError)) throw error;
-    throw new CommandError(`cannot listen for clients: ${error.reason}; see --listen`);
-  }
+  return joined.ok ? ok({ ...choice, addresses: addressesText(config) }) : joined;
 }
 
 /** Says so when the node has all data. */
@@ -212,8 +269,4 @@ function reportRole(context: Context, node: RunningNode, name: string): Timer {
     context.stdout.write(`${name} has all data and is a ${role}. ${toleranceText(voters)}\n`);
   });
   return timer;
-}
-
-function shellWord(text: string): string {
-  return /^[\w./:@%+=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -5,9 +5,15 @@ import { limits, listText, locationText, printableText } from "../../base/mod.ts
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, usageError } from "../error.ts";
 import { Interruption } from "../io/interruption.ts";
-import { clientCommand, jsonOption, locationOption, timeoutOption } from "../io/options.ts";
+import {
+  clientCommand,
+  jsonOption,
+  locationOption,
+  nodeCountOption,
+  timeoutOption,
+} from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { toleranceText } from "../reports/tolerance.ts";
@@ -32,11 +38,19 @@ Examples:
 
 const INVITE_EPILOGUE = `
 Whoever has the invitation can join and read all data, so treat it like a password. It replaces
-earlier ones for the name, and "keva member remove" withdraws it.
+earlier ones for the name, and "keva member remove" withdraws it. With --count, the new nodes choose
+their names; there is one such invitation at a time, and "keva member withdraw" ends it.
 
 Examples:
   keva member invite host4
-  keva member invite host4 --out invitation      for "keva join --file invitation"`;
+  keva member invite host4 --out invitation      for "keva join --file invitation"
+  keva member invite --count 2`;
+
+const WITHDRAW_EPILOGUE = `
+Nodes that have joined with it stay. "keva member remove" withdraws an invitation with a name.
+
+Example:
+  keva member withdraw`;
 
 const REMOVE_EPILOGUE = `
 A leader hands over first. The removed node sends its clients to the others and exits. It cannot
@@ -68,6 +82,7 @@ export function memberCommand(context: Context) {
     .addHelpText("after", EPILOGUE);
   member.addCommand(listCommand(context));
   member.addCommand(inviteCommand(context));
+  member.addCommand(withdrawCommand(context));
   member.addCommand(removeCommand(context));
   member.addCommand(replaceCommand(context));
   member.addCommand(moveCommand(context));
@@ -100,18 +115,37 @@ function listCommand(context: Context) {
 function inviteCommand(context: Context) {
   return changeCommand("invite")
     .alias("add")
-    .summary("let a new node join")
-    .description("Prints the command with which a new node joins the cluster.")
-    .argument("<name>", "the name of the new node")
+    .summary("let new nodes join")
+    .description("Prints the command with which new nodes join the cluster.")
+    .argument("[name]", "the name of the new node")
+    .addOption(
+      nodeCountOption("--count", "instead of a name: how many nodes may join", limits.nodesMax - 1),
+    )
     .addOption(outOption("the command"))
     .addHelpText("after", INVITE_EPILOGUE)
-    .action(async (name, options) => {
+    .action(async (name, { count, ...options }) => {
+      if ((name === undefined) === (count === undefined)) {
+        throw usageError("give either the name of the new node, or --count for a number of nodes");
+      }
       const client = await connect(context, options);
-      await printSecret(
-        context,
-        options.out,
-        async () => joinCommandText(context, await client.inviteMember(name), name),
-      );
+      const where = name ?? (count === 1 ? "the new node" : `each of the ${count} new nodes`);
+      await printSecret(context, options.out, async () => {
+        const made = name === undefined
+          ? await client.inviteMembers(count as number)
+          : await client.inviteMember(name);
+        return joinCommandText(context, made, where);
+      });
+    });
+}
+
+function withdrawCommand(context: Context) {
+  return changeCommand("withdraw")
+    .summary("end the invitation for a number of nodes")
+    .description('Ends the invitation that "keva init" or "keva member invite --count" has made.')
+    .addHelpText("after", WITHDRAW_EPILOGUE)
+    .action(async (options) => {
+      const client = await connect(context, options);
+      context.stdout.write(listTable(await client.withdrawInvitation()));
     });
 }
 
@@ -213,7 +247,9 @@ function listTable({ leader, members, invitations }: MemberList): string {
       peerAddress,
       clientAddress,
     ]),
-    ...invitations.map(({ name }) => [name, "invited", "-", "-", "-"]),
+    ...invitations.map((
+      { name, count },
+    ) => [count === undefined ? name : `(any ${count})`, "invited", "-", "-", "-"]),
   ];
   return table(rows.map((row) => row.map(printableText)));
 }

@@ -2,21 +2,20 @@
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
+import type { KevaClient } from "../../client/mod.ts";
 import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
 import {
-  chooseNode,
   type ConfigChoice,
   configPath,
-  joinedConfig,
   type NodeChoice,
   openFirstLog,
   reachable,
-  readConfig,
 } from "../setup/config_file.ts";
 import type { Context, RunningNode, StartOptions } from "../context.ts";
 import { cuttableNetwork } from "./dev/cuts.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import { keyFiles, nodeKeys } from "../setup/node_keys.ts";
+import { ownNode } from "../setup/own_node.ts";
 import { Reloader } from "../setup/reloader.ts";
 import { nodeTls } from "../setup/tls_files.ts";
 import {
@@ -32,14 +31,16 @@ const EPILOGUE = `
 The node reloads its authorised keys (see "keva keygen --help"), certificate and policy files when
 one of the files changes, and on SIGHUP.
 
-A node that has joined uses the keva.toml in its data directory, if the configuration file is
-missing or does not list the node.
+If the configuration file is missing or does not list the node, it uses the keva.toml in its data
+directory, as "keva init" and "keva join" write it. If the host name is not listed either, its name
+comes from that directory too.
 
 On SIGTERM or Ctrl-C, the node transfers leadership, completes the running requests and exits with
 0 within five seconds. A second signal ends it at once. Options without a command, as in "keva
 --config-file …", mean "keva serve".
 
 Examples:
+  keva serve --working-directory /var/lib/keva
   keva serve --node-identity host1
   keva serve --config-file /etc/keva.toml --working-directory /var/lib/keva`;
 
@@ -74,8 +75,22 @@ export function serveCommand(context: Context) {
     });
 }
 
-/** Something that observes the running node, until it is cancelled. */
-type Observe = (node: RunningNode) => Timer;
+export type WorkingNode = {
+  readonly client: KevaClient;
+  readonly config: Config;
+  /** Aborted when the node stops. */
+  readonly signal: AbortSignal;
+};
+
+/** What another command does with the node that it runs. */
+export type NodeUse = {
+  /** Observes the running node, until it is cancelled. */
+  readonly observe?: (node: RunningNode) => Timer;
+  /** Runs once after the start. If it fails, the node is stopped. */
+  readonly work?: (node: WorkingNode) => Promise<void>;
+  /** The node serves no clients, logs only problems, and stops after `work`. */
+  readonly isBrief?: boolean;
+};
 
 type NodeFlags = ConfigChoice & NodeChoice & {
   readonly untilStdinEnds?: true | undefined;
@@ -86,17 +101,18 @@ type NodeFlags = ConfigChoice & NodeChoice & {
 export async function runNode(
   context: Context,
   given: NodeFlags,
-  observe?: Observe,
+  use: NodeUse = {},
 ): Promise<void> {
   openFirstLog(context, given);
-  const joined = joinedConfig(context, given);
-  const flags = { ...given, ...joined };
-  const loaded = readConfig(context, flags);
-  const { config, warnings } = await reachable(context, chooseNode(context, loaded, flags));
-  const log = context.openLog(config.log).with({ node: config.self.identity });
-  if (joined !== undefined) {
-    const files = { path: joined.configFile, unused: configPath(context, given) };
-    log.info("this node has joined, and uses the configuration in its data directory", files);
+  const { choice, loaded, ...own } = ownNode(context, given);
+  const flags = { ...given, ...choice };
+  const { config, warnings } = await reachable(context, own.config);
+  const isQuiet = use.isBrief && config.log.level === "info";
+  const log = context.openLog({ ...config.log, ...isQuiet && { level: "warn" } })
+    .with({ node: config.self.identity });
+  if (choice.configFile !== given.configFile) {
+    const files = { path: choice.configFile, unused: configPath(context, given) };
+    log.info("this node uses the configuration in its data directory", files);
   }
   for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
     log.warn(warning);
@@ -111,7 +127,7 @@ export async function runNode(
     await reloader.prepare();
     const tls = config.tls && await nodeTls(context, config.tls, log);
     const keys = await nodeKeys(context, config, { choice: flags, log });
-    await serve(context, { flags, config, log, keys, tls, reloader, observe });
+    await serve(context, { flags, config, log, keys, tls, reloader, use });
   } finally {
     reloader.stop();
   }
@@ -120,27 +136,39 @@ export async function runNode(
 type Serving = Pick<StartOptions, "config" | "log" | "keys" | "tls"> & {
   readonly flags: NodeFlags;
   readonly reloader: Reloader;
-  readonly observe: Observe | undefined;
+  readonly use: NodeUse;
 };
 
 async function serve(context: Context, serving: Serving): Promise<void> {
-  const { flags, config, log, keys, tls, reloader, observe } = serving;
+  const { flags, config, log, keys, tls, reloader, use } = serving;
   const { ports, outside } = context;
   const failure = (reason: string, isPermanent = false) =>
     new CommandError(reason, isPermanent ? flags.permanentExitCode : undefined);
   const stop = stopRequest(context, log, flags.untilStdinEnds === true);
   try {
-    const started = await context.startNode({ config, ports, log, keys, tls, outside });
+    const options = { config, ports, log, keys, tls, outside, ...use.isBrief && { http: false } };
+    const started = await context.startNode(options);
     if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
     const node = started.value;
     reloader.start(() => node.reload());
-    context.stdout.write(readyLine(config, node));
-    const observer = observe?.(node);
-    const reason = await ended(node, stop);
+    if (!use.isBrief) context.stdout.write(readyLine(config, node));
+    const observer = use.observe?.(node);
+    const ending = ended(node, stop);
+    const stopping = new AbortController();
+    const working = use.work?.({ client: node.client(), config, signal: stopping.signal }).then(
+      (): Ending | Promise<Ending> => use.isBrief ? { kind: "done" } : ending,
+      (error: unknown): Ending => ({ kind: "thrown", error }),
+    );
+    const reason = await Promise.race([ending, working ?? ending]);
     observer?.cancel();
+    stopping.abort();
     if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
-    log.info("stopping", { reason: reason.text });
+    if (reason.kind === "requested") log.info("stopping", { reason: reason.text });
     await node.stop();
+    if (reason.kind === "thrown") throw reason.error;
+    if (reason.kind === "requested" && use.isBrief) {
+      throw new CommandError(`interrupted by ${reason.text}; the same command continues`);
+    }
   } finally {
     stop.dispose();
   }
@@ -159,7 +187,11 @@ function readyLine(config: Config, node: RunningNode): string {
     `${scheme}://${hostAndPort(host, port)} (${details.join(", ")})\n`;
 }
 
-type Ending = { readonly kind: "failed" | "requested"; readonly text: string };
+type Ending =
+  | { readonly kind: "failed"; readonly text: string }
+  | { readonly kind: "requested"; readonly text: string }
+  | { readonly kind: "done" }
+  | { readonly kind: "thrown"; readonly error: unknown };
 
 function ended(node: RunningNode, stop: StopRequest): Promise<Ending> {
   return new Promise((resolve) => {

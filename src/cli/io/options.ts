@@ -1,7 +1,7 @@
 /** Options that several commands share. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { leaseText, limits, parseLeaseText, parseLocation } from "../../base/mod.ts";
+import { leaseText, limits, parseHost, parseLeaseText, parseLocation } from "../../base/mod.ts";
 
 export function configFileOption() {
   return new Option(
@@ -54,6 +54,26 @@ export function locationOption<const Flag extends string>(flag: Flag, what: stri
     const location = parseLocation(text);
     if (location.ok) return location.value;
     throw new InvalidArgumentError(`It ${location.error}.`);
+  });
+}
+
+export function addressOption(usual: string) {
+  return new Option(
+    "--address <host>",
+    `the address at which nodes and clients reach this node (default: ${usual})`,
+  ).conflicts("listen").argParser((text) => {
+    const host = parseHost(text.trim());
+    if (host !== null) return host;
+    throw new InvalidArgumentError(
+      "It must be a host name or an IP address; --listen takes ports.",
+    );
+  });
+}
+
+export function nodeCountOption<const Flag extends string>(flag: Flag, what: string, max: number) {
+  return new Option(`${flag} <number>` as const, what).argParser((text) => {
+    if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= max) return Number(text);
+    throw new InvalidArgumentError(`It must be a number from 1 to ${max}.`);
   });
 }
 

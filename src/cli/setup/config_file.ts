@@ -77,13 +77,14 @@ export type NodeChoice = {
 };
 
 /**
- * The `keva.toml` that `keva join` has written into the data directory, if the chosen file is missing
- * or does not list this node. So one command starts founders and nodes that have joined.
+ * The `keva.toml` in the data directory, if it applies. That of `keva init` or `keva join` does if the
+ * chosen file is missing or does not list this node; any other only if there is no other file. So one
+ * command starts all nodes.
  */
 export function joinedConfig(
   context: Context,
   choice: ConfigChoice & NodeChoice,
-): { readonly configFile: string; readonly nodeIdentity: string } | undefined {
+): ({ readonly configFile: string } & NodeChoice) | undefined {
   const { disk } = context.ports;
   const given = givenIdentity(context, choice);
   const identity = given ?? context.hostname();
@@ -91,13 +92,16 @@ export function joinedConfig(
     const directory = workingDirectory(context, choice) ?? usualDirectory(identity);
     const configFile = `${directory}/${CONFIG_FILE}`;
     if (!disk.exists(configFile) || dkv(context, choice) !== null) return undefined;
-    const listed = disk.exists(configPath(context, choice))
-      ? readConfig(context, choice).config.nodes
-      : [];
+    const hasOther = disk.exists(configPath(context, choice));
+    const listed = hasOther ? readConfig(context, choice).config.nodes : [];
     if (listed.some((node) => node.identity === identity)) return undefined;
-    const { cluster, nodes: [own] } = readConfig(context, { ...choice, configFile }).config;
-    if (cluster.mayFound !== false || own === undefined) return undefined;
-    return { configFile, nodeIdentity: given ?? own.identity };
+    const { cluster, nodes } = readConfig(context, { ...choice, configFile }).config;
+    const isWritten = cluster.mayFound === false;
+    if (!isWritten && (hasOther || namedFile(context, choice) !== undefined)) return undefined;
+    const isFirst = (isWritten || nodes.length === 1) &&
+      !nodes.some((one) => one.identity === identity);
+    const own = isFirst ? nodes[0]?.identity : undefined;
+    return { configFile, nodeIdentity: given ?? own, workingDirectory: directory };
   } catch (error) {
     if (error instanceof DiskError) return undefined; // reported when the node needs the file
     throw error;
@@ -135,7 +139,7 @@ export async function reachable(
 }
 
 /** Rejects if the name has no address, or if there is no answer in time. */
-function resolve({ ports: { network, clock } }: Context, host: string): Promise<string[]> {
+export function resolve({ ports: { network, clock } }: Context, host: string): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(RESOLVE_TIMEOUT_MS, () => reject(new Error(`no answer on ${host}`)));
     const found = network.resolve?.(host) ?? Promise.resolve([]);

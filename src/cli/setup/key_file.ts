@@ -31,13 +31,18 @@ export async function createKey(
   const pem = privateKeyPem(random.bytes(SEED_BYTES));
   try {
     disk.makeDirectory(directory);
-    const file = disk.open(path, "create");
+    // A process that is killed must not leave half a key.
+    const unfinished = `${path}.new`;
+    if (disk.exists(path)) throw new DiskError("exists", path, "open", "file exists");
+    disk.remove(unfinished);
+    const file = disk.open(unfinished, "create");
     try {
       file.writeAt(0, utf8(pem));
       await file.sync();
     } finally {
       file.close();
     }
+    disk.rename(unfinished, path);
     await disk.syncDirectory(directory);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

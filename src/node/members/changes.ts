@@ -24,12 +24,16 @@ import {
   sleep,
 } from "../../base/mod.ts";
 import {
+  admissionHash,
+  ANY_NAME,
   type Application,
   type Book,
   BOOK_LEVEL,
   type BookChange,
   type BookEntry,
   changeCommand,
+  type Conflict,
+  COUNT_LEVEL,
   entryOf,
   hasChangedSince,
   type Introduction,
@@ -44,7 +48,7 @@ import {
   type StoredInvitation,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
-import { isVoter, type Member, type NodeId } from "../../raft/mod.ts";
+import { isVoter, type NodeId } from "../../raft/mod.ts";
 import type { Removal } from "../../wire/mod.ts";
 import { lackOf } from "../cluster_view.ts";
 import { ownLocation } from "../options.ts";
@@ -56,6 +60,13 @@ import type {
   MemberOperations,
   MemberTerms,
 } from "../types.ts";
+import {
+  admission,
+  conflictOf,
+  inviteAgain,
+  refuseInvitation,
+  refuseNewcomer,
+} from "./admission.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
 import { probe } from "./probe.ts";
@@ -82,6 +93,31 @@ export class MemberChanges implements MemberOperations {
         `${name} is a member already; choose another name, or run "keva member replace ${name}"`,
       );
     });
+  }
+
+  inviteSeveral(count: number, terms: MemberTerms): MemberAnswer<Invited> {
+    return this.#invite(
+      ANY_NAME,
+      { ...terms, count },
+      () =>
+        this.#parts.state().level >= COUNT_LEVEL ? ok(null) : failed(
+          "upgradeIncomplete",
+          'An invitation for a number of nodes can be made only after "keva upgrade finish"',
+        ),
+    );
+  }
+
+  async withdraw({ deadlineAt, asOf }: MemberTerms): MemberAnswer<void> {
+    const changed = await this.#change(deadlineAt, (book) => {
+      const invitations = this.#withdrawn(book, ANY_NAME);
+      if (invitations.length === 0) return ok(null);
+      if (!hasChangedSince(book, ANY_NAME, asOf)) return ok({ invitations });
+      return refused(
+        'the invitation was made or used after this request; look at "keva member list" before ' +
+          "you repeat it",
+      );
+    });
+    return changed.ok ? ok() : changed;
   }
 
   async replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removal> {
@@ -153,17 +189,25 @@ export class MemberChanges implements MemberOperations {
     const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
     return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (book) => {
-      const invitation = book.invitations.find((one) => one.hash === hash && one.name === id);
+      const invitation = book.invitations.find((one) =>
+        one.hash === hash && (one.name === id || one.name === ANY_NAME)
+      );
       if (invitation === undefined) {
         return refused(
           `${self} of ${clusterName} does not know this invitation; ${inviteAgain(id)}`,
         );
       }
-      const isRepeated = invitation.usedBy?.directory === directory && lists(book, caller);
+      const isUnnamed = invitation.name === ANY_NAME;
+      const usedHash = isUnnamed ? admissionHash(ports.hash, hash, directory) : hash;
+      const used = book.invitations.find((one) => one.hash === usedHash);
+      const isRepeated = used?.usedBy?.directory === directory && lists(book, caller);
       if (isRepeated) return ok(null); // the first answer was lost
-      const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
-        refuseNewcomer(book, caller, location);
+      const refusal = refuseInvitation(invitation, clusterTimeMs()) ?? refuseNewcomer(book, caller);
       if (refusal !== null) return refused(refusal);
+      const conflict = conflictOf(book, id, location);
+      if (conflict !== null) {
+        return refused(conflict.reason, isUnnamed ? conflict.what : undefined);
+      }
       if (entryOf(book, id) !== undefined) return busy(`the old ${id} is still being removed`);
       const unreached = await probe(ports, peerAddressOf(location), directory);
       if (unreached !== null) {
@@ -172,7 +216,12 @@ export class MemberChanges implements MemberOperations {
             `(${unreached}); check the address and the firewall, and use the invitation again`,
         );
       }
-      return ok(admission(caller, invitation, { location, keys, isSpare }));
+      if (!isUnnamed) return ok(admission(caller, invitation, { location, keys, isSpare }));
+      const own = { hash: usedHash, name: id, expiresMs: 0, keys: [], usedBy: null };
+      const { entries, invitations } = admission(caller, own, { location, keys, isSpare });
+      const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
+      // An open invitation with this name would admit a second member with it.
+      return ok({ entries, invitations: [...invitations, rest, ...this.#withdrawn(book, id)] });
     });
   }
 
@@ -188,7 +237,7 @@ export class MemberChanges implements MemberOperations {
       }
       if (lists(book, caller)) return ok(null); // the first answer was lost
       const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
-        refuseNewcomer(book, caller, location);
+        refuseNewcomer(book, caller) ?? conflictOf(book, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
       const isSpare = entryOf(theirs, id)?.goal === "spare";
       return ok(
@@ -200,7 +249,7 @@ export class MemberChanges implements MemberOperations {
   /** Stores an invitation together with the entries of `plan`. Earlier ones for the name end. */
   async #invite(
     name: NodeId,
-    { deadlineAt, asOf, author }: MemberTerms,
+    { deadlineAt, asOf, author, count }: MemberTerms & { readonly count?: number },
     plan: (book: StoredBook) => Plan | Promise<Plan>,
   ): MemberAnswer<Invited> {
     const { node, era, clusterTimeMs, state } = this.#parts;
@@ -216,7 +265,8 @@ export class MemberChanges implements MemberOperations {
       const planned = await plan(book);
       if (!planned.ok) return planned;
       if (hasChangedSince(book, name, asOf)) {
-        return failed("outdated", `The invitations for ${name} have changed since the request`);
+        const whom = name === ANY_NAME ? "a number of nodes" : name;
+        return failed("outdated", `The invitations for ${whom} have changed since the request`);
       }
       if (token && state().record("token", token.name)?.revision !== token.revision) {
         return refused("the token of this request was revoked");
@@ -228,7 +278,8 @@ export class MemberChanges implements MemberOperations {
         );
       }
       expiresMs = Math.floor(clusterTimeMs()) + limits.invitationMs;
-      const invitations = [...this.#withdrawn(book, name), { ...stored, expiresMs }];
+      const invitation = { ...stored, expiresMs, ...count !== undefined && { count } };
+      const invitations = [...this.#withdrawn(book, name), invitation];
       return ok({ ...planned.value, invitations });
     });
     if (!changed.ok) return changed;
@@ -342,50 +393,6 @@ export class MemberChanges implements MemberOperations {
   }
 }
 
-/** The version stays empty until the node has all data and records it. */
-function admission(
-  { id, directory, host }: Called,
-  invitation: StoredInvitation,
-  { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
-): BookChange {
-  const goal = isSpare ? "spare" : "voter";
-  return {
-    entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
-    invitations: [{ ...invitation, usedBy: { directory, host } }],
-  };
-}
-
-function refuseInvitation(invitation: StoredInvitation, nowMs: number): string | null {
-  const { name, usedBy, expiresMs } = invitation;
-  if (usedBy !== null) {
-    return `this invitation was already used for ${name} by ${usedBy.host}; if that was not you, ` +
-      `run "keva member remove ${name}"`;
-  }
-  if (nowMs < expiresMs) return null;
-  const ended = expiresMs === 0
-    ? "was withdrawn, replaced by a newer one, or made with a token that was revoked"
-    : "has expired";
-  return `this invitation ${ended}; ${inviteAgain(name)}`;
-}
-
-function refuseNewcomer(
-  book: StoredBook,
-  { id: name, directory }: Member,
-  { host, peerPort }: Location,
-): string | null {
-  // The new entry would overwrite that of the owner.
-  const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
-  if (known !== undefined) return `this is the data directory of ${known.id}; use an empty one`;
-  const others = book.entries.filter(({ id }) => id !== name);
-  if (others.length >= limits.nodesMax) return `a cluster has at most ${limits.nodesMax} members`;
-  const owner = others.find(({ location }) =>
-    location.host.toLowerCase() === host.toLowerCase() && location.peerPort === peerPort
-  );
-  if (owner === undefined) return null;
-  return `${hostAndPort(host, peerPort)} is the address of ${owner.id}; choose another one, or ` +
-    `remove ${owner.id} first`;
-}
-
 function stayingEntry(book: Book, name: NodeId): BookEntry | undefined {
   const entry = entryOf(book, name);
   return entry?.goal === "leaving" ? undefined : entry;
@@ -398,17 +405,19 @@ function newerThanRequest(name: NodeId): Result<never, MemberError> {
   );
 }
 
-function inviteAgain(name: NodeId): string {
-  return `"keva member invite ${name}" makes a new one`;
-}
-
 function unknown({ entries }: Book, name: NodeId): Result<never, MemberError> {
   const names = listText(entries.map(({ id }) => id));
   return failed("memberUnknown", `There is no member ${name}; the cluster consists of ${names}`);
 }
 
-function refused(reason: string): Result<never, MemberError> {
-  return failed("memberRefused", reason);
+function refused(reason: string, conflict?: Conflict): Result<never, MemberError> {
+  return err({
+    code: "memberRefused",
+    effect: "none",
+    reason,
+    leader: null,
+    ...conflict && { conflict },
+  });
 }
 
 function busy(reason: string): Result<never, MemberError> {

@@ -97,7 +97,11 @@ export class Members {
       cluster: node.clusterName,
       leader: raft.leader,
       members: this.#listed,
-      invitations: open.map(({ name, expiresMs }) => ({ name, expiresMs })),
+      invitations: open.map(({ name, expiresMs, count }) => ({
+        name,
+        expiresMs,
+        ...count !== undefined && { count },
+      })),
     };
   }
 
@@ -217,7 +221,8 @@ export class Members {
       ? await this.operations.readmit(caller, request)
       : await this.operations.admit(caller, request);
     if (admitted.ok) return { kind: "admission", book: admitted.value };
-    const { code, reason } = admitted.error;
+    const { code, reason, conflict } = admitted.error;
+    if (conflict !== undefined) return { kind: "conflict", what: conflict, reason };
     return { kind: "refusal", isFinal: code === "memberRefused", reason };
   }
 

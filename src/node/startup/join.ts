@@ -23,6 +23,7 @@ import {
 import {
   type Book,
   BOOK_LEVEL,
+  type Conflict,
   decodeCall,
   encodeBook,
   encodeCall,
@@ -49,6 +50,7 @@ import { resolveSeed, SEED_FAILS, seedText } from "../members/seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;
+  /** With the name that this node has chosen, if it came without one. */
   readonly invitation: Invitation;
   readonly directory: string;
   readonly location: Location;
@@ -63,18 +65,26 @@ export type JoinOptions = {
   readonly timeoutMs: number;
 };
 
+/** `conflict`: with another name or address, this node may be admitted. */
+export type JoinError = StartError & { readonly conflict?: Conflict };
+
 /** `isFinal`: another attempt would fail too. `isSent`: the cluster may have admitted this node. */
-type Miss = { readonly reason: string; readonly isFinal: boolean; readonly isSent: boolean };
+type Miss = JoinError & { readonly isFinal: boolean; readonly isSent: boolean };
 type Contact = {
   readonly address: Address;
   readonly keys: readonly PublicKeyBytes[];
   readonly seed?: Seed;
 };
 
+type Search = Pick<JoinOptions, "ports" | "invitation" | "seeds" | "timeoutMs"> & {
+  /** For seeds without a port. */
+  readonly location: Pick<Location, "peerPort">;
+};
+
 const RETRY_MS = 250;
 
 /** Succeeds at once if this node has joined with this invitation, so that a command can be repeated. */
-export async function joinCluster(options: JoinOptions): Promise<Result<void, StartError>> {
+export async function joinCluster(options: JoinOptions): Promise<Result<void, JoinError>> {
   const { ports, directory: path, invitation: { clusterName, era, name: node } } = options;
   const cluster = clusterId(ports.hash, clusterName);
   const place = { ...ports, path, cluster, era, node, level: BOOK_LEVEL };
@@ -94,16 +104,16 @@ async function join(
   options: JoinOptions,
   self: SelfIdentity,
   directory: JoiningDirectory,
-): Promise<Result<void, StartError>> {
+): Promise<Result<void, JoinError>> {
   const admitted = await whileListening(options, self, () => askAll(options, self));
   if (admitted.ok) {
     const made = await directory.complete(encodeBook(admitted.value));
     return made.ok ? ok() : err({ reason: describeStorageError(made.error) });
   }
-  const { reason, isSent } = admitted.error;
+  const { reason, isSent, conflict } = admitted.error;
   if (!isSent) directory.abandon();
   const doubt = `; ${self.id} may have been admitted, so repeat this with the same data directory`;
-  return err({ reason: isSent ? reason + doubt : reason });
+  return err({ reason: isSent ? reason + doubt : reason, ...conflict && { conflict } });
 }
 
 async function whileListening(
@@ -117,7 +127,8 @@ async function whileListening(
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
     const reason = `cannot listen for the other nodes: ${error.reason}`;
-    return err({ reason, isFinal: true, isSent: false });
+    const conflict = error.code === "inUse" && { conflict: "address" } as const;
+    return err({ reason, isFinal: true, isSent: false, ...conflict });
   }
 }
 
@@ -147,8 +158,34 @@ async function askAll(options: JoinOptions, self: SelfIdentity): Promise<Result<
   }
 }
 
+/** The address of this machine from which it reaches a member. */
+export async function addressTowards(search: Search): Promise<Result<string, StartError>> {
+  const { ports: { clock, network }, invitation: { clusterName }, timeoutMs } = search;
+  const giveUpAt = clock.now() + timeoutMs;
+  const problems = new Set<string>();
+  while (true) {
+    for (const { address } of await contactsOf(search, problems)) {
+      try {
+        const connection = await network.dial(address, limits.dialTimeoutMs);
+        connection.close();
+        return connection.local === undefined
+          ? err({ reason: "the address of this machine is not known; give it with --address" })
+          : ok(connection.local.host);
+      } catch (error) {
+        if (!(error instanceof NetworkError)) throw error;
+        problems.add(error.reason);
+      }
+    }
+    if (clock.now() >= giveUpAt) {
+      const reasons = [...problems].join("; ");
+      return err({ reason: `no member of ${clusterName} can be reached (${reasons})` });
+    }
+    await sleep(clock, RETRY_MS);
+  }
+}
+
 /** Adds the problems of seeds to `unresolved`, and logs those that are new. */
-async function contactsOf(options: JoinOptions, unresolved: Set<string>): Promise<Contact[]> {
+async function contactsOf(options: Search, unresolved: Set<string>): Promise<Contact[]> {
   const { ports, location, invitation: { contacts }, seeds = [] } = options;
   const keys = contacts.flatMap((contact) => contact.keys);
   const found = await Promise.all(seeds.map(async (seed) => {
@@ -188,6 +225,10 @@ async function ask(
   const message = decoded.ok ? decoded.value : undefined;
   if (message?.kind === "refusal") {
     return err({ reason: printableText(message.reason), isFinal: message.isFinal, isSent: true });
+  }
+  if (message?.kind === "conflict") {
+    const reason = printableText(message.reason);
+    return err({ reason, isFinal: true, isSent: true, conflict: message.what });
   }
   const own = { id: self.id, directory: hex(self.directory) };
   if (message?.kind === "admission" && lists(message.book, own)) return ok(message.book);

@@ -32,6 +32,7 @@ function fakeNode() {
     userAddress: { host: "127.0.0.1", port: 3801 },
     peerAddress: { host: "127.0.0.1", port: 3811 },
     done: done.promise,
+    client: () => assert.fail("nothing was to be asked"),
     stop: () => {
       stopping.resolve();
       return stopped.promise;

@@ -28,6 +28,7 @@ export const calls: Target = {
       encodeCall({ kind: "application", secret, location, keys, version, isSpare: true }),
       encodeCall({ kind: "admission", book }),
       encodeCall({ kind: "refusal", isFinal: true, reason: "no" }),
+      encodeCall({ kind: "conflict", what: "address", reason: "no" }),
     ];
   },
   run: (input) => {

@@ -29,6 +29,15 @@ class Operator {
       .reveal();
   }
 
+  async inviteSeveral(count: number): Promise<string> {
+    return valueOf(await this.ask((members, terms) => members.inviteSeveral(count, terms)))
+      .invitation.reveal();
+  }
+
+  get invited(): [name: string, count: number | undefined][] {
+    return this.cluster.node(this.at).memberList().invitations.map((one) => [one.name, one.count]);
+  }
+
   join(...args: Parameters<SimCluster["join"]>): ReturnType<SimCluster["join"]> {
     return this.cluster.wait(this.cluster.join(...args));
   }
@@ -273,6 +282,17 @@ Deno.test("member changes: they wait for the end of an upgrade", async () => {
   assert.match(reasonOf(await new Operator(cluster).remove("n2")), /after "keva upgrade finish"/);
 });
 
+Deno.test("member changes: a cluster of level 2 makes no invitation without a name", async () => {
+  const cluster = new SimCluster({ nodes: 2 });
+  cluster.levelMax.set("n2", 2);
+  for (const id of cluster.ids) await cluster.start(id);
+  await cluster.ready();
+  const operator = new Operator(cluster);
+  await operator.invite("n3");
+  const refused = await operator.ask((members, terms) => members.inviteSeveral(2, terms));
+  assert.match(reasonOf(refused), /after "keva upgrade finish"/);
+});
+
 Deno.test("member changes: a node with a key announces its new address itself", async () => {
   const operator = await Operator.of({ nodes: 3, isKeyed: true });
   await operator.relocate("n3");
@@ -393,4 +413,105 @@ Deno.test("member changes: without a majority, a new key waits", async () => {
   cluster.crash("n2");
   cluster.disk("n2").remove("data/members");
   assert.match(reasonOf(await cluster.start("n2")), /knows no key of another node/);
+});
+
+bothTest(
+  "an invitation for two admits two of four nodes that use it at once",
+  1,
+  async (operator) => {
+    const { cluster } = operator;
+    const invitation = await operator.inviteSeveral(2);
+    const ids = ["n2", "n3", "n4", "n5"];
+    const all = await cluster.wait(Promise.all(ids.map((id) => cluster.join(id, invitation))));
+    const usedUp =
+      'this invitation has admitted all nodes that it was made for; "keva member invite ' +
+      '--count N" makes a new one';
+    assert.deepEqual(all.map(reasonOf).sort(), ["accepted", "accepted", usedUp, usedUp]);
+    assert.deepEqual(operator.invited, []);
+    assert.equal(cluster.node("n1").memberList().members.length, 3);
+  },
+);
+
+bothTest("of two nodes with one name, the second may choose again", 3, async (operator) => {
+  const { cluster } = operator;
+  const invitation = await operator.inviteSeveral(3);
+  const conflictOf = (joined: Awaited<ReturnType<Operator["join"]>>) =>
+    joined.ok ? "none" : joined.error.conflict;
+  const both = await cluster.wait(
+    Promise.all(["a", "b"].map((id) => cluster.join(id, invitation, { name: "box" }))),
+  );
+  assert.deepEqual(both.map(conflictOf).sort(), ["name", "none"]);
+  const location = cluster.locationOf("n2");
+  assert.equal(conflictOf(await operator.join("c", invitation, { location })), "address");
+  assert.match(reasonOf(await operator.join("c", invitation, { name: "a b" })), /without spaces/);
+  assert.deepEqual(operator.invited, [["", 2]]);
+  const [first, second] = both[0]?.ok ? ["a", "b"] : ["b", "a"];
+  assert.match(reasonOf(await operator.join(first, invitation)), /it has the data of box/);
+  valueOf(await operator.join(second, invitation));
+  assert.deepEqual(operator.invited, [["", 1]]);
+});
+
+bothTest("an invitation for two outlives its leader and its maker", 3, async (operator) => {
+  const { cluster } = operator;
+  operator.at = await cluster.leader();
+  const invitation = await operator.inviteSeveral(2);
+  await cluster.converged();
+  cluster.crash(operator.at);
+  operator.at = await cluster.leader();
+  for (const id of ["n4", "n5"]) {
+    valueOf(await operator.join(id, invitation));
+    const node = valueOf(await cluster.start(id));
+    await cluster.clock.until(() => node.consensus.isVoter);
+  }
+  await operator.writes("n5");
+});
+
+bothTest("a join that is repeated after a lost answer counts once", 1, async (operator) => {
+  const { cluster } = operator;
+  const invitation = await operator.inviteSeveral(1);
+  void cluster.join("n2", invitation);
+  await cluster.clock.until(() => operator.roles.includes("n2"));
+  cluster.crash("n2");
+  assert.ok(!cluster.disk("n2").exists("data/identity"));
+  valueOf(await operator.join("n2", invitation));
+  assert.equal(operator.roles, "n1 voter, n2 joining");
+});
+
+bothTest(
+  "invitations for a number of nodes expire, and are replaced and withdrawn",
+  1,
+  async (operator) => {
+    const [replaced, withdrawn] = [
+      await operator.inviteSeveral(2),
+      await operator.inviteSeveral(3),
+    ];
+    await operator.invite("n9");
+    assert.deepEqual(operator.invited, [["", 3], ["n9", undefined]]);
+    assert.match(reasonOf(await operator.join("n2", replaced)), /replaced by a newer one/);
+    for (const _ of [1, 2]) {
+      valueOf(
+        await operator.ask((members, terms) => members.withdraw(terms)),
+      );
+    }
+    assert.deepEqual(operator.invited, [["n9", undefined]]);
+    assert.match(reasonOf(await operator.join("n2", withdrawn)), /was withdrawn/);
+    const expired = await operator.inviteSeveral(2);
+    await operator.cluster.clock.advance(limits.invitationMs);
+    assert.match(reasonOf(await operator.join("n2", expired)), /has expired; .*--count N/);
+  },
+);
+
+Deno.test("member changes: late requests and older invitations leave a node alone that chose its name", async () => {
+  const operator = await Operator.of({ nodes: 1 });
+  const named = await operator.invite("n2");
+  const asOf = operator.cluster.node("n1").state.applied;
+  valueOf(await operator.join("n2", await operator.inviteSeveral(2)));
+  assert.match(reasonOf(await operator.join("other", named)), /was withdrawn/);
+  const late = [
+    await operator.ask((members, terms) => members.remove("n2", { ...terms, asOf })),
+    await operator.ask((members, terms) => members.withdraw({ ...terms, asOf })),
+    await operator.ask((members, terms) => members.inviteSeveral(5, { ...terms, asOf })),
+  ];
+  assert.deepEqual(late.map(({ ok }) => ok), [false, false, false]);
+  assert.deepEqual([operator.roles, operator.invited], ["n1 voter, n2 joining", [["", 1]]]);
 });

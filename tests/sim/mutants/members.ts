@@ -10,9 +10,16 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "member-invitation-reused",
     story: "An invitation is still valid after it has admitted a node.",
-    ...of("node/members/changes.ts"),
+    ...of("node/members/admission.ts"),
     find: "invitations: [{ ...invitation, usedBy: { directory, host } }],",
-    replace: "",
+    replace: "invitations: [],",
+  },
+  {
+    name: "member-invitation-not-counted",
+    story: "An invitation for a number of nodes admits any number.",
+    ...of("node/members/changes.ts"),
+    find: "count: (invitation.count ?? 1) - 1 };",
+    replace: "count: invitation.count ?? 1 };",
   },
   {
     name: "member-promoted-without-data",

@@ -1,0 +1,166 @@
+/**
+ * Where a node that joins keeps its data, and where it listens. Nodes may have one host name and share
+ * a directory, in containers or on one machine. A repeated command must still find its own node.
+ */
+
+import {
+  type DiskLock,
+  isLoopback,
+  limits,
+  type Location,
+  plainHost,
+  sleep,
+} from "../../base/mod.ts";
+import { type ClusterConfig, usualDirectory } from "../../config/mod.ts";
+import { ANY_NAME, type Invitation } from "../../members/mod.ts";
+import { addressTowards, type Ports } from "../../node/mod.ts";
+import { hasJoinedWith } from "../../storage/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { CONFIG_FILE, workingDirectory } from "./config_file.ts";
+import { addressesOf, freePorts, isAddress, isHere, outerAddresses } from "./new_address.ts";
+import { claim, inUse, type NewNodeFlags, nodeIn, usualName } from "./new_node.ts";
+
+/** The configuration with which a node has asked to join, until it has the answer. */
+export const DRAFT_FILE = `${CONFIG_FILE}.join`;
+
+const POLL_MS = 50;
+
+export type JoinWish = NewNodeFlags & {
+  readonly invitation: Invitation;
+  /** Undefined: the node chooses it. */
+  readonly name: string | undefined;
+  readonly timeoutMs: number;
+};
+
+export type JoinDirectory = {
+  readonly path: string;
+  /** For `usualName`. */
+  readonly number: number;
+  readonly lock: DiskLock;
+};
+
+/** The given directory; else that of an earlier run on this machine; else the first unused one. */
+export async function joinDirectory(context: Context, wish: JoinWish): Promise<JoinDirectory> {
+  const path = workingDirectory(context, wish) ?? (wish.name && usualDirectory(wish.name));
+  if (path !== undefined) {
+    const lock = claim(context, path);
+    if (lock === null) throw inUse(path);
+    return { path, number: 1, lock };
+  }
+  const all = Array.from({ length: limits.nodesMax }, (_, at) => ({
+    path: usualDirectory(usualName(context, at + 1)),
+    number: at + 1,
+  }));
+  const used = all.filter(({ path }) => hostIn(context, path) !== undefined);
+  const search = { ...wish, isBeside: await isBesideMember(context, wish.invitation) };
+  for (const place of new Set([...used, ...all])) {
+    const lock = await tryDirectory(context, place.path, search);
+    if (lock !== null) return { ...place, lock };
+  }
+  throw new CommandError("all usual data directories are taken; give --working-directory");
+}
+
+/** Null: it is the directory of another node. */
+async function tryDirectory(
+  context: Context,
+  path: string,
+  { invitation, isBeside, timeoutMs, listen, address }: JoinWish & { readonly isBeside: boolean },
+): Promise<DiskLock | null> {
+  const { clock, disk, hash } = context.ports;
+  const giveUpAt = clock.now() + timeoutMs;
+  while (true) {
+    const host = hostIn(context, path);
+    if (host !== undefined) {
+      if (host !== (listen?.host ?? address) && !await isHere(context, host)) return null;
+      const isOtherNode = isBeside && disk.exists(`${path}/${CONFIG_FILE}`) &&
+        !hasJoinedWith({ disk, path }, hash.sha256(invitation.secret));
+      if (isOtherNode) return null;
+    }
+    const lock = claim(context, path);
+    if (lock !== null && hostIn(context, path) === host) return lock;
+    lock?.release();
+    if (lock === null && isBeside) return null;
+    // Without a file, the process that has the directory has not chosen its address yet.
+    if (lock === null && (host !== undefined || clock.now() >= giveUpAt)) throw inUse(path);
+    await sleep(clock, POLL_MS);
+  }
+}
+
+function hostIn(context: Context, path: string): string | undefined {
+  const node = nodeIn(context, `${path}/${DRAFT_FILE}`) ??
+    nodeIn(context, `${path}/${CONFIG_FILE}`);
+  return node?.location.host;
+}
+
+/** Whether a member runs on this machine. Then somebody wants several nodes here. */
+export async function isBesideMember(context: Context, { contacts }: Invitation): Promise<boolean> {
+  const found = await Promise.all(contacts.map(({ location }) => isHere(context, location.host)));
+  return found.includes(true);
+}
+
+export type LocationSearch = JoinWish & {
+  readonly name: string;
+  /** The settings of the new node. */
+  readonly config: ClusterConfig;
+  readonly log: Ports["log"];
+  /** Ports that the cluster has refused. */
+  readonly refused: readonly number[];
+  /** Nodes that start at the same time on one machine begin their search at different ports. */
+  readonly portOffset: number;
+};
+
+/** By default the ports of the inviting node, or the next free ones. */
+export async function joinLocation(context: Context, search: LocationSearch): Promise<Location> {
+  const { invitation: { contacts }, config, refused, portOffset } = search;
+  if (search.listen !== undefined) return search.listen;
+  const host = search.address ?? await joinHost(context, search);
+  const beside = contacts.map(({ location }) => location)
+    .filter((location) => plainHost(location.host) === plainHost(host));
+  const { peerPort, userPort } = inviter(search.invitation);
+  const offset = beside.length > 0 ? portOffset : 0;
+  const ports = await freePorts(context, {
+    listen: config.listen ?? host,
+    first: { peerPort: peerPort + offset, userPort: userPort + offset },
+    taken: [...refused, ...beside.flatMap(({ peerPort, userPort }) => [peerPort, userPort])],
+  });
+  return { host, ...ports };
+}
+
+async function joinHost(context: Context, search: LocationSearch): Promise<string> {
+  const { invitation, name, config, log, timeoutMs } = search;
+  const location = inviter(invitation);
+  if (isLoopback(location.host)) return location.host;
+  if (await isNameAddress(context, search)) return name;
+  // Without a choice, no connection is needed. The member would log it as refused.
+  const [only, ...more] = outerAddresses(context).filter(({ host }) =>
+    !isAddress(location.host) || host.includes(":") === location.host.includes(":")
+  );
+  if (only !== undefined && more.length === 0) return only.host;
+  const ports = { ...context.ports, log };
+  const seeds = config.cluster.seeds ?? [];
+  const found = await addressTowards({ ports, invitation, seeds, location, timeoutMs });
+  if (!found.ok) throw new CommandError(found.error.reason);
+  // The name of the inviting node may stand for a loopback address on its own machine.
+  return isLoopback(found.value) ? location.host : found.value;
+}
+
+/**
+ * A name from the operator is the address if it has one. A host name often has an address only on its
+ * own machine, so it counts only in a cluster that uses names, and if it leads here from outside.
+ */
+async function isNameAddress(
+  context: Context,
+  { invitation, name, config }: LocationSearch,
+): Promise<boolean> {
+  if (invitation.name !== ANY_NAME) {
+    return config.listen !== undefined || (await addressesOf(context, name)).length > 0;
+  }
+  if (isAddress(inviter(invitation).host)) return false;
+  const found = await addressesOf(context, name);
+  return outerAddresses(context).some(({ host }) => found.includes(host));
+}
+
+function inviter({ contacts: [first] }: Invitation): Location {
+  return first?.location as Location; // an invitation without contacts is refused as damaged
+}

@@ -1,0 +1,120 @@
+/** Chooses the address and the ports of a node that `keva init` or `keva join` sets up. */
+
+import {
+  isLoopback,
+  listText,
+  type Location,
+  NetworkError,
+  parseHost,
+  plainHost,
+} from "../../base/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { resolve } from "./config_file.ts";
+
+type PortPair = Pick<Location, "peerPort" | "userPort">;
+
+/** Those of the manual. Every user may listen on them. */
+export const USUAL_PORTS: PortPair = { peerPort: 3811, userPort: 3801 };
+
+const PORTS_TRIED_MAX = 100;
+/** Networks of containers and virtual machines, which end at this machine. */
+const INNER_DEVICE =
+  /^(docker|br-[0-9a-f]{12}|virbr|lxcbr|lxdbr|incusbr|podman|cni|flannel|cali|cilium|kube-|vboxnet|vmnet)/;
+const LINK_LOCAL = /^(169\.254\.|fe[89ab].:)/i;
+
+export type ChosenHost = {
+  readonly host: string;
+  /** The other addresses that could have been chosen. */
+  readonly others: readonly string[];
+};
+
+/** The address of a first node. Throws {@link CommandError} if several are equally likely. */
+export async function firstHost(context: Context): Promise<ChosenHost> {
+  const all = outerAddresses(context);
+  const named = await addressesOf(context, context.hostname());
+  const preferences = [
+    ({ device }: { device: string }) => !INNER_DEVICE.test(device),
+    ({ host }: { host: string }) => !host.includes(":"),
+    ({ host }: { host: string }) => named.includes(host),
+  ];
+  const best = preferences.reduce(
+    (left, holds) => left.some(holds) ? left.filter(holds) : left,
+    all,
+  );
+  if (best.length > 1) {
+    const found = listText(best.map(({ host, device }) => `${host} (${device})`));
+    throw usageError(
+      `this machine has the addresses ${found}; choose the one for nodes and clients with --address`,
+    );
+  }
+  const host = best[0]?.host ?? "127.0.0.1";
+  return { host, others: all.map((one) => one.host).filter((other) => other !== host) };
+}
+
+/** The addresses of this machine that others may be able to reach. */
+export function outerAddresses(
+  { ports: { network } }: Context,
+): { host: string; device: string }[] {
+  const own = network.ownAddresses?.() ?? [];
+  return own.filter(({ host }) => !isLoopback(host) && !LINK_LOCAL.test(host));
+}
+
+/** Whether `host` stands for this machine. */
+export async function isHere(context: Context, host: string): Promise<boolean> {
+  const own = outerAddresses(context).map((one) => plainHost(one.host));
+  const found = isAddress(host) || isLoopback(host) ? [host] : await addressesOf(context, host);
+  return found.some((one) => isLoopback(one) || own.includes(plainHost(one)));
+}
+
+/** Empty if `name` is no host name, or has no address. */
+export async function addressesOf(context: Context, name: string): Promise<string[]> {
+  return parseHost(name) === null ? [] : await resolve(context, name).catch(() => []);
+}
+
+/** Whether `host` is an IP address, and no name. */
+export function isAddress(host: string): boolean {
+  return /:|^[\d.]+$/.test(host);
+}
+
+export type PortSearch = {
+  /** The address on which the node will listen. */
+  readonly listen: string;
+  readonly first: PortPair;
+  /** Ports that belong to other nodes, also while nothing listens there. */
+  readonly taken?: readonly number[];
+};
+
+/** The first free ports from `first` on, or else from the usual ones on. */
+export async function freePorts(
+  context: Context,
+  { listen, first, taken = [] }: PortSearch,
+): Promise<PortPair> {
+  const isFree = async (port: number) =>
+    port <= 65_535 && !taken.includes(port) && await obstacle(context, listen, port) === null;
+  for (const start of [first, USUAL_PORTS]) {
+    for (let step = 0; step < PORTS_TRIED_MAX; step++) {
+      const [peerPort, userPort] = [start.peerPort + step, start.userPort + step];
+      if (await isFree(peerPort) && await isFree(userPort)) return { peerPort, userPort };
+    }
+  }
+  throw new CommandError(`no usual port is free on ${listen}; choose two with --listen`);
+}
+
+/** Why this process cannot listen on the port, or null. Throws if the host is the reason. */
+export async function obstacle(
+  { ports: { network } }: Context,
+  host: string,
+  port: number,
+): Promise<string | null> {
+  try {
+    (await network.listen({ host, port }, (connection) => connection.close())).close();
+    return null;
+  } catch (error) {
+    if (!(error instanceof NetworkError)) throw error;
+    if (error.code === "inUse" || error.code === "denied") return error.reason;
+    throw new CommandError(
+      `cannot listen for clients: ${error.reason}; see --address and --listen`,
+    );
+  }
+}

@@ -1,0 +1,181 @@
+/** What `keva init` and `keva join` both do for a new node: its name, directory and configuration. */
+
+import { stringify } from "smol-toml";
+import { readPolicyFiles } from "../../access/mod.ts";
+import {
+  DiskError,
+  type DiskLock,
+  hostAndPort,
+  isNodeName,
+  isSameLocation,
+  isWildcard,
+  type Location,
+  NODE_NAME,
+  plainHost,
+} from "../../base/mod.ts";
+import { type Config, listenHost, type LoadedConfig, settings } from "../../config/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { CONFIG_FILE, configPath, parseConfig, readConfig } from "./config_file.ts";
+import { obstacle } from "./new_address.ts";
+import { readCredentials } from "./tls_files.ts";
+
+/** The flags of both commands. */
+export type NewNodeFlags = {
+  readonly nodeIdentity?: string | undefined;
+  readonly address?: string | undefined;
+  readonly listen?: Location | undefined;
+  readonly workingDirectory?: string | undefined;
+  readonly set: readonly string[];
+};
+
+export type NewNode = { readonly name: string; readonly location: Location };
+
+/** From the flag or the variable. */
+export function givenName(context: Context, flags: NewNodeFlags): string | undefined {
+  const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
+  if (name === undefined || isNodeName(name)) return name;
+  throw usageError(`the name of a node must be ${NODE_NAME}`);
+}
+
+/** The host name for 1; for higher numbers, with that number. */
+export function usualName(context: Context, number = 1): string {
+  const suffix = number === 1 ? "" : `-${number}`;
+  const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
+  if (isNodeName(name)) return name;
+  throw usageError(`the host name is not ${NODE_NAME}; name this node with --node-identity`);
+}
+
+/**
+ * Keeps other `keva init` and `keva join` away from the directory. The lock of the data does not serve
+ * for that, because it is released between their steps. Null if either is held.
+ */
+export function claim({ ports: { disk } }: Context, directory: string): DiskLock | null {
+  return onDisk(() => {
+    disk.makeDirectory(directory);
+    const own = disk.lock(`${directory}/setup.lock`);
+    if (!own.ok) return null;
+    const data = disk.lock(`${directory}/LOCK`);
+    (data.ok ? data : own).value.release();
+    return data.ok ? own.value : null;
+  });
+}
+
+export function inUse(directory: string): CommandError {
+  return new CommandError(
+    `${directory} is in use by another process, so its node runs already and nothing was changed; ` +
+      "another node needs its own --node-identity and --working-directory",
+  );
+}
+
+/** Turns a failure of the disk into a {@link CommandError}. */
+export function onDisk<T>(act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(
+      `cannot use ${error.path}: ${error.reason}; choose another --working-directory`,
+    );
+  }
+}
+
+/** The first node of a configuration file. Undefined if there is no such file. */
+export function nodeIn(context: Context, configFile: string): NewNode | undefined {
+  if (!onDisk(() => context.ports.disk.exists(configFile))) return undefined;
+  const [node] = readConfig(context, { configFile }).config.nodes;
+  return node && { name: node.identity, location: { ...node, host: node.address } };
+}
+
+export type NewConfig = NewNode & {
+  readonly path: string;
+  /** The comment at the top. */
+  readonly header: string;
+  /** By the names of the settings. */
+  readonly values: Readonly<Record<string, string>>;
+  readonly set: readonly string[];
+};
+
+/** A `keva.toml` with this node alone. The settings in `set` become a part of it. */
+export function newConfig(
+  context: Context,
+  config: NewConfig,
+): { readonly loaded: LoadedConfig; readonly text: string } {
+  const { path, set } = config;
+  const { origin, value } = parseConfig(context, { path, text: configText(config) }, set);
+  const given = settings().filter(({ path }) => origin(path).kind === "flag");
+  const flags = Object.fromEntries(given.map(({ name, path }) => [name, String(value(path))]));
+  const text = configText({ ...config, values: { ...config.values, ...flags } });
+  return { loaded: parseConfig(context, { path, text }, set), text };
+}
+
+function configText({ header, name, location, values }: NewConfig): string {
+  const tables: Record<string, unknown> = {};
+  for (const { name, path: [table = "", key] } of settings()) {
+    const value = values[name];
+    if (value === undefined) continue;
+    tables[table] = key === undefined ? value : { ...tables[table] as object, [key]: value };
+  }
+  const node = {
+    identity: name,
+    address: location.host,
+    keva_port: location.peerPort,
+    user_port: location.userPort,
+    wait_time: values["wait_time"],
+  };
+  return `${header}# Other members and all public keys are in the cluster's address book.\n` +
+    `# keva.toml.example explains all settings.\n\n${stringify({ ...tables, node: [node] })}`;
+}
+
+/** Refuses flags that contradict the configuration of an earlier run. */
+export function checkFlags({ self }: Config, flags: NewNodeFlags, configFile: string): void {
+  const { listen, address } = flags;
+  const differs = listen !== undefined
+    ? !isSameLocation(listen, { ...self, host: self.address })
+    : address !== undefined && plainHost(address) !== plainHost(self.address);
+  if (!differs) return;
+  throw usageError(
+    `${listen === undefined ? "--address" : "--listen"} differs from the address of ` +
+      `${self.identity} in ${configFile}; leave it out, or change the address in that file`,
+  );
+}
+
+/** Checks all that the node needs, so that no member is made that cannot start. */
+export async function checkStart(context: Context, config: Config): Promise<void> {
+  const { self } = config;
+  if (isWildcard(self.address)) {
+    throw new CommandError(
+      `other nodes cannot connect to ${self.address}; give an address that they can reach, and set ` +
+        `network.listen to ${self.address}`,
+    );
+  }
+  if (config.tls !== undefined) readCredentials(context, config.tls);
+  const policy = readPolicyFiles(context.ports.disk, config.access.policy);
+  if (!policy.ok) throw new CommandError(policy.error);
+  const reason = await obstacle(context, listenHost(config, self), self.userPort);
+  if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
+}
+
+export function addressesText({ self: { address, peerPort, userPort } }: Config): string {
+  return `Other nodes reach it at ${hostAndPort(address, peerPort)}, and clients at ` +
+    `${hostAndPort(address, userPort)}.`;
+}
+
+export type NodeStart = {
+  readonly configFile: string;
+  readonly nodeIdentity: string;
+  readonly workingDirectory: string;
+};
+
+/** The shortest command that starts the node from here. */
+export function serveText(context: Context, start: NodeStart): string {
+  const { configFile, nodeIdentity, workingDirectory } = start;
+  const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
+    !onDisk(() => context.ports.disk.exists(configPath(context, {})));
+  const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
+  return `keva serve${file} -w ${shellWord(workingDirectory)}`;
+}
+
+function shellWord(text: string): string {
+  return /^[\w./:@%+=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,77 @@
+/** Whether a new node may become a member, and the change of the address book that admits it. */
+
+import { hostAndPort, isNodeName, limits, type Location, NODE_NAME } from "../../base/mod.ts";
+import {
+  ANY_NAME,
+  type Application,
+  type BookChange,
+  type Conflict,
+  entryOf,
+  type StoredBook,
+  type StoredInvitation,
+} from "../../members/mod.ts";
+import type { Called } from "../../peers/mod.ts";
+import type { Member, NodeId } from "../../raft/mod.ts";
+
+/** The version stays empty until the node has all data and records it. */
+export function admission(
+  { id, directory, host }: Called,
+  invitation: StoredInvitation,
+  { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
+): Required<BookChange> {
+  const goal = isSpare ? "spare" : "voter";
+  return {
+    entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
+    invitations: [{ ...invitation, usedBy: { directory, host } }],
+  };
+}
+
+export function refuseInvitation(invitation: StoredInvitation, nowMs: number): string | null {
+  const { name, usedBy, count, expiresMs } = invitation;
+  if (usedBy !== null) {
+    return `this invitation was already used for ${name} by ${usedBy.host}; if that was not you, ` +
+      `run "keva member remove ${name}"`;
+  }
+  if (count === 0) {
+    return `this invitation has admitted all nodes that it was made for; ${inviteAgain(name)}`;
+  }
+  if (nowMs < expiresMs) return null;
+  const ended = expiresMs === 0
+    ? "was withdrawn, replaced by a newer one, or made with a token that was revoked"
+    : "has expired";
+  return `this invitation ${ended}; ${inviteAgain(name)}`;
+}
+
+export function refuseNewcomer(book: StoredBook, { id: name, directory }: Member): string | null {
+  if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME}`;
+  // The new entry would overwrite that of the owner.
+  const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
+  if (known !== undefined) return `this is the data directory of ${known.id}; use an empty one`;
+  const isFull = book.entries.filter(({ id }) => id !== name).length >= limits.nodesMax;
+  return isFull ? `a cluster has at most ${limits.nodesMax} members` : null;
+}
+
+/** A member that is leaving passes its name and address on to its successor. */
+export function conflictOf(
+  book: StoredBook,
+  name: NodeId,
+  { host, peerPort }: Location,
+): { readonly what: Conflict; readonly reason: string } | null {
+  const owner = book.entries.find(({ id, goal, location }) =>
+    (id !== name || goal !== "leaving") &&
+    location.host.toLowerCase() === host.toLowerCase() && location.peerPort === peerPort
+  );
+  if (owner !== undefined) {
+    const reason = `${hostAndPort(host, peerPort)} is the address of ${owner.id}; choose another ` +
+      `one, or remove ${owner.id} first`;
+    return { what: "address", reason };
+  }
+  if ((entryOf(book, name)?.goal ?? "leaving") === "leaving") return null;
+  const reason = `${name} is a member already; choose another name with --node-identity, or run ` +
+    `"keva member replace ${name}" if that node is lost`;
+  return { what: "name", reason };
+}
+
+export function inviteAgain(name: NodeId): string {
+  return `"keva member invite ${name === ANY_NAME ? "--count N" : name}" makes a new one`;
+}
