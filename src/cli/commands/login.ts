@@ -56,10 +56,17 @@ export function loginCommand(context: Context) {
         fetch: pinnedFetch(context, invitation, options),
         timeoutMs: options.timeout * 1000,
       };
-      const profile = await profiles.locked(() =>
+      const { profile, isNew } = await profiles.locked(() =>
         logIn(context, { profiles, invitation, wanted, connection })
       );
-      await update(context, profile, connection);
+      let isRefused = false;
+      const onFailure = ({ code }: KevaError) => isRefused ||= code === "unauthenticated";
+      await update(context, profile, { ...connection, onFailure });
+      if (isRefused && !isNew) {
+        throw new CommandError(
+          "the token of this invitation was revoked; ask for a new invitation",
+        );
+      }
       report(context, profile);
     });
 }
@@ -97,7 +104,11 @@ type Attempt = {
   readonly connection: { readonly fetch: Fetch; readonly timeoutMs: number };
 };
 
-async function logIn(context: Context, attempt: Attempt): Promise<Profile> {
+/** `isNew` is false if an earlier run has stored the profile. */
+async function logIn(
+  context: Context,
+  attempt: Attempt,
+): Promise<{ readonly profile: Profile; readonly isNew: boolean }> {
   const { profiles, invitation } = attempt;
   const { hash, random } = context.ports;
   const secretHash = hex(hash.sha256(utf8(invitation.secret)));
@@ -105,6 +116,7 @@ async function logIn(context: Context, attempt: Attempt): Promise<Profile> {
   const stored = profiles.names().map((name) => profiles.read(name))
     .flatMap((read) => read.ok ? [read.value] : []);
   let profile = stored.find((one) => one.invitation === secretHash);
+  const isNew = profile === undefined;
   if (profile === undefined) {
     const name = profileName(attempt, stored);
     const earlier = profiles.readFile(nonceFile) ?? "";
@@ -121,7 +133,7 @@ async function logIn(context: Context, attempt: Attempt): Promise<Profile> {
   }
   await profiles.use(profile.name);
   profiles.removeFile(nonceFile);
-  return profile;
+  return { profile, isNew };
 }
 
 async function redeem(

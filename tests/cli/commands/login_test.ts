@@ -20,6 +20,8 @@ laptopTest("after keva login, commands need no flag; a second user is refused", 
   assert.match(await other.fails(["login", invitation]), /^keva: This invitation was used already/);
   assert.deepEqual(other.disk.list(FOLDER), ["lock", "profiles"]);
   assert.deepEqual(laptop.disk.list(FOLDER), ["current", "lock", "profiles"]);
+  await site.node.client().revokeToken("ann");
+  assert.match(await laptop.fails(["login", invitation]), /was revoked/);
 });
 
 laptopTest(
