@@ -230,7 +230,7 @@ Deno.test("decodeCommand() holds the bounds of records at their limits, and refu
   const named = set("n");
   const at = named.length - 8; // the kind of record, before name (u16 + 1) and body (u32)
   assert.equal(named[at], 1);
-  for (const kind of [0, 6]) assert.equal(decodeCommand(named.with(at, kind)).ok, false);
+  for (const kind of [0, 7]) assert.equal(decodeCommand(named.with(at, kind)).ok, false);
   assert.equal(decodeCommand(named.with(at + 1, 0)).ok, false);
 });
 

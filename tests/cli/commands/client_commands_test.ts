@@ -284,14 +284,18 @@ Deno.test("token list shows names, ids, roles and age, but no secrets", async ()
   const createdAtMs = Date.now() - 3 * 86_400_000 - 1_000;
   const ci = { name: "ci", id: "0123456789ab", roles: ["a", "b"], createdAtMs };
   const web = { name: "web", id: "ba9876543210", roles: [], createdAtMs: Date.now() };
-  const { stdout } = await against(done({ tokens: [ci, web] }), ["token", "list"]);
+  const olderNode = problem(404, { code: "routeUnknown", effect: "none" });
+  const cluster = fakeCluster(done({ tokens: [ci, web] }), olderNode);
+  const { stdout } = await keva(["token", "list"], { cluster });
   assert.equal(
     stdout,
     "NAME  ID            ROLES  AGE\n" +
       "ci    0123456789ab  a,b    3 d\n" +
       "web   ba9876543210  -      new\n",
   );
-  const none = await against(done({ tokens: [] }), ["token", "list"]);
+  const none = await keva(["token", "list"], {
+    cluster: fakeCluster(done({ tokens: [] }), done({ invitations: [] })),
+  });
   assert.equal(none.stdout, "There are no tokens.\n");
 });
 
