@@ -9,6 +9,7 @@
 
 export * from "./address.ts";
 export * from "./assert.ts";
+export * from "./authority_name.ts";
 export * from "./change_notifier.ts";
 export * from "./backup_location.ts";
 export * from "./bytes.ts";

@@ -53,6 +53,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
   keys: async () => (await import("./commands/keys.ts")).keysCommand,
   token: async () => (await import("./commands/token.ts")).tokenCommand,
   policy: async () => (await import("./commands/policy.ts")).policyCommand,
+  ca: async () => (await import("./commands/ca.ts")).caCommand,
   inspect: async () => (await import("./commands/inspect.ts")).inspectCommand,
 };
 
@@ -112,6 +113,8 @@ const OTHER_COMMANDS: Readonly<Record<string, string>> = {
   "start": "keva serve",
   "run": "keva serve",
   "validate": "keva check-config",
+  "cert": "keva ca",
+  "tls": "keva ca",
   "keyring": "keva keys",
   "user": "keva token",
   "auth": "keva token",

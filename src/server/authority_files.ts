@@ -10,6 +10,7 @@ import {
   type Hash,
   latin1Text,
   type Log,
+  namesClusterAuthority,
   ok,
   parsePem,
   type Result,
@@ -17,7 +18,6 @@ import {
 } from "../base/mod.ts";
 import { AUTHORITY_FILE } from "../config/mod.ts";
 import {
-  AUTHORITY_NAME,
   decodeTrust,
   encodeTrust,
   type Stored,
@@ -93,7 +93,7 @@ export class AuthorityFiles {
   #isPemForeign(): boolean {
     const blocks = parsePem(this.#readPem());
     return blocks.ok &&
-      blocks.value.some(({ bytes }) => !latin1Text(bytes).includes(AUTHORITY_NAME));
+      blocks.value.some(({ bytes }) => !namesClusterAuthority(bytes));
   }
 
   /** Empty if it cannot be read. */

@@ -2,6 +2,7 @@
 
 import {
   assert,
+  AUTHORITY_NAME,
   type CertificateRequest,
   type CertificateSigner,
   type Clock,
@@ -19,9 +20,6 @@ export type SigningPorts = {
   /** Must be unpredictable in production. */
   readonly random: Random;
 };
-
-/** The common name of an authority is this and its id. */
-export const AUTHORITY_NAME = "Keva authority";
 
 /** The years 2000 to 9999: an authority does not expire, whatever the clock of its maker has said. */
 const ALWAYS = { notBeforeMs: 946_684_800_000, notAfterMs: 253_402_300_799_000 };

@@ -50,12 +50,7 @@ export {
   type Trust,
   trustedCertificates,
 } from "./authority_records.ts";
-export {
-  AUTHORITY_NAME,
-  newAuthority,
-  signCertificate,
-  type SigningPorts,
-} from "./authority_signing.ts";
+export { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
 export { GuardedAccess } from "./guarded_access.ts";
 export {
   byNode,

@@ -117,6 +117,23 @@ async function typeAll(
   assert.deepEqual([...unneeded], []);
 }
 
+clusterTest("docs/security.md: the cluster's authority, its certificates and its rotation", {
+  needs: [CURL],
+  nodes: 1,
+  settings: '[tls]\nauthority = "cluster"\n[access]\nclients = "authenticated"\n',
+}, async ({ cluster }) => {
+  const [n1] = cluster.nodes as [Node];
+  const admin = new Operator(cluster, n1);
+  n1.start();
+  await admin.type("export KEVA_WORKING_DIRECTORY=/var/lib/keva");
+  await admin.type("export KEVA_TOKEN_FILE=/var/lib/keva/operator.token");
+  await n1.running.line(/certificate in use/);
+  await until("a write", async () => (await admin.try("keva put greeting hello")).code === 0);
+  await typeAll(admin, "TLS", { "curl ": /^ready/ });
+  await typeAll(admin, "Client certificates", { "curl ": /^hello$/, "ca list": /^web /m });
+  await typeAll(admin, "Rotate the authority", { "--finish": /^The rotation is finished/ });
+});
+
 const certificates = await newCertificates("clients");
 
 clusterTest("docs/security.md: clients with certificates, their first token, and renewal", {
@@ -132,12 +149,27 @@ clusterTest("docs/security.md: clients with certificates, their first token, and
   const [n1] = cluster.nodes as [Node];
   assert.equal((await put(n1.client, bytesOf("greeting"), bytesOf("hello"))).effect, "done");
   const admin = new Operator(cluster, n1);
-  await typeAll(admin, "TLS", { "curl ": /^hello$/, "keva get": /^hello\n?$/ });
+  await typeAll(admin, "Certificates from another authority", {
+    "curl ": /^hello$/,
+    "keva get": /^hello\n?$/,
+  });
 
   await admin.type(security.next("The first token where certificates are required"));
   const token = Deno.readTextFileSync(`${cluster.directory}/admin.token`).trim();
   const own = ["--cert", "web.pem", "--key", "web.key", "-H", `Authorization: Bearer ${token}`];
   assert.equal((await curl(cluster, n1, "/v1/tokens", own)).status, 200);
+
+  // A follower adopts the cluster's authority. Clients of both authorities can use it.
+  const adopting = (await cluster.followers()).at(-1) as Node;
+  await adopting.stop();
+  adopting.startElsewhere(adopting.data, ["--set", "tls.authority=cluster"]);
+  await adopting.running.line(/authority created/);
+  await admin.type(
+    `keva ca issue new --out new.pem --endpoints ${adopting.endpoint} --timeout 120 ` +
+      "--cacert ca.pem --cert web.pem --key web.key",
+  );
+  const issued = () => curl(cluster, adopting, "/v1/storage/key/greeting", ["--cert", "new.pem"]);
+  await until("the new certificate counts", async () => (await issued()).body === "hello");
 
   Deno.mkdirSync(`${cluster.directory}/next`);
   const renewed = await newCertificates("clients");

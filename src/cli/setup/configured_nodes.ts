@@ -3,16 +3,28 @@
  * since what reads a configuration would be a third of the modules of `keva get`.
  */
 
-import { hostAndPort } from "../../base/mod.ts";
-import type { BackupConfig, ClusterConfig } from "../../config/mod.ts";
-import { CONFIG_FILE, configPath, joinedConfig, readConfig } from "./config_file.ts";
+import { hostAndPort, namesClusterAuthority } from "../../base/mod.ts";
+import {
+  AUTHORITY_FILE,
+  type BackupConfig,
+  type ClusterConfig,
+  usualDirectory,
+} from "../../config/mod.ts";
+import {
+  CONFIG_FILE,
+  configPath,
+  joinedConfig,
+  readConfig,
+  workingDirectory,
+} from "./config_file.ts";
 import type { Context } from "../context.ts";
 import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "./dev_config.ts";
+import { readTextFile } from "../io/text_file.ts";
+import { certificatesIn } from "./login_invitation.ts";
 
 /** As URLs, beginning with the node `first`. Null without a configuration. */
 export function configuredNodes(context: Context, first?: string): string[] | null {
-  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
-  const config = joined === undefined ? configHere(context) : readConfig(context, joined).config;
+  const config = configFor(context, first);
   if (config === null) return null;
   const scheme = config.tls === undefined ? "http" : "https";
   return config.nodes
@@ -32,6 +44,26 @@ export function overridingSource(context: Context, profile: string): string | un
 /** What is configured about the store for backups. */
 export function configuredStore(context: Context): BackupConfig["store"] {
   return configHere(context)?.backup?.store ?? {};
+}
+
+/** What a node of the configuration has written for its clients, if this user can read it. */
+export function configuredAuthority(context: Context, first?: string): string | undefined {
+  const config = configFor(context, first);
+  if (config?.tls?.authority === undefined) return undefined;
+  const directories = [
+    workingDirectory(context, {}) ?? [],
+    config.nodes.map(({ identity }) => usualDirectory(identity)),
+  ].flat();
+  const beside = configPath(context, {}).replace(/[^/]*$/, AUTHORITY_FILE);
+  return [...directories.map((path) => `${path}/${AUTHORITY_FILE}`), beside].values()
+    .map((path) => readTextFile(context, path)).find((text) =>
+      certificatesIn(text ?? "").some(namesClusterAuthority)
+    );
+}
+
+function configFor(context: Context, first: string | undefined): ClusterConfig | null {
+  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
+  return joined === undefined ? configHere(context) : readConfig(context, joined).config;
 }
 
 /** In order: the configuration here, that of a `keva dev` here; null without either. */

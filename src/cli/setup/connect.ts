@@ -129,13 +129,33 @@ export async function findTarget(
     trust: givenTrust(context, options),
     timeoutMs: options.timeout * 1000,
   };
-  if (profile === undefined) return given;
+  const local = configured === null ? undefined : await configuredTrust(context, given, first);
+  const unpinned = { ...given, trust: local ?? given.trust };
+  if (profile === undefined || (local && !isOfSameCluster(local, profile))) return unpinned;
   const secret = new Secret(profile.token);
   // A token would override the name in a client certificate.
   const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
   if (others === null) return atProfile(context, { ...given, token: given.token ?? own }, profile);
   const trust = pinnedFor(context, given, profile);
-  return trust === undefined ? given : { ...given, token: given.token ?? own, trust };
+  return trust === undefined ? unpinned : { ...given, token: given.token ?? own, trust };
+}
+
+/** A trust in the `ca.pem` of a configured node, unless the user has named an authority. */
+async function configuredTrust(
+  context: Context,
+  { trust }: Target,
+  first: string | undefined,
+): Promise<Trust | undefined> {
+  if (trust?.authorities !== undefined) return undefined;
+  const authorities = (await import("./configured_nodes.ts")).configuredAuthority(context, first);
+  if (authorities === undefined) return undefined;
+  const made = trusting(context, { authorities, own: trust?.own });
+  return made.ok ? made.value : undefined;
+}
+
+/** During a rotation, either may know one authority more. */
+function isOfSameCluster({ authorities = "" }: Trust, { authority }: Profile): boolean {
+  return isAmong(authorities, authority) || isAmong(authority, authorities);
 }
 
 /** Throws {@link CommandError} if the authority is damaged. Undefined without TLS. */

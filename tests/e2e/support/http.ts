@@ -30,7 +30,11 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Trusted authorities and the client's own certificate, as PEM. */
-export type ClientTls = { readonly caCerts: string[]; readonly cert: string; readonly key: string };
+export type ClientTls = {
+  readonly caCerts: string[];
+  readonly cert?: string;
+  readonly key?: string;
+};
 
 /** A client of one node. Parallel requests use separate connections. */
 export class HttpClient {

@@ -15,6 +15,7 @@ import {
   type ServiceError,
   Tokens,
 } from "../../../src/service/mod.ts";
+import { fakeSigner } from "../../support/fake_signer.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import type { Site } from "./site.ts";
 
@@ -144,7 +145,8 @@ export class Commands {
       assert.ok(policy.ok);
       const policies = new Policies({ ...parts, policy: policy.value, required: true });
       const tokens = new Tokens({ ...parts, policy: policy.value, required: true });
-      return new Service({ ...parts, tokens, logins: new Logins(parts), policies });
+      const authority = { ...parts, certificateSigner: fakeSigner(random) };
+      return new Service({ ...parts, tokens, logins: new Logins(parts), policies, authority });
     };
     if (!this.#services.has(replica)) this.#services.set(replica, open());
     return this.#services.get(replica) as Promise<Service>;

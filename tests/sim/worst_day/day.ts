@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { locationText } from "../../../src/base/mod.ts";
 import { type NewToken, nobody } from "../../../src/service/mod.ts";
 import { StoredBackup } from "../../support/stored_backup.ts";
+import { changeAuthority } from "./authority.ts";
 import { type Command, Commands } from "./commands.ts";
 import { Site, type SiteOptions } from "./site.ts";
 
@@ -52,6 +53,10 @@ class Operator {
       await this.#commands.deliverCopies();
       await site.settle();
       this.#assertAccess();
+    }
+    if (site.random.chance(1, 3)) {
+      await this.#growTo(3);
+      await changeAuthority(site, this.#commands, () => this.#restoreAll());
     }
   }
 

@@ -1,0 +1,196 @@
+/** `keva ca`: the certificate authority of the cluster, and client certificates. */
+
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { limits, printableText } from "../../base/mod.ts";
+import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { usageError } from "../error.ts";
+import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { outOption, printSecret } from "../io/secret_output.ts";
+import { table } from "../io/table.ts";
+import { connect } from "../setup/connect.ts";
+
+const DAY_MS = 86_400_000;
+const DAYS_DEFAULT = 365;
+
+const EPILOGUE = `
+A cluster has an authority if a node runs with tls.authority = "cluster". Such nodes make and renew
+their own certificates, and keep that of the authority as ca.pem in their data directory.`;
+
+const SHOW_EPILOGUE = `
+During a rotation it prints two certificates, and clients should trust both.
+
+Examples:
+  keva ca show --out ca.pem
+  curl --cacert ca.pem https://host1:3801/readyz`;
+
+const ISSUE_EPILOGUE = `
+The key is made here and never leaves this machine. Certificate and key are in one file, so give it
+to programs for both. Earlier certificates with the same name stay valid.
+
+Examples:
+  keva ca issue web --out web.pem
+  keva get greeting --cert web.pem --key web.pem
+  keva ca issue system:apiserver --days 90 --out apiserver.pem`;
+
+const REVOKE_EPILOGUE = `
+When the command has ended, all reachable nodes refuse the certificate and have closed its
+connections. It lists the nodes that have not confirmed this.
+
+Examples:
+  keva ca revoke web
+  keva ca revoke 5f0c9a7e21b4d803`;
+
+const ROTATE_EPILOGUE = `
+Until the rotation is finished, clients may trust either authority and have a certificate of either.
+Meanwhile give them the output of "keva ca show", and new certificates. Both steps are safe to repeat.
+
+Examples:
+  keva ca rotate
+  keva ca rotate --finish`;
+
+export function caCommand(context: Context) {
+  const ca = new Command("ca")
+    .summary("show or rotate the certificate authority; issue or revoke certificates")
+    .description("Manages the certificate authority of the cluster, and client certificates.")
+    .addHelpText("after", EPILOGUE);
+  ca.addCommand(showCommand(context));
+  ca.addCommand(issueCommand(context));
+  ca.addCommand(listCommand(context));
+  ca.addCommand(revokeCommand(context));
+  ca.addCommand(rotateCommand(context));
+  return ca;
+}
+
+function showCommand(context: Context) {
+  return clientCommand("show")
+    .summary("print the certificate of the authority")
+    .description("Prints the certificate of the authority as PEM, for clients to trust.")
+    .addOption(outOption("it"))
+    .addOption(timeoutOption())
+    .addHelpText("after", SHOW_EPILOGUE)
+    .action(async (options) => {
+      const client = await connect(context, options);
+      await printSecret(context, options.out, async () => (await client.authority()).certificates);
+    });
+}
+
+function issueCommand(context: Context) {
+  return clientCommand("issue")
+    .summary("make a client certificate and its key")
+    .description("Makes a client certificate and its private key, and prints both as PEM.")
+    .argument("<name>", "the name of the client, as the rules of the policy have it")
+    .addOption(
+      new Option("--days <days>", "how long it is valid").argParser(days).default(DAYS_DEFAULT),
+    )
+    .addOption(outOption("them"))
+    .addOption(timeoutOption())
+    .addHelpText("after", ISSUE_EPILOGUE)
+    .action(async (name, options) => {
+      const client = await connect(context, options);
+      await printSecret(context, options.out, async () => {
+        const { publicKey, privateKey } = await context.ports.certificateSigner.newKey();
+        const ttlMs = options.days * DAY_MS;
+        const issued = await client.issueCertificate(name, publicKey, { ttlMs });
+        context.stderr.write(`keva: issued ${label(issued)}, valid until ${dayOf(issued)}\n`);
+        warnOfPending(context, issued.pending, "may not accept the certificate yet");
+        return issued.certificate + privateKey;
+      });
+    });
+}
+
+function listCommand(context: Context) {
+  return clientCommand("list")
+    .summary("list the client certificates")
+    .description("Lists the client certificates that were issued and are not revoked.")
+    .addOption(jsonOption("print them as JSON"))
+    .addOption(timeoutOption())
+    .action(async (options) => {
+      const list = await (await connect(context, options)).certificates();
+      context.stdout.write(options.json ? `${JSON.stringify(list)}\n` : listText(context, list));
+    });
+}
+
+function revokeCommand(context: Context) {
+  return clientCommand("revoke")
+    .summary("revoke client certificates")
+    .description("Revokes a client certificate, or all that have a name.")
+    .argument("<name>", 'the name or id, as "keva ca list" shows them')
+    .addOption(timeoutOption())
+    .addHelpText("after", REVOKE_EPILOGUE)
+    .action(async (nameOrId, options) => {
+      const client = await connect(context, options);
+      const { revoked, pending } = await client.revokeCertificate(nameOrId);
+      context.stdout.write(revokedText(revoked));
+      warnOfPending(context, pending, "may still accept the certificate");
+    });
+}
+
+function rotateCommand(context: Context) {
+  return clientCommand("rotate")
+    .summary("replace the authority, in two steps")
+    .description("Replaces the authority by a new one, while the cluster serves its clients.")
+    .option("--finish", "end the former authority, and revoke its client certificates")
+    .option("--force", "finish although clients have no certificate of the new authority")
+    .addOption(timeoutOption())
+    .addHelpText("after", ROTATE_EPILOGUE)
+    .action(async (options) => {
+      if (options.force && !options.finish) throw usageError("--force goes with --finish");
+      const client = await connect(context, options);
+      const rotation = options.finish
+        ? await client.finishRotation({ force: options.force === true })
+        : await client.rotateAuthority();
+      context.stdout.write(revokedText(rotation.revoked) + rotationText(rotation));
+      warnOfPending(context, rotation.pending, "may still use the former authority");
+    });
+}
+
+function days(text: string): number {
+  const most = limits.clientCertificateMsMax / DAY_MS;
+  if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= most) return Number(text);
+  throw new InvalidArgumentError(`It must be a whole number from 1 to ${most}.`);
+}
+
+function listText(context: Context, { former, certificates }: CertificateList): string {
+  const note = former === null ? "" : "A rotation is under way.\n";
+  if (certificates.length === 0) return `There are no client certificates.\n${note}`;
+  const nowMs = context.ports.clock.wallTime();
+  const rows = certificates.map((one) => [
+    one.name,
+    one.id,
+    one.authority === former ? "former" : "current",
+    dayOf(one) + (one.expiresMs < nowMs ? " (expired)" : ""),
+  ]);
+  const head = ["NAME", "ID", "AUTHORITY", "EXPIRES"];
+  return table([head, ...rows].map((row) => row.map(printableText))) + note;
+}
+
+function rotationText({ authority, former, isChanged }: Rotation): string {
+  const id = printableText(authority);
+  if (former === null) {
+    return `${isChanged ? "The rotation is finished" : "No rotation is under way"}; ` +
+      `only the authority ${id} counts.\n`;
+  }
+  return `${isChanged ? "The new authority is" : "A rotation is under way already, to"} ${id}.\n` +
+    'Give clients the output of "keva ca show" and new certificates. Then run ' +
+    '"keva ca rotate --finish".\n';
+}
+
+function warnOfPending(context: Context, pending: readonly string[], what: string): void {
+  for (const node of pending.map(printableText)) {
+    context.stderr.write(`keva: ${node} has not confirmed the change, and ${what}\n`);
+  }
+}
+
+function revokedText(revoked: readonly CertificateView[]): string {
+  return revoked.map((one) => `revoked ${label(one)}\n`).join("");
+}
+
+function label({ name, id }: CertificateView): string {
+  return printableText(`${name} (${id})`);
+}
+
+/** In UTC. */
+function dayOf({ expiresMs }: CertificateView): string {
+  return Temporal.Instant.fromEpochMilliseconds(expiresMs).toString().slice(0, 10);
+}

@@ -1,0 +1,240 @@
+/** `keva ca` with a node in this process, real certificates and real TLS. */
+
+import assert from "node:assert/strict";
+import { ok } from "../../../src/base/mod.ts";
+import { type Context, run } from "../../../src/cli/mod.ts";
+import { KevaClient, KevaNode } from "../../../src/mod.ts";
+import { realPorts } from "../../../src/platform/mod.ts";
+import { clientTls } from "../../../src/platform/tls_fetch.ts";
+import { readConfig, silence } from "../../../src/server/embedded_options.ts";
+import { decodeTrust, signCertificate } from "../../../src/service/mod.ts";
+import { readSideFile } from "../../../src/storage/mod.ts";
+import { Authority, issuedBy, type Pair } from "../../support/certificates.ts";
+import { freePorts } from "../../support/ports.ts";
+import { valueOf } from "../../support/value_of.ts";
+import { until } from "../../support/wait.ts";
+import { type Transcript, world } from "../fake_context.ts";
+
+const ports = realPorts();
+const theirs = await Authority.make("CN=theirs");
+
+type Site = {
+  readonly directory: string;
+  readonly node: KevaNode;
+  /** As the operator, in a directory with the node's `keva.toml`. */
+  keva(...args: string[]): Promise<Transcript>;
+  /** As a user with the profiles in `directory`, and with these variables. */
+  user(env: Context["env"], ...args: string[]): Promise<Transcript>;
+  read(name: string): string;
+  /** Issues a certificate into `NAME.pem`. */
+  issue(name: string): Promise<Pair>;
+  /** On a connection of its own. By default it trusts what the node has in `ca.pem` now. */
+  client(own?: Pair, authorities?: string): KevaClient;
+  /** Unlike that of the client, this watch does not connect again. */
+  watch(own: Pair): Promise<{ receives(value: string): Promise<void>; close(): Promise<void> }>;
+};
+
+async function withSite(test: (site: Site) => Promise<void>, hasClientCa = false): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "keva-ca-" });
+  const [peer, user] = freePorts(2);
+  const text = `[tls]\nauthority = "cluster"\n${hasClientCa ? 'client_ca = "theirs.pem"' : ""}\n` +
+    `[access]\nclients = "authenticated"\n[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
+    `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
+  await Deno.writeTextFile(`${directory}/keva.toml`, text);
+  const config = readConfig(text, { identity: "a", workingDirectory: directory });
+  const credentials = { clientAuthorities: theirs.certificate };
+  const tls = hasClientCa ? { credentials, source: () => ok(credentials) } : undefined;
+  const node = valueOf(await KevaNode.start({ config, ports, log: silence, tls }));
+  const connections: Deno.HttpClient[] = [];
+  const tlsFetch: Context["tlsFetch"] = (trust) => {
+    const client = Deno.createHttpClient(valueOf(clientTls(trust)));
+    connections.push(client);
+    return ok((input, init) => fetch(input, { ...init, client }));
+  };
+  const read = (name: string) => Deno.readTextFileSync(`${directory}/${name}`);
+  const command = async (args: string[], overrides: Partial<Context>) => {
+    const given = world({
+      args: [...args, "--timeout", "60"],
+      overrides: { ports, tlsFetch, ...overrides },
+    });
+    return { exit: await run(given.context), stdout: given.stdout(), stderr: given.stderr() };
+  };
+  const env = {
+    KEVA_CONFIG_FILE: `${directory}/keva.toml`,
+    KEVA_TOKEN_FILE: `${directory}/operator.token`,
+  };
+  const keva = (...args: string[]) => command(args, { env });
+  const asUser: Site["user"] = (env, ...args) =>
+    command(args, { env, configDirectory: `${directory}/user` });
+  const issue = async (name: string) => {
+    const { exit, stderr } = await keva("ca", "issue", name, "--out", `${directory}/${name}.pem`);
+    assert.equal(exit, 0, stderr);
+    return { certificate: read(`${name}.pem`), privateKey: read(`${name}.pem`) };
+  };
+  const client = (own?: Pair, authorities = read("ca.pem")) =>
+    new KevaClient({
+      endpoints: [`https://127.0.0.1:${user}`],
+      discover: false,
+      timeoutMs: 60_000,
+      fetch: valueOf(tlsFetch({ authorities, own })),
+    });
+  const watch = async (own: Pair) => {
+    const send = valueOf(tlsFetch({ authorities: read("ca.pem"), own }));
+    const { status, body } = await send(`https://127.0.0.1:${user}/v1/storage/watch`);
+    assert.ok(status === 200 && body !== null);
+    const reader = body.getReader();
+    const receives = async (value: string) => {
+      for (let text = ""; !text.includes(value);) {
+        const next = await reader.read();
+        assert.ok(!next.done, "the watch has ended");
+        text += new TextDecoder().decode(next.value);
+      }
+    };
+    return { receives, close: () => reader.cancel() };
+  };
+  try {
+    await node.client().authority({ timeoutMs: 60_000 });
+    await test({ directory, node, keva, user: asUser, read, issue, client, watch });
+  } finally {
+    for (const one of connections) one.close();
+    await node.stop();
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/** The client does not repeat this request, so it fails at once. */
+async function assertCutOff(client: KevaClient): Promise<void> {
+  await assert.rejects(
+    client.finishUpgrade(),
+    ({ code }) => code === "connectionLost" || code === "tlsFailed",
+  );
+}
+
+Deno.test("keva ca shows the authority, and issues, lists and revokes certificates", () =>
+  withSite(async ({ directory, keva, read, issue, client }) => {
+    assert.deepEqual(await keva("ca", "show"), { exit: 0, stdout: read("ca.pem"), stderr: "" });
+    assert.equal((await keva("ca", "list")).stdout, "There are no client certificates.\n");
+    await assert.rejects(client().get("k"), { code: "unauthenticated" });
+
+    const web = await issue("web");
+    assert.equal(Deno.statSync(`${directory}/web.pem`).mode! & 0o777, 0o600);
+    await client(web).put("k", "v");
+    const odd = '#Doe, "Zoë" \\';
+    await keva("policy", "add", "p, web, *, read", "--force");
+    await assert.rejects(client(await issue(odd)).get("k"), /give #Doe%2C %22Zoë%22 \\ the/);
+    assert.match(
+      (await keva("ca", "list")).stdout,
+      /^NAME +ID +AUTHORITY +EXPIRES\nweb +[0-9a-f]{16} +current +\d{4}-\d\d-\d\d\n#Doe/,
+    );
+
+    for (const wrong of [["role:web"], ["web", "--days", "0"], ["web", "--token", "wrong"]]) {
+      assert.notEqual(
+        (await keva("ca", "issue", ...wrong, "--out", `${directory}/web.pem`)).exit,
+        0,
+      );
+    }
+    assert.equal((await keva("ca", "issue", "lost", "--out", `${directory}/no/lost.pem`)).exit, 1);
+    assert.equal(read("web.pem"), web.certificate);
+    assert.match((await keva("ca", "revoke", "lost")).stderr, /No certificate has this name or id/);
+
+    assert.match((await keva("ca", "revoke", "web")).stdout, /^revoked web \([0-9a-f]{16}\)\n$/);
+    await assertCutOff(client(web));
+  }));
+
+Deno.test("a rotation keeps old and new clients, and its finish ends only the old ones", () =>
+  withSite(async ({ keva, read, issue, client, watch, node }) => {
+    const [before, oldWeb] = [read("ca.pem"), await issue("web")];
+    assert.match((await keva("ca", "rotate")).stdout, /^The new authority is [0-9a-f]{16}\./);
+    assert.match((await keva("ca", "rotate")).stdout, /^A rotation is under way already/);
+    const both = (await keva("ca", "show")).stdout;
+    assert.ok(both.endsWith(before) && both !== before);
+    await until("the new ca.pem", () => read("ca.pem") === both);
+    const refused = await keva("ca", "rotate", "--finish");
+    assert.match(`${refused.exit} ${refused.stderr}`, /^1 .*would be cut off: web\. .*--force/);
+
+    const [after, newWeb] = [both.slice(0, -before.length), await issue("web")];
+    await until(
+      "the new certificate",
+      () => client(newWeb, after).put("k", "v").catch(() => false),
+    );
+    for (const trusted of [before, after, both]) {
+      for (const own of [oldWeb, newWeb]) await client(own, trusted).put("k", "v");
+    }
+    assert.match((await keva("ca", "list")).stdout, /web .* former .*\nweb .* current .*\nA rota/);
+
+    const open = await watch(newWeb);
+    assert.match(
+      (await keva("ca", "rotate", "--finish")).stdout,
+      /^revoked web \(\w+\)\nThe rotation is finished/,
+    );
+    await node.client().put("k", "after the finish");
+    await open.receives("after the finish");
+    await open.close();
+    await client(newWeb, after).put("k", "v");
+    await assertCutOff(client(oldWeb, after));
+    await assert.rejects(client(newWeb, before).get("k"), /not signed by a trusted authority/);
+    assert.match((await keva("ca", "rotate", "--finish")).stdout, /^No rotation is under way/);
+    await until("ca.pem without the former authority", () => read("ca.pem") === after);
+  }));
+
+Deno.test("a profile follows a rotation, also beside the keva.toml of its cluster", () =>
+  withSite(async ({ directory, keva, user, read }) => {
+    const here = { KEVA_CONFIG_FILE: `${directory}/keva.toml` };
+    const succeeds = async (running: Promise<Transcript>) => {
+      const { exit, stdout, stderr } = await running;
+      assert.equal(exit, 0, stderr);
+      return stdout;
+    };
+    await succeeds(user({}, "login", await succeeds(keva("token", "invite", "ann"))));
+    await succeeds(user(here, "ca", "rotate"));
+    const both = await succeeds(user(here, "ca", "show"));
+    await until("the new ca.pem", () => read("ca.pem") === both);
+    await succeeds(user(here, "put", "k", "v"));
+    await until("an updated profile", async () => {
+      await succeeds(user({}, "get", "k"));
+      return read("user/profiles/keva.pem") === both;
+    });
+    await succeeds(user({}, "ca", "rotate", "--finish"));
+    for (const env of [{}, here]) await succeeds(user(env, "get", "k"));
+  }));
+
+Deno.test("a revocation ends the watch of that certificate, and of no other", () =>
+  withSite(async ({ keva, issue, watch, node }) => {
+    const other = await theirs.issue({ subject: "CN=web" });
+    const [web, ...kept] = await Promise.all(
+      [await issue("web"), await issue("ci"), other].map(watch),
+    );
+    await keva("ca", "revoke", "web");
+    await node.client().put("k", "secret");
+    await assert.rejects(web?.receives("secret") as Promise<void>);
+    for (const one of kept) {
+      await one.receives("secret");
+      await one.close();
+    }
+  }, true));
+
+for (const hasClientCa of [false, true]) {
+  const setting = hasClientCa ? "with" : "without";
+  Deno.test(`what the key signs outside of the cluster is refused, ${setting} client_ca`, () =>
+    withSite(async ({ directory, client }) => {
+      const copy = valueOf(readSideFile({ ...ports, path: directory }, "authority"));
+      const { authority } = valueOf(decodeTrust(copy as Uint8Array));
+      const signed = async (purpose: "server" | "client" | "authority") => {
+        const { publicKey, privateKey } = await ports.certificateSigner.newKey();
+        const wanted = { purpose, name: "theirs", publicKey, hosts: ["localhost"], ttlMs: 1e9 };
+        return { ...valueOf(await signCertificate(ports, authority, wanted)), privateKey };
+      };
+      await assertCutOff(client(await signed("server")));
+      await assertCutOff(client(await signed("client")));
+      const between = await signed("authority");
+      const below = await issuedBy(between, "CN=theirs", { subject: "CN=web" });
+      await assertCutOff(
+        client({ ...below, certificate: below.certificate + between.certificate }),
+      );
+
+      const delegate = await theirs.delegate("CN=delegate");
+      const web = await delegate.issue({ subject: "CN=web" });
+      const foreign = client({ ...web, certificate: web.certificate + delegate.certificate });
+      await (hasClientCa ? foreign.put("k", "v") : assertCutOff(foreign));
+    }, hasClientCa));
+}
