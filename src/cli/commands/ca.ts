@@ -136,7 +136,7 @@ function rotateCommand(context: Context) {
     .addHelpText("after", ROTATE_EPILOGUE)
     .action(async (options) => {
       if (options.force && !options.finish) throw usageError("--force goes with --finish");
-      const client = await connect(context, options);
+      const client = await connect(context, { ...options, updatesFirst: options.finish === true });
       const rotation = options.finish
         ? await client.finishRotation({ force: options.force === true })
         : await client.rotateAuthority();

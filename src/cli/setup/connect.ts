@@ -17,7 +17,7 @@ import {
   trusting,
   type TrustOptions,
 } from "./credentials.ts";
-import { isAmong, updateMeanwhile } from "./profile_update.ts";
+import { isAmong, update, updateMeanwhile } from "./profile_update.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type ConnectOptions = TokenOptions & TrustOptions & {
@@ -25,6 +25,8 @@ export type ConnectOptions = TokenOptions & TrustOptions & {
   readonly profile?: string | undefined;
   /** Seconds. */
   readonly timeout: number;
+  /** The command may end the authority that the profile knows, so the profile is updated before. */
+  readonly updatesFirst?: boolean;
 };
 
 /** Where requests go, and with which credentials. */
@@ -135,7 +137,10 @@ export async function findTarget(
   const secret = new Secret(profile.token);
   // A token would override the name in a client certificate.
   const own = given.trust?.own === undefined || named !== undefined ? secret : undefined;
-  if (others === null) return atProfile(context, { ...given, token: given.token ?? own }, profile);
+  if (others === null) {
+    const target = { ...given, token: given.token ?? own };
+    return await atProfile(context, target, { profile, updatesFirst: options.updatesFirst });
+  }
   const trust = pinnedFor(context, given, profile);
   return trust === undefined ? unpinned : { ...given, token: given.token ?? own, trust };
 }
@@ -185,10 +190,19 @@ function findProfile(
   return profile.ok ? profile.value : undefined;
 }
 
-function atProfile(context: Context, target: Target, profile: Profile): Target {
+async function atProfile(
+  context: Context,
+  target: Target,
+  { profile, updatesFirst }: {
+    readonly profile: Profile;
+    readonly updatesFirst?: boolean | undefined;
+  },
+): Promise<Target> {
   const { trust, timeoutMs } = target;
   const pinned = profileTrust(context, profile, trust?.own);
-  updateMeanwhile(context, profile, { fetch: pinned?.fetch ?? context.fetch, timeoutMs });
+  const options = { fetch: pinned?.fetch ?? context.fetch, timeoutMs };
+  if (updatesFirst) await update(context, profile, options);
+  else updateMeanwhile(context, profile, options);
   return { ...target, trust: trust?.authorities === undefined ? pinned : trust };
 }
 

@@ -258,6 +258,23 @@ laptopTest(
   },
 );
 
+laptopTest("a profile has the new authority before its user ends the former one", async (test) => {
+  const { site, laptop } = test;
+  await laptop.logIn(site, "ann");
+  site.builtIn = authorityNamed("next") + site.signer;
+  const trusted: string[] = [];
+  site.intercept = (url, response) => {
+    if (url.includes("/finish")) trusted.push(laptop.read(`${FOLDER}/profiles/keva.pem`));
+    return response;
+  };
+  laptop.disk.holdSyncs();
+  const finishing = laptop.keva(["ca", "rotate", "--finish", "--timeout", "60"]);
+  await until("a write of the profile", () => laptop.disk.heldSyncs > 0);
+  laptop.disk.releaseSyncs();
+  await finishing;
+  assert.equal(trusted[0], site.builtIn);
+});
+
 laptopTest("keva profile env and get give a profile to other programs", async (test) => {
   const { internet, site, laptop } = test;
   await laptop.logIn(site, "ann");
