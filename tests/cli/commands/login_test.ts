@@ -230,7 +230,7 @@ laptopTest(
       until(JSON.stringify(expected), async () => {
         await laptop.ok(["put", "app/a", "1"]);
         return JSON.stringify({ ...stored(), ...expected }) === JSON.stringify(stored());
-      }, 30_000);
+      });
     const urls = (...hosts: string[]) => ({
       endpoints: hosts.map((host) => `https://${host}:380`),
     });
