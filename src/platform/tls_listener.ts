@@ -84,7 +84,7 @@ export async function listenForClients(
       // It is unknown which of them has signed which certificate, so all these connections are
       // closed. Clients that are still trusted connect again.
       const isAnyWithdrawn = isWithdrawn(current.clientAuthorities, next.clientAuthorities);
-      [current, issued] = [next, issuedOf(next)];
+      [current, issued] = [next, issuedOf(next, issued)];
       for (const [connection, listed] of certified) {
         if (listed === null ? isAnyWithdrawn : !issued.fingerprints.has(listed)) connection.close();
       }
@@ -93,12 +93,17 @@ export async function listenForClients(
   };
 }
 
-type Issued = { readonly issuers: readonly string[]; readonly fingerprints: ReadonlySet<string> };
+type Issued = {
+  /** Also the former ones, because a handshake goes on with the authorities of its beginning. */
+  readonly issuers: ReadonlySet<string>;
+  readonly fingerprints: ReadonlySet<string>;
+};
 
-function issuedOf({ issued }: TlsCredentials): Issued {
+function issuedOf({ issued }: TlsCredentials, before?: Issued): Issued {
   const authorities = certificateBlocks(issued?.authorities ?? "");
+  const names = authorities.map((pem) => new X509Certificate(pem).subject);
   return {
-    issuers: authorities.map((pem) => new X509Certificate(pem).subject),
+    issuers: new Set([...before?.issuers ?? [], ...names]),
     fingerprints: new Set(issued?.fingerprints),
   };
 }
@@ -108,13 +113,13 @@ function issuedOf({ issued }: TlsCredentials): Issued {
  * it has found, but a chain that ends at one of `issuers` must name it.
  */
 function isOfOthers(socket: TLSSocket, credentials: TlsCredentials, { issuers }: Issued): boolean {
-  if (issuers.length === 0) return true;
+  if (issuers.size === 0) return true;
   if (credentials.clientAuthorities === undefined) return false;
   const chain = new Set<DetailedPeerCertificate>();
   try {
     let one = socket.getPeerCertificate(true);
     for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
-    return ![...chain].some(({ raw }) => issuers.includes(new X509Certificate(raw).issuer));
+    return ![...chain].some(({ raw }) => issuers.has(new X509Certificate(raw).issuer));
   } catch {
     return false; // the client has sent a damaged certificate besides its own
   }

@@ -1,7 +1,9 @@
 /** The contract tests of TLS for clients, and the attacks that the listener must withstand. */
 
 import assert from "node:assert/strict";
-import { connect } from "node:net";
+import { createHash, X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
 import * as nodeTls from "node:tls";
 import {
   type Address,
@@ -54,11 +56,11 @@ async function dial(address: Address, pair?: Pair, authority = ours): Promise<Co
 /** Connects with Node's TLS, which sends any certificate that it is given. */
 function dialByNode(
   { host, port }: Address,
-  more: { readonly pair?: Pair; readonly localAddress?: string },
+  more: { readonly pair?: Pair; readonly localAddress?: string; readonly over?: Socket },
 ): Promise<Connection> {
   const { pair, localAddress } = more;
   const socket = nodeTls.connect({
-    socket: connect({ host, port, localAddress }),
+    socket: more.over ?? connect({ host, port, localAddress }),
     servername: "localhost",
     ca: ours.certificate,
     cert: pair?.certificate,
@@ -326,6 +328,24 @@ doorTest(
     await door.letsIn(dial(door.address));
   },
 );
+
+Deno.test("tlsNetwork refuses a listed certificate whose authority ends during the handshake", async () => {
+  const fingerprint = createHash("sha256").update(new X509Certificate(web.certificate).raw);
+  const issued = { authorities: ours.certificate, fingerprints: [fingerprint.digest("hex")] };
+  const before = { ...server, clientAuthorities: theirs.certificate, issued };
+  const door = await Door.open(before, false);
+  const { address } = door.listener;
+  const over = connect(address);
+  await once(over, "connect");
+  // Connections are accepted in order, so the first has its credentials after this one.
+  const [name, later] = await Promise.all([door.name(), dial(address, web)]);
+  assert.equal(name, "web");
+  const next = await Authority.make("CN=next");
+  door.listener.use({ ...before, issued: { authorities: next.certificate, fingerprints: [] } });
+  await door.turnsAway(dialByNode(address, { pair: web, over }));
+  later.close();
+  door.close();
+});
 
 Deno.test("tlsNetwork takes many writes, and empty ones", async () => {
   const door = await Door.open(anonymous, false);

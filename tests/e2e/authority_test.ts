@@ -146,15 +146,22 @@ const [ca, cert] = [process.argv[1], "web.pem"].map((path) => fs.readFileSync(pa
 const url = "https://127.0.0.1:" + process.argv[2] + "/v1/storage/key/greeting";
 https.get(url, { ca, cert, key: cert }, (response) => response.pipe(process.stdout));`;
 
-clusterTest("authority: a joined node and clients of others, before and during a rotation", {
+clusterTest("authority: adoption, a join, and clients of others around a rotation", {
   nodes: 1,
   needs: [CURL, ETCDCTL, PYTHON, NODE],
   settings: `${AUTHORITY}${AUTHENTICATED}[http]\nhosts = ["kv.example.com"]\n`,
 }, async ({ cluster }) => {
   const [n1, n2] = [cluster.node("n1"), cluster.newcomer("n2")];
+  n1.startElsewhere(n1.data, ["--set", "tls.authority=none"]);
+  await n1.ready();
+  n1.client.token = Deno.readTextFileSync(`${n1.data}/operator.token`).trim();
+  await until("a write", async () => {
+    return (await put(n1.client, bytesOf("greeting"), bytesOf("hello"))).effect === "done";
+  });
+  await n1.stop();
   n1.start();
   await verified(n1, () => pemOf(n1));
-  await admin(cluster, n1, "put", "greeting", "hello");
+  assert.ok(!await n1.isReady(), "by plain HTTP");
   await admin(cluster, n1, "ca", "issue", "web", "--out", "web.pem");
   n2.join((await admin(cluster, n1, "member", "invite", "n2")).trim());
   await verified(n2, () => pemOf(n1));

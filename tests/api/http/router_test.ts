@@ -78,8 +78,14 @@ Deno.test("Router.handle() does not catch failed assertions", async () => {
 Deno.test("only routes that change nothing use GET", () => {
   for (const { method, path, id, permission } of routes) {
     const changes = permission === "write" || permission === "admin" || id === "logIn";
-    // Reading tokens and rules needs the permission to change them.
-    const isAdminRead = ["listTokens", "listUserInvitations", "listPolicy", "backup"].includes(id);
+    // Reading tokens, rules and certificates needs the permission to change them.
+    const isAdminRead = [
+      "listTokens",
+      "listUserInvitations",
+      "listPolicy",
+      "listCertificates",
+      "backup",
+    ].includes(id);
     assert.equal(method !== "GET" || isAdminRead, changes, `${method} ${path}`);
   }
 });
@@ -105,7 +111,8 @@ Deno.test("every route states the permission that the service checks", async () 
     const text = typeof example === "string" ? example : JSON.stringify(example);
     const { status } = await router.handle({ ...to(method, target), body: utf8(text) });
     const isOpen = permission === "public" || permission === "own";
-    assert.equal(status, isOpen ? 200 : 403, `${method} ${target}`);
+    const served = id === "authority" ? 404 : 200; // This cluster has none.
+    assert.equal(status, isOpen ? served : 403, `${method} ${target}`);
     assert.ok(isOpen ? asked.size === 0 : asked.has(permission), `${method} ${target}`);
   }
 });
