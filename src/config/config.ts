@@ -244,7 +244,8 @@ function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
   if (!hasFiles && lifetimeMs === null) return undefined;
   return {
     ...lifetimeMs !== null && { authority: { lifetimeMs } },
-    ...hasFiles && { certificate, privateKey: private_key },
+    certificate: hasFiles ? certificate : "",
+    privateKey: hasFiles ? private_key : "",
     ...client_ca !== undefined && { clientCa: client_ca },
     clientCertificates: client_certificates,
   };

@@ -7,7 +7,7 @@ import type { ClusterConfig, Config, NodeConfig, TlsConfig } from "./types.ts";
 export const AUTHORITY_FILE = "ca.pem";
 
 export function tlsFiles(tls: TlsConfig | undefined): string[] {
-  return [tls?.certificate, tls?.privateKey, tls?.clientCa].filter((path) => path !== undefined);
+  return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
 }
 
 /** Whether nodes authenticate each other by keys. */

@@ -96,8 +96,9 @@ export type BackupConfig = {
 export type TlsConfig = {
   /** Present: the cluster has an authority, whose server certificates last so long. */
   readonly authority?: { readonly lifetimeMs: number };
-  readonly certificate?: string;
-  readonly privateKey?: string;
+  /** Both are empty without such files. Released programs rely on them being strings. */
+  readonly certificate: string;
+  readonly privateKey: string;
   /** Other authorities of client certificates. */
   readonly clientCa?: string;
   readonly clientCertificates: "optional" | "required";

@@ -304,6 +304,8 @@ Deno.test("tls.authority needs no files, and may be combined with them", () => {
   const text = `${ONE}[tls]\nauthority = "cluster"\nclient_certificates = "required"\n`;
   assert.deepEqual(load(text).config.tls, {
     authority: { lifetimeMs: 30 * 86_400_000 },
+    certificate: "",
+    privateKey: "",
     clientCertificates: "required",
   });
   const set = ["tls.certificate_lifetime=1m", "tls.client_ca=clients.pem"];

@@ -50,7 +50,7 @@ export function readCredentials(
 ): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: Expiry } {
   const { tlsNetwork } = context.ports;
   const { certificate, privateKey, clientCa } = config;
-  const own = certificate === undefined || privateKey === undefined ? undefined : {
+  const own = certificate === "" ? undefined : {
     certificate: readPem(context, certificate),
     privateKey: readPem(context, privateKey, { isPrivate: true, warn }),
   };
