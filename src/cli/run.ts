@@ -21,6 +21,7 @@ type Make = (context: Context) => unknown;
  */
 const COMMANDS: Readonly<Record<string, () => Promise<Make>>> = {
   dev: async () => (await import("./commands/dev/command.ts")).devCommand,
+  init: async () => (await import("./commands/init.ts")).initCommand,
   serve: async () => (await import("./commands/serve.ts")).serveCommand,
   join: async () => (await import("./commands/join.ts")).joinCommand,
   login: async () => (await import("./commands/login.ts")).loginCommand,
@@ -135,6 +136,7 @@ const VERSION_WORDS = ["--version", "-V", "-v", "version"];
 const EPILOGUE = `
 Examples:
   keva dev                              a cluster of three nodes on this machine
+  keva init                             the first node of a secure cluster
   keva put greeting hello               store a value
   keva get greeting                     print it
   keva status                           show the state of the cluster

@@ -25,8 +25,10 @@ export {
   clientHosts,
   isAuthenticated,
   isKeyed,
+  isKeyInBook,
   isOfJoinedNode,
   listenHost,
+  NO_KEYS_FILE,
   tlsFiles,
   trustWarnings,
 } from "./trust.ts";

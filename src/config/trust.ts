@@ -10,6 +10,9 @@ export function tlsFiles(tls: TlsConfig | undefined): string[] {
   return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
 }
 
+/** An empty list switches keys on. They are all in the address book, and a copy would go stale. */
+export const NO_KEYS_FILE = "/dev/null";
+
 /** Whether nodes authenticate each other by keys. */
 export function isKeyed({ nodes, keys }: ClusterConfig): boolean {
   return keys.authorizedKeys !== undefined || nodes.some(({ publicKeys }) => publicKeys.length > 0);
@@ -18,6 +21,12 @@ export function isKeyed({ nodes, keys }: ClusterConfig): boolean {
 /** Whether this is the file of a node that has joined, as `keva join` writes it. */
 export function isOfJoinedNode({ cluster, nodes }: ClusterConfig): boolean {
   return cluster.mayFound === false && nodes.length === 1 && Boolean(cluster.seeds?.length);
+}
+
+/** Whether others take the node's key from the address book, as after `keva init` or `keva join`. */
+export function isKeyInBook(config: ClusterConfig): boolean {
+  return isOfJoinedNode(config) ||
+    (config.nodes.length === 1 && config.keys.authorizedKeys === NO_KEYS_FILE);
 }
 
 /** Whether clients must authenticate themselves. */

@@ -33,6 +33,7 @@ import { type Frame, writeFrame } from "./frame.ts";
 
 const MAGIC = utf8("KEVA");
 const ID_BYTES = 16;
+const NAMESAKE = "claims the identity of this node";
 const SHOWN_CHARACTERS_MAX = 64;
 const HELLO = 1;
 const WELCOME = 2;
@@ -138,8 +139,13 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
     );
   }
   if (to !== self.id) return err(`${name} wants to reach ${shown(to)}, but this is ${self.id}`);
-  if (from === self.id) return err(`${name} claims the identity of this node`);
+  if (from === self.id) return err(`${name} ${NAMESAKE}`);
   return ok();
+}
+
+/** Whether a node has refused a greeting because it has the same name. */
+export function isNamesakeRefusal(reason: string): boolean {
+  return reason.endsWith(NAMESAKE);
 }
 
 function tooOld(name: string, level: { supports: number; needed: number }): string {

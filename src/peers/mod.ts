@@ -8,7 +8,7 @@
  */
 
 export { call, type Called } from "./call.ts";
-export type { SelfIdentity } from "./handshake.ts";
+export { isNamesakeRefusal, type SelfIdentity } from "./handshake.ts";
 export { type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
 export {
   type Authorised,

@@ -6,6 +6,7 @@ import { type Address, err, limits, type Log, ok, type Process, type Result } fr
 import {
   type Config,
   isAuthenticated,
+  isKeyInBook,
   listenHost,
   type NodeConfig,
   tlsFiles,
@@ -129,6 +130,7 @@ export class KevaNode {
     const keyRing = keys && endpoint && new KeyRing({
       ...keys,
       endpoint,
+      isKeyInBook: isKeyInBook(config),
       replica: node,
       hash: ports.hash,
       log,

@@ -36,6 +36,8 @@ export type NodeKeys = OwnKey & {
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
+  /** Also if it has not joined, no file needs to list the key of this node. */
+  readonly isKeyInBook?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
   readonly replica: Replica;
   readonly hash: Hash;
@@ -158,7 +160,8 @@ export class KeyRing {
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
     const { id, hasJoined } = this.#options.replica;
-    if (hasJoined) return true; // the others take its key from the address book
+    // The others take its key from the address book.
+    if (hasJoined || this.#options.isKeyInBook) return true;
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }
 

@@ -129,6 +129,7 @@ clusterTest("members: wrong input gives one sentence and changes nothing", {
     [[...join, invitation.toUpperCase()], /this is no invitation/],
     [join, /give the invitation/],
     [[...join, invitation, "-i", "n3"], /is for a node named n2/],
+    [[...join, "kevalogin1_0004abcd"], /"keva login"/],
     [["member", "invite", "n3", "--count", "2"], /give either the name/],
     [[...join, invitation, "--listen", n1.location], /cannot listen for clients/],
     [[...join, invitation, ...hidden], /n1 cannot reach n2 at 127.0.0.9/],

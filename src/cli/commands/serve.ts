@@ -153,13 +153,9 @@ async function serve(context: Context, serving: Serving): Promise<void> {
     reloader.start(() => node.reload());
     if (!use.isBrief) context.stdout.write(readyLine(config, node));
     const observer = use.observe?.(node);
-    const ending = ended(node, stop);
     const stopping = new AbortController();
-    const working = use.work?.({ client: node.client(), config, signal: stopping.signal }).then(
-      (): Ending | Promise<Ending> => use.isBrief ? { kind: "done" } : ending,
-      (error: unknown): Ending => ({ kind: "thrown", error }),
-    );
-    const reason = await Promise.race([ending, working ?? ending]);
+    const working = use.work?.({ client: node.client(), config, signal: stopping.signal });
+    const reason = await ended(node, stop, { working, isBrief: use.isBrief === true });
     observer?.cancel();
     stopping.abort();
     if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
@@ -193,8 +189,16 @@ type Ending =
   | { readonly kind: "done" }
   | { readonly kind: "thrown"; readonly error: unknown };
 
-function ended(node: RunningNode, stop: StopRequest): Promise<Ending> {
+function ended(
+  node: RunningNode,
+  stop: StopRequest,
+  { working, isBrief }: { readonly working: Promise<void> | undefined; readonly isBrief: boolean },
+): Promise<Ending> {
   return new Promise((resolve) => {
+    working?.then(
+      () => isBrief && resolve({ kind: "done" }),
+      (error: unknown) => resolve({ kind: "thrown", error }),
+    );
     void stop.requested.then((text) => resolve({ kind: "requested", text }));
     void node.done.then((text) => resolve({ kind: "failed", text }));
   });

@@ -1,13 +1,10 @@
 /** The configuration of a node that joins a cluster. */
 
 import { hostAndPort } from "../../base/mod.ts";
-import { type Config, isAuthenticated, isKeyed } from "../../config/mod.ts";
+import { type Config, isAuthenticated, isKeyed, NO_KEYS_FILE } from "../../config/mod.ts";
 import type { Invitation } from "../../members/mod.ts";
 import { CommandError } from "../error.ts";
 import type { NewConfig } from "./new_node.ts";
-
-/** An empty list switches keys on. They are all in the address book, and a copy would go stale. */
-export const KEYS_IN_BOOK = { "keys.authorized_keys": "/dev/null" } as const;
 
 export function joinSettings(invitation: Invitation): Pick<NewConfig, "header" | "values"> {
   const { clusterName, contacts } = invitation;
@@ -19,7 +16,7 @@ export function joinSettings(invitation: Invitation): Pick<NewConfig, "header" |
       "cluster.seeds": seeds.join(","),
       ...invitation.settings,
       "cluster.may_found": "false",
-      ...hasKeys(invitation) && KEYS_IN_BOOK,
+      ...hasKeys(invitation) && { "keys.authorized_keys": NO_KEYS_FILE },
     },
   };
 }

@@ -12,7 +12,7 @@ import {
   readableText,
   type Result,
 } from "../../base/mod.ts";
-import { type ClusterConfig, type Config, isKeyed } from "../../config/mod.ts";
+import { type ClusterConfig, type Config, isKeyed, isKeyInBook } from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../../service/mod.ts";
 import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
@@ -102,8 +102,7 @@ export function checkNodeKeys(context: Context, config: Config, warn: Warn): str
   const isKnown = authorised.value.some((one) =>
     one.node === identity && bytesEqual(one.key.bytes, key)
   );
-  // The others take the key of a node of `keva init` or `keva join` from the address book.
-  return isKnown || (config.cluster.mayFound === false && config.nodes.length === 1)
+  return isKnown || isKeyInBook(config)
     ? []
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
 }

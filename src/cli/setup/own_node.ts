@@ -15,7 +15,6 @@ import {
 } from "./config_file.ts";
 import type { ConnectOptions } from "./connect.ts";
 import type { TokenOptions } from "./credentials.ts";
-import { onDisk } from "./new_node.ts";
 
 export type OwnNode = {
   /** The given flags, with the configuration file that applies. */
@@ -45,7 +44,7 @@ export function ownAccess(context: Context, given: NodeChoice & TokenOptions): O
   const { config } = ownNode(context, given);
   const { self: { identity, address, userPort }, tls, workingDirectory } = config;
   const [tokenFile, cacert] = [`${workingDirectory}/operator.token`, `${workingDirectory}/ca.pem`];
-  const hasAuthority = tls !== undefined && onDisk(() => context.ports.disk.exists(cacert));
+  const hasAuthority = tls !== undefined && tls.certificate === undefined;
   return {
     node: identity,
     endpoints: `${tls === undefined ? "http" : "https"}://${hostAndPort(address, userPort)}`,

@@ -66,10 +66,13 @@ export function conflictOf(
       `one, or remove ${owner.id} first`;
     return { what: "address", reason };
   }
-  if ((entryOf(book, name)?.goal ?? "leaving") === "leaving") return null;
-  const reason = `${name} is a member already; choose another name with --node-identity, or run ` +
+  const isFree = (entryOf(book, name)?.goal ?? "leaving") === "leaving";
+  return isFree ? null : { what: "name", reason: nameTaken(name) };
+}
+
+export function nameTaken(name: NodeId): string {
+  return `${name} is a member already; choose another name with --node-identity, or run ` +
     `"keva member replace ${name}" if that node is lost`;
-  return { what: "name", reason };
 }
 
 export function inviteAgain(name: NodeId): string {

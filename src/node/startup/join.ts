@@ -33,6 +33,7 @@ import {
 import {
   call,
   type Dialed,
+  isNamesakeRefusal,
   KeyedTransport,
   PlainTransport,
   type SelfIdentity,
@@ -45,6 +46,7 @@ import {
 } from "../../storage/mod.ts";
 import type { Ports, Seed } from "../options.ts";
 import { clusterId, type StartError } from "./start.ts";
+import { nameTaken } from "../members/admission.ts";
 import { answerProbes } from "../members/probe.ts";
 import { resolveSeed, SEED_FAILS, seedText } from "../members/seeds.ts";
 
@@ -219,6 +221,10 @@ async function ask(
   const answer = await call({ ports, self }, dialed.value, encodeCall(application));
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
+    // Such a member does not read the application.
+    if (isRefused && isNamesakeRefusal(reason)) {
+      return err({ reason: nameTaken(self.id), isFinal: true, isSent: true, conflict: "name" });
+    }
     return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
   }
   const decoded = decodeCall(answer.value.body);

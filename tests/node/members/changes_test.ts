@@ -441,6 +441,7 @@ bothTest("of two nodes with one name, the second may choose again", 3, async (op
     Promise.all(["a", "b"].map((id) => cluster.join(id, invitation, { name: "box" }))),
   );
   assert.deepEqual(both.map(conflictOf).sort(), ["name", "none"]);
+  assert.equal(conflictOf(await operator.join("c", invitation, { name: "n1" })), "name");
   const location = cluster.locationOf("n2");
   assert.equal(conflictOf(await operator.join("c", invitation, { location })), "address");
   assert.match(reasonOf(await operator.join("c", invitation, { name: "a b" })), /without spaces/);

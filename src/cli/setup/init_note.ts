@@ -1,0 +1,43 @@
+/** What `keva init` remembers in the data directory, so that a repetition changes nothing. */
+
+import type { Context } from "../context.ts";
+import { CommandError } from "../error.ts";
+import { readTextFile, writeTextFile } from "../io/text_file.ts";
+
+export type PrintedInvitation = {
+  readonly text: string;
+  readonly expiresMs: number;
+  /** Of this node at that time, because the invitation leads there. */
+  readonly location: string;
+};
+
+export type InitNote = {
+  /** The argument of `--from`. */
+  readonly from?: string | undefined;
+  readonly join?: PrintedInvitation | undefined;
+  readonly login?: PrintedInvitation | undefined;
+  /** The invitation for nodes was used or withdrawn. */
+  readonly isJoiningOver?: boolean;
+  /** The cluster has had an administrator. */
+  readonly isHandedOver?: boolean;
+};
+
+/** Undefined if `keva init` has not made this directory. */
+export function readInitNote(context: Context, directory: string): InitNote | undefined {
+  const text = readTextFile(context, pathIn(directory));
+  try {
+    return text === undefined ? undefined : { ...JSON.parse(text) };
+  } catch {
+    throw new CommandError(
+      `${pathIn(directory)} is damaged; "keva serve" starts the node without it`,
+    );
+  }
+}
+
+export function writeInitNote(context: Context, directory: string, note: InitNote): Promise<void> {
+  return writeTextFile(context, pathIn(directory), `${JSON.stringify(note)}\n`);
+}
+
+function pathIn(directory: string): string {
+  return `${directory}/init.json`;
+}
