@@ -20,7 +20,7 @@ type Asked = { readonly client: KevaClient; readonly signal: AbortSignal };
 /** Whether an invitation for `keva login` with the cluster's authority works with these settings. */
 export function admitsLogins({ access, tls }: Config): boolean {
   return access.clients === "authenticated" && tls?.authority !== undefined &&
-    tls.certificate === undefined && tls.clientCertificates !== "required";
+    tls.certificate === "" && tls.clientCertificates !== "required";
 }
 
 /**

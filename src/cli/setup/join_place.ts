@@ -146,19 +146,20 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
 }
 
 /**
- * A name from the operator is the address if it has one. A host name often has an address only on its
- * own machine, so it counts only in a cluster that uses names, and if it leads here from outside.
+ * A host name often has an address only on its own machine. So in a cluster that uses IP addresses, it
+ * counts only if the operator has chosen it and it stands for more than loopback. A name that the node
+ * has chosen must lead here from outside.
  */
 async function isNameAddress(
   context: Context,
   { invitation, name, config }: LocationSearch,
 ): Promise<boolean> {
-  if (invitation.name !== ANY_NAME) {
-    return config.listen !== undefined || (await addressesOf(context, name)).length > 0;
-  }
-  if (isAddress(inviter(invitation).host)) return false;
+  const usesNames = !isAddress(inviter(invitation).host);
   const found = await addressesOf(context, name);
-  return outerAddresses(context).some(({ host }) => found.includes(host));
+  if (invitation.name === ANY_NAME) {
+    return usesNames && outerAddresses(context).some(({ host }) => found.includes(host));
+  }
+  return config.listen !== undefined || found.some((one) => usesNames || !isLoopback(one));
 }
 
 function inviter({ contacts: [first] }: Invitation): Location {

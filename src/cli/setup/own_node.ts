@@ -1,7 +1,7 @@
 /** Finds the configuration and the name of the node that a data directory belongs to. */
 
 import { hostAndPort } from "../../base/mod.ts";
-import type { Config, LoadedConfig } from "../../config/mod.ts";
+import { AUTHORITY_FILE, type Config, type LoadedConfig } from "../../config/mod.ts";
 import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import {
@@ -43,8 +43,11 @@ type OwnAccess = Omit<ConnectOptions, "timeout"> & { readonly node: string };
 export function ownAccess(context: Context, given: NodeChoice & TokenOptions): OwnAccess {
   const { config } = ownNode(context, given);
   const { self: { identity, address, userPort }, tls, workingDirectory } = config;
-  const [tokenFile, cacert] = [`${workingDirectory}/operator.token`, `${workingDirectory}/ca.pem`];
-  const hasAuthority = tls !== undefined && tls.certificate === undefined;
+  const [tokenFile, cacert] = [
+    `${workingDirectory}/operator.token`,
+    `${workingDirectory}/${AUTHORITY_FILE}`,
+  ];
+  const hasAuthority = tls !== undefined && tls.certificate === "";
   return {
     node: identity,
     endpoints: `${tls === undefined ? "http" : "https"}://${hostAndPort(address, userPort)}`,

@@ -175,11 +175,14 @@ Deno.test("join takes the address that reaches the cluster, unless its name says
   await join(3, await founder.line(JOIN), "-i", "third", "--address", "192.168.0.3");
   await join(4, (await founder.client.inviteMember("named")).invitation);
   await join(5, (await founder.client.inviteMember("unknown")).invitation);
+  site.names.set("vague", "127.0.1.1");
+  await join(7, (await founder.client.inviteMember("vague")).invitation);
   assert.deepEqual((await membersOf(founder)).slice(1), [
     "host2 10.0.0.2:3811 10.0.0.2:3801",
     "named named:3811 named:3801",
     "third 192.168.0.3:3811 192.168.0.3:3801",
     "unknown 10.0.0.5:3811 10.0.0.5:3801",
+    "vague 10.0.0.7:3811 10.0.0.7:3801",
   ]);
   const taken = ["join", await founder.line(JOIN), "-i", "third"];
   assert.match(await site.run(machine(6), taken, 1), /^keva: third is a member already.*\n$/);
@@ -271,17 +274,21 @@ Deno.test("init refuses wrong input in one sentence", async () => {
 Deno.test("init --from and a join restore items, tokens, policy and authority", async () => {
   await using site = new Site();
   const old = await init(site, machine(1));
+  const oldSecond = site.start(machine(2), "join", await old.line(JOIN));
+  await oldSecond.line(VOTER);
   const token = await logIn(old);
   await old.client.addPolicy("p, ci, app/, write");
   await old.client.put("greeting", "hello");
   const [authority, rules] = [await old.client.authority(), await rulesOf(old)];
   const disk = diskWith({ "/shop.snap": await backupOf(old.client) });
-  await old.stop();
+  await Promise.all([old.stop(), oldSecond.stop()]);
   const founder = await init(site, machine(1, { disk }), "--from", "/shop.snap");
   assert.match(founder.text, /It has the 1 item of the backup/);
   assert.doesNotMatch(founder.text, LOGIN);
   const joined = site.start(machine(2), "join", await founder.line(JOIN));
   await joined.line(VOTER);
+  const { members, invitations } = await founder.client.members();
+  assert.deepEqual([members.length, invitations.map(({ name }) => name)], [2, [""]]);
   assert.notEqual(await clientOf(joined, token).get("greeting"), undefined);
   assert.deepEqual([await joined.client.authority(PATIENT), await rulesOf(joined)], [
     authority,
