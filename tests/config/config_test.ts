@@ -311,6 +311,8 @@ Deno.test("tls.authority needs no files, and may be combined with them", () => {
   const set = ["tls.certificate_lifetime=1m", "tls.client_ca=clients.pem"];
   assert.deepEqual(load(text, { set }).config.tls, {
     authority: { lifetimeMs: 60_000 },
+    certificate: "",
+    privateKey: "",
     clientCa: "clients.pem",
     clientCertificates: "required",
   });
