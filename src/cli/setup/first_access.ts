@@ -14,6 +14,7 @@ const ADMIN_RULES = ["admin", "consume", "produce"].map((what) => `p, role:${ADM
 /** The node may have to load its data and to be elected first. */
 const TIMEOUT_MS = 30_000;
 const RETRY_MS = 500;
+const POLL_MS = 50;
 
 type Asked = { readonly client: KevaClient; readonly signal: AbortSignal };
 
@@ -70,6 +71,7 @@ async function inviteAndPrint(context: Context, node: Founder): Promise<void> {
   const { ports: { clock }, stdout } = context;
   const note = readInitNote(context, workingDirectory) ?? {};
   const tokens = await client.tokens(patiently(node));
+  await untilTimeIsKnown(context, node);
   const join = await joinInvitation(context, node, note);
   const login = await loginInvitation(context, node, { note, tokens });
   await writeInitNote(context, workingDirectory, {
@@ -92,6 +94,15 @@ async function inviteAndPrint(context: Context, node: Founder): Promise<void> {
       : `\nRun this once where you work, ${within(login)}. It makes you the administrator` +
         `${tokens.length > 0 ? LOCKED_OUT : ""}:\n\n  keva login ${login.text}\n\n`,
   );
+}
+
+/** Right after an election, invitations would be dated and judged by the time of the last write. */
+async function untilTimeIsKnown({ ports: { clock } }: Context, node: Founder): Promise<void> {
+  while (true) {
+    const { answeredBy, members } = await node.client.status(patiently(node));
+    if (members.find(({ id }) => id === answeredBy)?.status?.clusterTimeMs !== undefined) return;
+    await sleep(clock, POLL_MS);
+  }
 }
 
 const LOCKED_OUT = ", who must give the tokens of the backup their rules, because it had no policy";
@@ -128,7 +139,7 @@ async function untilListed({ ports: { clock } }: Context, node: Founder): Promis
   while (!isWildcard(address)) {
     const { members: [own] } = await node.client.members(patiently(node));
     if (own?.peerAddress.toLowerCase() === hostAndPort(address, peerPort).toLowerCase()) return;
-    await sleep(clock, RETRY_MS);
+    await sleep(clock, POLL_MS);
   }
 }
 
