@@ -100,7 +100,9 @@ export class ResponseWriter {
       this.#text(response.headers[name] as string);
       this.#lineEnd();
     }
-    const body = response.longBody ?? response.body;
+    // Without a length, the client would wait for the end of the connection. gRPC's refusals have none.
+    const isEmpty = response.status === 200 && response.stream === undefined && !framing.headOnly;
+    const body = response.longBody ?? response.body ?? (isEmpty ? "" : null);
     if (body !== null) {
       this.#bytes(CONTENT_LENGTH);
       this.#text(String(body.length));

@@ -46,6 +46,14 @@ serverTest(
   },
 );
 
+serverTest("ServerConnection gives a length to a refused call of gRPC", async (start) => {
+  const harness = await start();
+  const client = await harness.connect();
+  const call = request("POST /etcdserverpb.KV/Range", ["Authorization: Bearer wrong"], "");
+  assert.match(await client.exchange(call), /grpc-status: 16\r\n[^]*Content-Length: 0\r\n/);
+  await harness.stop();
+});
+
 Deno.test("httpDate() formats times like Date.toUTCString()", () => {
   const times = fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) / 1000 });
   fc.assert(
