@@ -279,8 +279,8 @@ export class MemberChanges implements MemberOperations {
       }
       expiresMs = Math.floor(clusterTimeMs()) + limits.invitationMs;
       const invitation = { ...stored, expiresMs, ...count !== undefined && { count } };
-      const invitations = [...this.#withdrawn(book, name), invitation];
-      return ok({ ...planned.value, invitations });
+      const ended = [...planned.value?.invitations ?? [], ...this.#withdrawn(book, name)];
+      return ok({ ...planned.value, invitations: [...ended, invitation] });
     });
     if (!changed.ok) return changed;
     const contacts = this.#contacts(changed.value);
@@ -313,7 +313,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   async #planRemoval(book: StoredBook, name: NodeId): Promise<Plan> {
-    const { raft, ask } = this.#parts;
+    const { node, raft, ask } = this.#parts;
     const entry = entryOf(book, name);
     if (entry === undefined) {
       const wasKnown = book.removed.some(({ id }) => id === name) ||
@@ -330,7 +330,12 @@ export class MemberChanges implements MemberOperations {
     }));
     const refusal = refuseRemoval(name, { book, membership: raft.committedMembership, lacks });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
-    return ok({ entries: [{ ...entry, goal: "leaving" }] });
+    // It could join again with what is left of the invitation that has admitted it.
+    const invitations = this.#withdrawn(book, ANY_NAME).filter(({ hash }) => {
+      const used = admissionHash(node.ports.hash, hash, entry.directory);
+      return book.invitations.some((one) => one.hash === used);
+    });
+    return ok({ entries: [{ ...entry, goal: "leaving" }], invitations });
   }
 
   /** The leader does the rest, also if this takes longer than the request may. */

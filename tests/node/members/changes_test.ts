@@ -502,6 +502,19 @@ bothTest(
   },
 );
 
+for (const how of ["remove", "replace"] as const) {
+  Deno.test(`member changes: after ${how}, a node cannot return with the rest of its invitation`, async () => {
+    const operator = await Operator.of({ nodes: 3, isKeyed: true });
+    await operator.add("n4");
+    const invitation = await operator.inviteSeveral(3);
+    valueOf(await operator.remove("n4"));
+    valueOf(await operator.join("n5", invitation));
+    assert.deepEqual(operator.invited, [["", 2]], "n4 has never had this invitation");
+    await (how === "remove" ? operator.remove("n5") : operator.invite("n5", "replace"));
+    assert.match(reasonOf(await operator.join("n6", invitation)), /was withdrawn/);
+  });
+}
+
 Deno.test("member changes: late requests and older invitations leave a node alone that chose its name", async () => {
   const operator = await Operator.of({ nodes: 1 });
   const named = await operator.invite("n2");
