@@ -126,11 +126,11 @@ async function newAuthority(profile: Profile, options: UpdateOptions): Promise<P
   const all = certificatesIn(String(certificates));
   const [newest] = all;
   if (newest === undefined) return {};
-  // A node that is cut off may not know of a rotation yet.
-  const isBehind = certificatesIn(profile.authority).slice(1).some((one) =>
-    bytesEqual(one, newest)
-  );
-  return isBehind ? {} : { authority: certificatesText(all) };
+  const authority = certificatesText(all);
+  const at = certificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
+  // A node that is cut off may have missed the beginning of a rotation, or its end.
+  const isBehind = at > 0 || (at === 0 && !isAmong(authority, profile.authority));
+  return isBehind ? {} : { authority };
 }
 
 function clientOf({ endpoints, token }: Profile, send: Fetch): KevaClient {

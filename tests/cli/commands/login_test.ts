@@ -249,6 +249,8 @@ laptopTest(
     assert.equal(laptop.read(await laptop.ok(["profile", "get", "cacert"])), next + old);
     site.signer = site.builtIn = next;
     await learns({ authority: next });
+    site.builtIn = next + old; // as a node that has missed the end of the rotation
+    assert.equal(laptop.read(await laptop.ok(["profile", "get", "cacert"])), next);
     const operations = laptop.disk.operationCount;
     await laptop.ok(["put", "app/a", "1"]);
     assert.equal(laptop.disk.operationCount, operations, "without a change nothing is written");
