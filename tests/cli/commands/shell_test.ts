@@ -70,6 +70,7 @@ Deno.test("the shell runs commands until exit or Ctrl-D, even if some fail", asy
       "",
       `put "open`,
       "serve",
+      "init --help",
       "--version",
       "nonsense",
       "exit",
@@ -81,6 +82,7 @@ Deno.test("the shell runs commands until exit or Ctrl-D, even if some fail", asy
     assert.match(stderr, /the key missing does not exist\n/);
     assert.match(stderr, /keva: a " is open at the end of the line\n/);
     assert.match(stderr, /keva: the shell cannot run "keva serve"\n/);
+    assert.match(stderr, /keva: the shell cannot run "keva init"\n/);
     assert.match(stderr, /keva: a line must begin with a command\n/);
     assert.match(stderr, /unknown command 'nonsense'/);
   } finally {
