@@ -1,7 +1,7 @@
 /** `keva join`: adds this machine to a running cluster, and then runs its node. */
 
 import { Command } from "@commander-js/extra-typings";
-import { limits, ok, readableText, type Result, type Timer } from "../../base/mod.ts";
+import { limits, ok, type Result, type Timer } from "../../base/mod.ts";
 import { listenHost, type LoadedConfig } from "../../config/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
@@ -17,7 +17,7 @@ import {
 } from "../setup/config_file.ts";
 import type { Context, RunningNode } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { readWhole } from "../io/input.ts";
+import { readInvitation } from "../io/input.ts";
 import { checkJoinConfig, hasKeys, joinSettings } from "../setup/join_config.ts";
 import {
   DRAFT_FILE,
@@ -100,7 +100,10 @@ export function joinCommand(context: Context) {
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (words, given) => {
-      const invitation = await readInvitation(context, words, given.file);
+      const invitation = await readInvitation(context, { words, file: given.file }, {
+        madeBy: "keva member invite",
+        parse: parseInvitation,
+      });
       const name = fixedName(context, invitation, given);
       const wish = { ...withSeeds(given), invitation, name, timeoutMs: given.timeout * 1000 };
       const directory = await joinDirectory(context, wish);
@@ -129,21 +132,6 @@ function fixedName(
   if (name === ANY_NAME) return givenName(context, flags);
   if ((flags.nodeIdentity ?? name) === name) return name;
   throw usageError(`this invitation is for a node named ${name}; leave out --node-identity`);
-}
-
-async function readInvitation(
-  context: Context,
-  words: readonly string[],
-  file: string | undefined,
-): Promise<Invitation> {
-  const missing = 'give the invitation from "keva member invite", as an argument or with --file';
-  if ((words.length === 0) === (file === undefined)) throw usageError(missing);
-  const text = file === undefined
-    ? ok(words.join(""))
-    : readableText(await readWhole(context, { file, missing }));
-  const invitation = text.ok ? parseInvitation(context.ports.hash, text.value) : text;
-  if (invitation.ok) return invitation.value;
-  throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);
 }
 
 type Joining = JoinWish & {

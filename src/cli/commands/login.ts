@@ -6,11 +6,11 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { hex, ok, printableText, readableText, utf8 } from "../../base/mod.ts";
+import { hex, printableText, utf8 } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
-import { readWhole } from "../io/input.ts";
+import { CommandError } from "../error.ts";
+import { readInvitation } from "../io/input.ts";
 import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
 import { overridingSource } from "../setup/configured_nodes.ts";
 import { givenTrust, trusting, type TrustOptions } from "../setup/credentials.ts";
@@ -50,7 +50,10 @@ export function loginCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (words, options) => {
       const wanted = options.profile === undefined ? undefined : checkProfileName(options.profile);
-      const invitation = await readInvitation(context, words, options.file);
+      const invitation = await readInvitation(context, { words, file: options.file }, {
+        madeBy: "keva token invite",
+        parse: parseLoginInvitation,
+      });
       const profiles = new Profiles(context);
       const connection = {
         fetch: pinnedFetch(context, invitation, options),
@@ -69,21 +72,6 @@ export function loginCommand(context: Context) {
       }
       report(context, profile);
     });
-}
-
-async function readInvitation(
-  context: Context,
-  words: readonly string[],
-  file: string | undefined,
-): Promise<Invitation> {
-  const missing = 'give the invitation from "keva token invite", as an argument or with --file';
-  if ((words.length === 0) === (file === undefined)) throw usageError(missing);
-  const text = file === undefined
-    ? ok(words.join(""))
-    : readableText(await readWhole(context, { file, missing }));
-  const invitation = text.ok ? parseLoginInvitation(context.ports.hash, text.value) : text;
-  if (invitation.ok) return invitation.value;
-  throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);
 }
 
 /** Trusts only the authority of the invitation, whatever KEVA_CACERT says. */

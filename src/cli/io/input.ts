@@ -1,6 +1,16 @@
 /** Input of commands, from a file or from standard input. */
 
-import { concat, DiskError, type DiskFile, limits, printableText } from "../../base/mod.ts";
+import {
+  concat,
+  DiskError,
+  type DiskFile,
+  type Hash,
+  limits,
+  ok,
+  printableText,
+  readableText,
+  type Result,
+} from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 
@@ -41,6 +51,25 @@ export async function readWhole(context: Context, source: Source): Promise<Uint8
     throw new CommandError(`${name} is longer than ${most} bytes, more than any node accepts`);
   }
   return concat(chunks);
+}
+
+/** From the arguments, into which a terminal may have split it, or from `--file`. */
+export async function readInvitation<T>(
+  context: Context,
+  { words, file }: { readonly words: readonly string[]; readonly file: string | undefined },
+  { madeBy, parse }: {
+    readonly madeBy: string;
+    readonly parse: (hash: Hash, text: string) => Result<T, string>;
+  },
+): Promise<T> {
+  const missing = `give the invitation from "${madeBy}", as an argument or with --file`;
+  if ((words.length === 0) === (file === undefined)) throw usageError(missing);
+  const text = file === undefined
+    ? ok(words.join(""))
+    : readableText(await readWhole(context, { file, missing }));
+  const invitation = text.ok ? parse(context.ports.hash, text.value) : text;
+  if (invitation.ok) return invitation.value;
+  throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);
 }
 
 /** Opens the file only once, because a pipe cannot be read again. */
