@@ -1,7 +1,15 @@
 /** The file with a node's private key. Files that are open to other users are refused. */
 
-import { DiskError, type Log, printableText, readableText, utf8 } from "../../base/mod.ts";
+import {
+  type Disk,
+  DiskError,
+  type Log,
+  printableText,
+  readableText,
+  utf8,
+} from "../../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
+import { writeDurably } from "../../storage/mod.ts";
 import type { Context, Reading } from "../context.ts";
 import { CommandError } from "../error.ts";
 
@@ -31,19 +39,7 @@ export async function createKey(
   const pem = privateKeyPem(random.bytes(SEED_BYTES));
   try {
     disk.makeDirectory(directory);
-    // A process that is killed must not leave half a key.
-    const unfinished = `${path}.new`;
-    if (disk.exists(path)) throw new DiskError("exists", path, "open", "file exists");
-    disk.remove(unfinished);
-    const file = disk.open(unfinished, "create");
-    try {
-      file.writeAt(0, utf8(pem));
-      await file.sync();
-    } finally {
-      file.close();
-    }
-    disk.rename(unfinished, path);
-    await disk.syncDirectory(directory);
+    await writeOnce(disk, path, utf8(pem));
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     if (error.code !== "exists") throw new CommandError(`cannot write ${path}: ${error.reason}`);
@@ -53,6 +49,21 @@ export async function createKey(
     );
   }
   return { pem, key: ed25519.publicKey(pem) };
+}
+
+/** A process that is killed leaves no half file, and two at once do not overwrite each other's. */
+async function writeOnce(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  const exists = new DiskError("exists", path, "open", "file exists");
+  if (disk.exists(path)) throw exists;
+  const lock = disk.lock(`${path}.lock`);
+  if (!lock.ok) throw exists;
+  try {
+    if (disk.exists(path)) throw exists;
+    await writeDurably(disk, path, bytes);
+  } finally {
+    disk.remove(`${path}.lock`);
+    lock.value.release();
+  }
 }
 
 /** Whether the file exists. Throws {@link CommandError} without access to the directory. */
