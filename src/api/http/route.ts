@@ -34,6 +34,8 @@ export type Route = {
    * caller, as for the results of its own requests.
    */
   readonly permission: Action | "public" | "own";
+  /** It changes something, although its permission does not say so. */
+  readonly isChange?: true;
   readonly handle: Handler;
   /** The `{key}` in the path. */
   readonly key?: ParameterDoc;
@@ -56,7 +58,7 @@ export type Route = {
 
 /** What the router needs of a route. Protocols with a description of their own have only this. */
 export type Endpoint =
-  & Pick<Route, "method" | "path" | "permission" | "handle" | "query" | "problem">
+  & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
   & {
     /** For a protocol that sends tokens in its own way: what counts as the header `Authorization`. */
     readonly authorization?: ((request: Request) => string | null) | undefined;

@@ -159,8 +159,9 @@ export class Router {
 }
 
 /** The method alone does not tell, because gRPC also reads with POST. */
-function mayChange({ method, permission }: Endpoint): boolean {
-  return permission === "write" || (permission === "admin" && method !== "GET");
+function mayChange({ method, permission, isChange }: Endpoint): boolean {
+  return isChange === true || permission === "write" ||
+    (permission === "admin" && method !== "GET");
 }
 
 function problemOf(route: Endpoint, error: HttpError): Response {

@@ -169,6 +169,7 @@ export const tokenRoutes: readonly Route[] = [
     description: "Uses up an invitation. The caller chooses a random nonce, and keeps it secret: " +
       "a repetition with the same nonce gets the same token, and any other is refused.",
     permission: "public",
+    isChange: true,
     handle: logIn,
     body: LOGIN,
     responses: NEW_TOKEN,
