@@ -74,6 +74,8 @@ Examples:
 
 const DRAFT_FILE = `${CONFIG_FILE}.init`;
 const USUAL_NODES = 3;
+const PORTS_IN_USE = "The usual ports are in use. If another node has them, this is a second " +
+  'cluster; to add a node to the first one, use "keva join" instead.';
 
 const SETTINGS = {
   "cluster.may_found": "false",
@@ -207,9 +209,8 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
       set,
     });
   const listen = configOf(USUAL_PORTS).loaded.config.listen ?? host;
-  const { loaded, text } = configOf(
-    wish.listen ?? await freePorts(context, { listen, first: USUAL_PORTS }),
-  );
+  const ports = wish.listen ?? await freePorts(context, { listen, first: USUAL_PORTS });
+  const { loaded, text } = configOf(ports);
   const config = chooseNode(context, loaded, { nodeIdentity: name, workingDirectory: directory });
   checkAccess(config);
   await checkStart(context, config);
@@ -224,6 +225,7 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
     ...given === undefined && isLoopback(host)
       ? [`Only this machine can reach it, because the machine has no other address. ${change}`]
       : [],
+    ...wish.listen === undefined && ports.peerPort !== USUAL_PORTS.peerPort ? [PORTS_IN_USE] : [],
     ...from === undefined ? [] : [await restore(context, config, from)],
   ];
 }
