@@ -87,6 +87,7 @@ Deno.test("serve starts a node with its certificate, and reloads it when it chan
       userAddress: { host: "127.0.0.1", port: 3801 },
       peerAddress: { host: "127.0.0.1", port: 3811 },
       done: stopped.promise,
+      client: () => assert.fail("keva serve needs no client"),
       reload: () => reloaded(),
       stop: () => Promise.resolve(),
     }));
