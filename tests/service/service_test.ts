@@ -284,6 +284,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 const UNCHECKED = [
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
   ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
+  "logIn", // the secret of an invitation stands for a permission
 ];
 
 Deno.test("Service and Administration check the permission of every operation", async () => {
@@ -322,6 +323,8 @@ Deno.test("Service and Administration check the permission of every operation", 
     listTokens: ["admin", undefined, () => admin.listTokens(caller)],
     createToken: ["admin", undefined, () => admin.createToken(caller, { name: "ci", roles: [] })],
     revokeToken: ["admin", undefined, () => admin.revokeToken(caller, "ci")],
+    listInvitations: ["admin", undefined, () => admin.listInvitations(caller)],
+    inviteUser: ["admin", undefined, () => admin.inviteUser(caller, { name: "bob", roles: [] })],
     listPolicy: ["admin", undefined, () => admin.listPolicy(caller)],
     addPolicy: ["admin", undefined, () => admin.addPolicy(caller, "p, ann, *, read")],
     removePolicy: ["admin", undefined, () => admin.removePolicy(caller, "p, ann, *, read")],
