@@ -77,11 +77,12 @@ clusterTest("deno task release makes a Debian package that serves, and keeps dat
   );
 
   await Deno.mkdir(`${directory}/changes`);
+  const boot = `${OVERLAY}; hostname n1; echo ready; exec sleep 900`;
   const machine = new RunningProcess("unshare", {
-    args: ["--mount", "sh", "-ec", `${OVERLAY}; echo ready; exec sleep 900`, "changes"],
+    args: ["--mount", "--uts", "sh", "-ec", boot, "changes"],
     cwd: directory,
   });
-  const enter = ["--target", String(machine.pid), "--mount"];
+  const enter = ["--target", String(machine.pid), "--mount", "--uts"];
   const asRoot = (script: string) =>
     printed("nsenter", { args: [...enter, "--wd", "sh", "-ec", script] });
   try {
