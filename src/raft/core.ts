@@ -26,6 +26,7 @@ import type {
   Message,
   NodeId,
   Recovered,
+  Released,
   Role,
   SnapshotRef,
   Term,
@@ -36,7 +37,7 @@ export type StoredLog = {
   /** Beyond this size, entries that are applied and stable are released from memory. */
   readonly keptBytes: number;
   /**
-   * The entries from `from` on that have these terms, or the first of them. None: ask again later.
+   * The entries from `from` on that have these terms, or the first of them.
    * Null: they cannot be read, so the follower needs a snapshot that covers `from`.
    */
   read(from: Index, terms: readonly Term[]): readonly Entry[] | null;
@@ -100,6 +101,8 @@ export class Core {
   /** The commit index that is worth a sync of its own. */
   commitToStore: Index = 0;
   applied: Index;
+  /** Until the entries that were released at the start are applied. */
+  readReleased: Released["read"] | undefined;
   snapshot: SnapshotRef;
 
   role: Role = "follower";
@@ -144,7 +147,8 @@ export class Core {
     this.options = options;
     const { position, membership } = recovered.snapshot;
     this.snapshot = recovered.snapshot;
-    this.log = new Log(position, recovered.entries);
+    this.log = new Log(position, recovered.entries, recovered.released);
+    this.readReleased = recovered.released?.read;
     this.#term = recovered.hard.term;
     this.#vote = recovered.hard.vote;
     this.#commit = Math.max(position.index, Math.min(recovered.hard.commit, this.log.last.index));

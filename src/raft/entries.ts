@@ -8,9 +8,10 @@
  */
 
 import { assert, EMPTY, limits, withoutRest } from "../base/mod.ts";
-import type { Entry, EntryKind, Index, Term } from "./types.ts";
+import type { Entry, EntryKind, Index, Released, Term } from "./types.ts";
 
 const BLOCK_BYTES = 64 * 1024;
+const RELEASED_BLOCK_ENTRIES = 1024;
 
 /**
  * An entry is stored as one byte, the position of its kind in this list, followed by the payload.
@@ -40,8 +41,17 @@ export class Entries {
   #sizeBytes = 0;
 
   /** `next` is the index of the first entry. */
-  constructor(next: Index) {
+  constructor(next: Index, released?: Released) {
     this.#next = next;
+    const { terms = [], lengths = [] } = released ?? {};
+    for (let from = 0; from < terms.length; from += RELEASED_BLOCK_ENTRIES) {
+      const to = Math.min(terms.length, from + RELEASED_BLOCK_ENTRIES);
+      let end = 0;
+      const ends = lengths.slice(from, to).map((length) => end += 1 + length);
+      this.#add({ long: undefined, bytes: EMPTY, ends, terms: terms.slice(from, to) });
+      this.#next = next + to;
+      this.#released++;
+    }
   }
 
   /** The memory for payloads. */
@@ -112,6 +122,7 @@ export class Entries {
       // The free space is cut off, because it may contain bytes of truncated entries (R13).
       this.#blocks.push({ ...last, bytes: bytes.subarray(0, ends.at(-1)), ends, terms });
     }
+    this.#released = Math.min(this.#released, this.#blocks.length);
     this.#next = index;
     this.#recent = undefined;
   }
@@ -127,7 +138,7 @@ export class Entries {
 
   /**
    * Frees the oldest payloads while more than `keptBytes` are in memory, but none after `index`, and not
-   * the last block. They must never be truncated.
+   * the last block.
    */
   release(index: Index, keptBytes: number): void {
     while (this.#sizeBytes > keptBytes) {

@@ -12,7 +12,7 @@
 
 import { invariant } from "../base/mod.ts";
 import { Entries } from "./entries.ts";
-import type { Entry, Index, Position, Term, WriteId } from "./types.ts";
+import type { Entry, Index, Position, Released, Term, WriteId } from "./types.ts";
 
 /** An unfinished write. A truncation lowers `last`. */
 type Pending = { readonly id: WriteId; readonly truncateFrom: Index | undefined; last: Index };
@@ -36,11 +36,15 @@ export class Log {
    */
   #truncatedFrom: Index | undefined;
 
-  /** `entries` come from disk, so they are stable. */
-  constructor(base: Position, entries: readonly Entry[]) {
-    this.#base = this.#last = base;
-    this.#entries = new Entries(base.index + 1);
-    for (const entry of entries) this.append(entry);
+  /** The entries come from disk, so they are stable; see `Recovered`. */
+  constructor(base: Position, entries: readonly Entry[], released?: Released) {
+    const { terms = [] } = released ?? {};
+    const index = base.index + terms.length;
+    this.#base = base;
+    this.#last = { index, term: terms.at(-1) ?? base.term };
+    this.#entries = new Entries(base.index + 1, released);
+    const first = entries.findLastIndex((entry) => terms.length > 0 && entry.index <= index) + 1;
+    for (const entry of entries.slice(first)) this.append(entry);
     this.#written = this.#stable = this.#last.index;
   }
 

@@ -218,6 +218,7 @@ export class Raft {
     const core = this.#core;
     assert(index >= core.applied && index <= core.commit, "applies committed entries in order");
     core.applied = index;
+    if (!core.log.isReleased(index + 1)) core.readReleased = undefined;
     core.log.release(index, core.options.stored?.keptBytes ?? Infinity);
   }
 
@@ -302,10 +303,25 @@ export class Raft {
     return ready;
   }
 
-  /** The committed entries `from` to `to`, up to the limits. */
+  /**
+   * The committed entries `from` to `to`, up to the limits, to be applied before the next call. If they
+   * cannot be read from disk, there are none, and the node halts.
+   */
   entries(from: Index, to: Index, bounds: { countMax: number; bytesMax: number }): Entry[] {
-    assert(to <= this.#core.commit, "only committed entries are applied");
-    return this.#core.log.slice(from, to, bounds.countMax, bounds.bytesMax);
+    const core = this.#core;
+    const { log, readReleased } = core;
+    const { countMax, bytesMax } = bounds;
+    assert(to <= core.commit, "only committed entries are applied");
+    if (readReleased === undefined || !log.isReleased(from)) {
+      return log.slice(from, to, countMax, bytesMax);
+    }
+    const read = readReleased(
+      from,
+      log.releasedTerms(from, Math.min(countMax, to - from + 1), bytesMax),
+    );
+    if (read.ok) return read.value;
+    core.halt(`entry ${from} of the log cannot be read to apply it: ${read.error}`);
+    return [];
   }
 
   /** The position and membership for a snapshot of the state after `index`. */

@@ -2,6 +2,8 @@
  * The data types of Raft, which `storage` and `peers` use too.
  */
 
+import type { Result } from "../base/mod.ts";
+
 /** The identity of a node in `keva.toml`. */
 export type NodeId = string;
 
@@ -79,12 +81,26 @@ export type LogWrite = {
 
 /**
  * The state that storage read at the start. `entries` follow `snapshot`, whose position is ORIGIN
- * on a new node. Payloads may be views of whole files, so copy them to keep them.
+ * on a new node.
  */
 export type Recovered = {
   readonly hard: HardState;
   readonly snapshot: SnapshotRef;
+  /** Of the released ones, only memberships and those that the node has asked for. */
   readonly entries: readonly Entry[];
+  readonly released?: Released;
+};
+
+/** The first entries after the snapshot, which are committed. Their payloads were left on disk. */
+export type Released = {
+  readonly terms: readonly Term[];
+  /** Of the payloads. */
+  readonly lengths: readonly number[];
+  /**
+   * The entries from `from` on that have these terms, or the first of them, or why they cannot be read.
+   * `from` never decreases. Payloads up to `limits.turnBytesMax` are valid only until the next call.
+   */
+  readonly read: (from: Index, terms: readonly Term[]) => Result<Entry[], string>;
 };
 
 type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Term };

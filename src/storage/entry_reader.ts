@@ -15,12 +15,14 @@ export type Segment = {
   sizeBytes: number;
   /** The largest index among its entries, 0 for none. */
   indexMax: Index;
+  /** Where a search may begin, in ascending order. */
+  places?: Place[];
 };
 
 /** The start of a frame, and the largest index before it in its segment. */
-type Place = { readonly offset: number; readonly indexMax: Index };
+export type Place = { readonly offset: number; readonly indexMax: Index };
 type Search = { readonly from: Index; readonly terms: readonly Term[]; readonly found: Entry[] };
-type Options = {
+export type ReaderOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly path: string;
@@ -29,21 +31,22 @@ type Options = {
 
 /** The distance between known places, and the size of a read. */
 const STEP_BYTES = 128 * 1024;
-/** No places are known in what was written before the start. One call searches only so far for them. */
-const SKIPPED_BYTES_MAX = 32 * STEP_BYTES;
+
+/** Adds the start of a frame after all `places`, unless the last one is near. */
+export function notePlace(places: Place[], offset: number, indexMax: Index): void {
+  if (offset >= (places.at(-1)?.offset ?? 0) + STEP_BYTES) places.push({ offset, indexMax });
+}
 
 export class EntryReader {
-  readonly #options: Options;
-  /** In ascending order. */
-  readonly #places = new WeakMap<Segment, Place[]>();
+  readonly #options: ReaderOptions;
 
-  constructor(options: Options) {
+  constructor(options: ReaderOptions) {
     this.#options = options;
   }
 
   /** A frame was added to `segment`. */
   grown(segment: Segment): void {
-    this.#note(segment, segment.sizeBytes, segment.indexMax);
+    notePlace(segment.places ??= [], segment.sizeBytes, segment.indexMax);
   }
 
   /** See `Wal.read`. */
@@ -60,57 +63,42 @@ export class EntryReader {
         disk.open(`${path}/${segmentName(segment.firstSequence)}`, "read")
       );
       if (!file.ok) return file;
-      const ended = attempt(() => this.#search(file.value, segment, search));
+      const searched = attempt(() => this.#search(file.value, segment, search));
       file.value.close();
       if (search.found.length > 0) return ok(search.found);
-      if (!ended.ok) return ended;
-      if (!ended.value.ok) return ended.value;
-      if (!ended.value.value) return ok([]);
+      if (!searched.ok) return searched;
+      if (!searched.value.ok) return searched.value;
     }
     return err(storageError("missing", path, `entry ${from} is in no segment`));
   }
 
-  /** Returns whether it has reached the end of the segment. */
-  #search(file: DiskFile, segment: Segment, search: Search): Result<boolean, StorageError> {
+  #search(file: DiskFile, segment: Segment, search: Search): Result<void, StorageError> {
     const { from, terms, found } = search;
-    const start = this.#places.get(segment)?.findLast((place) => place.indexMax < from);
-    let { offset, indexMax } = start ?? { offset: 0, indexMax: 0 };
-    const skipEnd = offset + SKIPPED_BYTES_MAX;
+    let offset = segment.places?.findLast((place) => place.indexMax < from)?.offset ?? 0;
     const frames = new Frames(file, this.#options);
-    while (offset < segment.sizeBytes) {
-      if (found.length === terms.length || (indexMax < from && offset > skipEnd)) return ok(false);
+    while (offset < segment.sizeBytes && found.length < terms.length) {
       const payload = frames.payloadAt(offset);
       const isSound = payload !== undefined && (offset === 0 || readRecords(payload, (record) => {
         if (record.kind !== "entry") return ok();
         const { index, term } = record.entry;
-        indexMax = Math.max(indexMax, index);
         if (index === from + found.length && term === terms[found.length]) found.push(record.entry);
         return ok();
       }).ok);
       if (!isSound) return err(storageError("corrupt", file.path, "a frame is damaged", offset));
       offset += frameBytes(payload.length);
-      if (indexMax < from) this.#note(segment, offset, indexMax);
     }
-    return ok(true);
-  }
-
-  #note(segment: Segment, offset: number, indexMax: Index): void {
-    const places = this.#places.get(segment) ?? [];
-    const before = places.findLastIndex((place) => place.offset <= offset);
-    if (offset < (places[before]?.offset ?? 0) + STEP_BYTES) return;
-    places.splice(before + 1, 0, { offset, indexMax });
-    this.#places.set(segment, places);
+    return ok();
   }
 }
 
 /** Reads the frames of a segment in ascending order, many at a time. */
 class Frames {
   readonly #file: DiskFile;
-  readonly #options: Options;
+  readonly #options: ReaderOptions;
   #bytes: Uint8Array = new Uint8Array();
   #start = 0;
 
-  constructor(file: DiskFile, options: Options) {
+  constructor(file: DiskFile, options: ReaderOptions) {
     this.#file = file;
     this.#options = options;
   }

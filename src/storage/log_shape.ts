@@ -77,7 +77,7 @@ export class LogShape {
       case "mark":
         return this.#setMark(record.mark);
       case "entry":
-        return this.#append(record.entry);
+        return this.append(record.entry);
     }
   }
 
@@ -142,7 +142,8 @@ export class LogShape {
     return ok();
   }
 
-  #append(entry: { index: Index; term: Term }): Result<void, string> {
+  /** Like `apply` for an entry at this position. */
+  append(entry: Position): Result<void, string> {
     const { index, term } = entry;
     if (index <= this.#mark.position.index) return ok(); // superseded by the snapshot
     if (index !== this.#lastIndex + 1) return err(`entry ${index} follows ${this.#lastIndex}`);

@@ -13,13 +13,15 @@ import {
   ok,
   type Result,
 } from "../base/mod.ts";
-import type { Index, Position, Recovered, SnapshotRef } from "../raft/mod.ts";
+import type { Entry, Position, Recovered, Released, SnapshotRef } from "../raft/mod.ts";
 import { decide, SNAPSHOT_TABLE, type SnapshotConditions, type Verdict } from "./decision.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { notePlace, type Place } from "./entry_reader.ts";
+import { attempt, describeStorageError, type StorageError, storageError } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
 import { LogShape } from "./log_shape.ts";
+import { ReleasedReader } from "./released_reader.ts";
 import { Replay } from "./replay.ts";
-import { type Owner, segmentName, segmentSequence } from "./segment.ts";
+import { type Owner, recordsSeed, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
@@ -49,14 +51,13 @@ export function recoverContent(
   const log = recoverLog({ ...place, walPath: `${place.path}/wal`, owner });
   if (!log.ok) return log;
   const snapshots = snapshotsOf(place, owner);
-  const state = recoverState(log.value.replay, snapshots, { path: `${place.path}/snapshots` });
+  const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
 /**
- * Finds the same as {@link recoverContent}, for a node that starts. Nearly always the newest snapshot
- * is the marked one, and sound. Then each file is read once, and the log before that snapshot is
- * checked but not kept in memory. Otherwise the log is read again.
+ * Finds the same as {@link recoverContent}, for a node that starts: its loader reads the marked
+ * snapshot, and committed entries are released.
  */
 export async function loadContent(
   place: DirectoryPlace & { readonly loader?: Loader },
@@ -64,25 +65,14 @@ export async function loadContent(
 ): Promise<Result<FoundContent, StorageError>> {
   const { path, loader } = place;
   const snapshots = snapshotsOf(place, owner);
-  const logAfter = async (index: Index): Promise<Result<FoundLog, StorageError>> => {
-    const reading = readLog({ ...place, walPath: `${path}/wal`, owner }, index);
-    for (let step = reading.next();; step = reading.next()) {
-      if (step.done) return step.value;
-      await loader?.segmentRead(step.value);
-    }
-  };
-  const positions = snapshots.positions();
-  const newest = positions.ok ? positions.value.at(-1)?.index ?? 0 : 0;
-  let log = await logAfter(newest);
+  const reading = readLog({ ...place, walPath: `${path}/wal`, owner }, loader?.needs);
+  let step = reading.next();
+  for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
+  const log = step.value;
   if (!log.ok) return log;
   const { mark } = log.value.replay.shape;
-  const { index } = mark.position;
-  const isSound = index > 0 &&
-    (await loader?.load(snapshots, mark) ?? checkSnapshot(mark.position, snapshots).ok);
-  const needed = isSound ? index : 0;
-  if (needed < newest) log = await logAfter(needed);
-  if (!log.ok) return log;
-  const state = recoverState(log.value.replay, snapshots, { path: `${path}/snapshots`, isSound });
+  const isSound = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
+  const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isSound });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
@@ -111,6 +101,7 @@ export type Decision = {
 export type FoundLog = {
   readonly segments: Segment[];
   readonly replay: Replay;
+  readonly reader: ReleasedReader;
   readonly end: ChainEnd;
   /** Size of the last segment's file, including the preallocated room after its last frame. */
   readonly fileBytes: number;
@@ -138,14 +129,14 @@ export function segmentSequences(disk: Disk, walPath: string): number[] {
 
 /** Reads all segments. Fails if there is none. */
 export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
-  const reading = readLog(source, 0);
+  const reading = readLog(source);
   for (let step = reading.next();; step = reading.next()) if (step.done) return step.value;
 }
 
-/** Yields after each segment. Only entries after `keptAfter` have their payloads. */
+/** Yields after each segment. `isNeeded`: see {@link Replay}. */
 function* readLog(
   source: LogSource,
-  keptAfter: Index,
+  isNeeded?: (entry: Entry) => boolean,
 ): Generator<LoadStep, Result<FoundLog, StorageError>> {
   const { disk, walPath } = source;
   const listed = attempt(() => segmentSequences(disk, walPath));
@@ -154,7 +145,7 @@ function* readLog(
   const segments: Segment[] = [];
   let replay: Replay | undefined;
   let end: ChainEnd | undefined;
-  /** Memory to which no entry refers. New memory would take longer to get than to fill. */
+  /** All segments pass through it. New memory would take longer to get than to fill. */
   let spare: Uint8Array = EMPTY;
   for (const [position, named] of sequences.entries()) {
     const path = `${walPath}/${segmentName(named)}`;
@@ -163,22 +154,30 @@ function* readLog(
     const newerSegments = position < sequences.length - 1;
     const { hash, owner } = source;
     const input = { bytes: bytes.value, hash, named, owner, after: end, newerSegments };
+    const places: Place[] = [];
     const walk = walkSegment(input, {
       head(head) {
         if (replay !== undefined) return replay.shape.resume(head);
-        replay = new Replay(head, keptAfter);
+        replay = new Replay(head, isNeeded);
         return ok();
       },
-      records: (frame) => (replay as Replay).read(frame.payload),
+      records(frame, offset) {
+        notePlace(places, offset, (replay as Replay).segmentIndexMax);
+        return (replay as Replay).read(frame.payload);
+      },
     });
     if (walk.row.action === "refuse") return err(refusalOf(path, walk));
-    const indexMax = (replay as unknown as Replay).takeSegmentIndexMax();
-    segments.push({ firstSequence: named, sizeBytes: walk.offset, indexMax });
-    spare = indexMax <= keptAfter ? new Uint8Array(bytes.value.buffer) : EMPTY;
+    const read = replay as unknown as Replay;
+    const indexMax = read.segmentIndexMax;
+    segments.push({ firstSequence: named, sizeBytes: walk.offset, indexMax, places });
+    spare = new Uint8Array(bytes.value.buffer);
+    read.endSegment(spare.buffer);
     yield { bytes: walk.offset, share: (position + 1) / sequences.length };
     end = walk.end;
     if (!newerSegments) {
-      return ok(found(path, bytes.value, { walk, segments, replay: replay as unknown as Replay }));
+      const seed = recordsSeed(hash, owner.directory);
+      const reader = new ReleasedReader({ disk, hash, path: walPath, seed }, segments);
+      return ok(found(path, bytes.value, { walk, segments, replay: read, reader }));
     }
   }
   return err(storageError("missing", walPath, "there is no log segment"));
@@ -187,15 +186,15 @@ function* readLog(
 function found(
   path: string,
   bytes: Uint8Array,
-  parts: { walk: SegmentWalk; segments: Segment[]; replay: Replay },
+  parts: { walk: SegmentWalk } & Pick<FoundLog, "segments" | "replay" | "reader">,
 ): FoundLog {
-  const { walk, segments, replay } = parts;
+  const { walk, ...log } = parts;
   const cut = walk.row.action === "cut" ? { path, offset: walk.offset } : undefined;
   const decisions = cut === undefined ? [] : [decisionOf(path, walk.row, walk)];
   const last = bytes.slice(walk.lastFrameOffset, walk.offset);
   const lastFrame = { path, offset: walk.lastFrameOffset, bytes: last };
   const end = walk.end as ChainEnd;
-  return { segments, replay, end, fileBytes: bytes.length, lastFrame, cut, decisions };
+  return { ...log, end, fileBytes: bytes.length, lastFrame, cut, decisions };
 }
 
 /** Reads into `spare` if that is large enough, or else into new memory. */
@@ -252,10 +251,11 @@ export type FoundState = {
  * `isSound`: the caller has read all of the marked one.
  */
 export function recoverState(
-  replay: Replay,
+  log: Pick<FoundLog, "replay" | "reader">,
   snapshots: SnapshotFiles,
   { path: snapshotsPath, isSound = false }: { path: string; isSound?: boolean },
 ): Result<FoundState, StorageError> {
+  const { replay } = log;
   const { mark } = replay.shape;
   const marked: Marked = isSound ? { state: "sound" } : checkMarked(mark, snapshots);
   const logReaches = replay.reaches(mark.position.index);
@@ -274,13 +274,13 @@ export function recoverState(
   }
   if (row.action === "start" || older === undefined) {
     const snapshot = marked.state === "none" ? undefined : mark;
-    return ok({ ...startAt(replay, mark), snapshot, fellBack: false, decisions: [] });
+    return ok({ ...startAt(log, mark), snapshot, fellBack: false, decisions: [] });
   }
   const { index, term } = older.position;
   const detail = `${marked.error?.reason}; starting from ${index}@${term}`;
   const decisions = [decisionOf(path, row, { detail })];
   const snapshot = index === 0 ? undefined : older;
-  return ok({ ...startAt(replay, older), snapshot, fellBack: true, decisions });
+  return ok({ ...startAt(log, older), snapshot, fellBack: true, decisions });
 }
 
 type Marked = { state: SnapshotConditions["marked"]; error?: StorageError };
@@ -323,12 +323,25 @@ function findFallback(
 }
 
 function startAt(
-  replay: Replay,
+  { replay, reader }: Pick<FoundLog, "replay" | "reader">,
   snapshot: SnapshotRef,
 ): { recovered: Recovered; shape: LogShape } {
   const { hard } = replay.shape;
-  const entries = replay.entriesAfter(snapshot.position.index);
+  const { index } = snapshot.position;
+  const { entries, terms, lengths } = replay.after(index);
   const shape = new LogShape({ hard, mark: snapshot, last: snapshot.position });
-  for (const entry of entries) shape.apply({ kind: "entry", entry });
-  return { recovered: { hard, snapshot, entries }, shape };
+  terms.forEach((term, at) => shape.append({ index: index + 1 + at, term }));
+  for (const entry of entries) if (entry.index > shape.lastIndex) shape.append(entry);
+  if (terms.length === 0) return { recovered: { hard, snapshot, entries }, shape };
+  return {
+    recovered: { hard, snapshot, entries, released: { terms, lengths, read: readerOf(reader) } },
+    shape,
+  };
+}
+
+function readerOf(reader: ReleasedReader): Released["read"] {
+  return (from, terms) => {
+    const read = reader.read(from, terms);
+    return read.ok ? read : err(describeStorageError(read.error));
+  };
 }

@@ -1,11 +1,13 @@
 /**
  * Rebuilds the log from its records. Entries up to the mark are kept until the end, because a
- * damaged snapshot may have to be replaced by an older one and the entries after it. A caller that
- * expects to start from a certain snapshot can do without the payloads up to it.
+ * damaged snapshot may have to be replaced by an older one and the entries after it.
+ *
+ * The log may be as large as the state. So a starting node releases the entries that are known to be
+ * committed: only their terms and lengths stay in memory.
  */
 
-import { assert, EMPTY, ok, type Result } from "../base/mod.ts";
-import type { Entry, Index, Position } from "../raft/mod.ts";
+import type { Result } from "../base/mod.ts";
+import type { Entry, Index, Position, Released, Term } from "../raft/mod.ts";
 import { type Checkpoint, LogShape } from "./log_shape.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 
@@ -13,17 +15,21 @@ export class Replay {
   readonly shape: LogShape;
   /** The state at the start of the oldest segment. */
   readonly oldest: Checkpoint;
-  /** Consecutive entries from `#startIndex + 1` on. Payloads are views of the segments. */
-  #entries: Entry[] = [];
   #startIndex: Index;
-  /** Entries up to this index have lost their payloads. */
-  readonly #keptAfter: Index;
+  /** Of the released entries, from `#startIndex + 1` on. */
+  readonly #terms: Term[] = [];
+  readonly #lengths: number[] = [];
+  /** Those of them that are needed in memory too. */
+  #needed: Entry[] = [];
+  /** The entries after them. */
+  #entries: Entry[] = [];
+  readonly #isNeeded: ((entry: Entry) => boolean) | undefined;
   /** The largest index among the entries of the segment being read, 0 for none. */
   #segmentIndexMax: Index = 0;
 
-  /** `checkpoint` is the state at the start of the oldest segment. */
-  constructor(checkpoint: Checkpoint, keptAfter: Index = 0) {
-    this.#keptAfter = keptAfter;
+  /** `checkpoint` is the state at the start of the oldest segment. Without `isNeeded`, none is released. */
+  constructor(checkpoint: Checkpoint, isNeeded?: (entry: Entry) => boolean) {
+    this.#isNeeded = isNeeded;
     this.oldest = checkpoint;
     this.shape = new LogShape(checkpoint);
     this.#startIndex = this.shape.startIndex;
@@ -31,13 +37,19 @@ export class Replay {
 
   /** Applies all records of a frame, or says why they are impossible. */
   read(payload: Uint8Array): Result<void, string> {
-    return readRecords(payload, (record) => this.#apply(record));
+    const read = readRecords(payload, (record) => this.#apply(record));
+    if (this.#isNeeded !== undefined) this.#release(this.#isNeeded);
+    return read;
   }
 
-  takeSegmentIndexMax(): Index {
-    const max = this.#segmentIndexMax;
+  get segmentIndexMax(): Index {
+    return this.#segmentIndexMax;
+  }
+
+  /** Copies the payloads that are views of `memory`, so that it can take the next segment. */
+  endSegment(memory: ArrayBufferLike): void {
     this.#segmentIndexMax = 0;
-    return max;
+    this.#entries = this.#entries.map((one) => one.payload.buffer === memory ? copyOf(one) : one);
   }
 
   /** Whether every entry after `index` is here. */
@@ -45,37 +57,59 @@ export class Replay {
     return this.#startIndex <= index;
   }
 
-  holds(position: Position): boolean {
-    if (position.index === 0) return this.reaches(0);
-    return this.#entries[position.index - this.#startIndex - 1]?.term === position.term;
+  holds({ index, term }: Position): boolean {
+    if (index === 0) return this.reaches(0);
+    const at = index - this.#startIndex - 1;
+    return (this.#terms[at] ?? this.#entries[at - this.#terms.length]?.term) === term;
   }
 
-  entriesAfter(index: Index): Entry[] {
-    assert(index >= this.#keptAfter, "the payloads of these entries were kept");
-    return this.#entries.slice(Math.max(0, index - this.#startIndex));
+  /** The log after `index`; see `Recovered`. */
+  after(index: Index): { entries: Entry[] } & Omit<Released, "read"> {
+    const from = Math.max(0, index - this.#startIndex);
+    return {
+      terms: this.#terms.slice(from),
+      lengths: this.#lengths.slice(from),
+      entries: [...this.#needed, ...this.#entries].filter((entry) => entry.index > index),
+    };
   }
 
   #apply(record: LogRecord): Result<void, string> {
     const applied = this.shape.apply(record);
     if (!applied.ok) return applied;
     if (record.kind === "entry") this.#keep(record.entry);
-    else this.#follow();
-    return ok();
+    else if (record.kind !== "hard") this.#follow();
+    return applied;
   }
 
   #keep(entry: Entry): void {
     this.#segmentIndexMax = Math.max(this.#segmentIndexMax, entry.index);
     if (entry.index <= this.shape.mark.position.index) return; // superseded by the snapshot
-    this.#entries.push(entry.index > this.#keptAfter ? entry : { ...entry, payload: EMPTY });
+    this.#entries.push(entry);
+  }
+
+  #release(isNeeded: (entry: Entry) => boolean): void {
+    const count = this.shape.hard.commit - this.#startIndex - this.#terms.length;
+    if (count <= 0) return;
+    for (const entry of this.#entries.splice(0, count)) {
+      this.#terms.push(entry.term);
+      this.#lengths.push(entry.payload.length);
+      if (entry.kind === "membership" || isNeeded(entry)) this.#needed.push(copyOf(entry));
+    }
   }
 
   /** Removes entries that a truncation or a mark has removed from the log. */
   #follow(): void {
     const { startIndex, lastIndex } = this.shape;
-    if (startIndex !== this.#startIndex) {
-      this.#startIndex = startIndex;
-      this.#entries = [];
+    const count = startIndex === this.#startIndex ? lastIndex - startIndex : 0;
+    this.#startIndex = startIndex;
+    if (count < this.#terms.length) {
+      this.#terms.length = this.#lengths.length = count;
+      this.#needed = count === 0 ? [] : this.#needed.filter(({ index }) => index <= lastIndex);
     }
-    this.#entries.length = Math.min(this.#entries.length, lastIndex - startIndex);
+    this.#entries.length = Math.min(this.#entries.length, count - this.#terms.length);
   }
+}
+
+function copyOf(entry: Entry): Entry {
+  return { ...entry, payload: entry.payload.slice() };
 }

@@ -55,7 +55,7 @@ export type OpenOptions = {
   readonly bootstrap: Membership | string;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
-  /** Absent: the directory is read without a pause, and its snapshot is only checked. */
+  /** Absent: the directory is read without a pause, its snapshot is only checked, and no entry is released. */
   readonly loader?: Loader;
 };
 
@@ -65,6 +65,8 @@ export type LoadStep = { readonly bytes: number; readonly share: number };
 /** Takes part in recovery, which holds the lock of the directory and has not changed anything yet. */
 export type Loader = {
   segmentRead(step: LoadStep): Promise<void>;
+  /** Whether `recovered.entries` must have this entry even if it is released. */
+  readonly needs: (entry: Entry) => boolean;
   /**
    * Reads the marked snapshot, so that recovery need not read it too. True only if it was read to its
    * end without an error. After false, recovery checks it, and may choose another one.
@@ -116,10 +118,7 @@ export type WalEvents = {
 export interface Wal {
   /** Queues the write. All writes appended while a frame is being stored share the next frame. */
   append(write: LogWrite): void;
-  /**
-   * The durable entries from `from` on that have these terms, or the first of them. None: the search takes
-   * longer, and the next call continues it.
-   */
+  /** The durable entries from `from` on that have these terms, or the first of them. */
   read(from: Index, terms: readonly Term[]): Result<Entry[], StorageError>;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;

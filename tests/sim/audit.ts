@@ -174,7 +174,7 @@ export class Audit {
     const path = "data/snapshots";
     const files = { disk, hash, clock: cluster.clock, cluster: owner.cluster };
     const snapshots = new SnapshotFiles({ ...files, path, incomingPath: "data/incoming" });
-    const state = recoverState(log.value.replay, snapshots, { path });
+    const state = recoverState(log.value, snapshots, { path });
     assert.ok(state.ok, `${id}: ${state.ok || state.error.reason}`);
     return state.value.recovered;
   }

@@ -35,15 +35,18 @@ for (const segmentBytes of [64, 1024 * 1024]) {
   });
 }
 
-Deno.test("Wal.read() finds a late entry at once, and in steps after a restart", async () => {
+Deno.test("Wal.read() finds a late entry without the frames before it, also after a restart", async () => {
   const disk = new SimDisk();
   const directory = await openOn(disk);
   const log = Array.from({ length: 60 }, (_, at) => entry(at + 1, 1, `${at}`.padEnd(100_000)));
   for (const one of log) await appendAll(directory, [write(one.index, { entries: [one] })]);
   const wanted = log.slice(55, 58);
+  const copy = disk.afterCrash("drop");
+  const again = await openOn(copy);
+  for (const one of [disk, copy]) {
+    overwrite(one, "data/wal/0000000000000001.wal", 5_000_000, Uint8Array.of(1));
+  }
   assert.deepEqual(read(directory, wanted), wanted);
-  const again = await openOn(disk.afterCrash("drop"));
-  assert.deepEqual(read(again, wanted), []);
   assert.deepEqual(read(again, wanted), wanted);
   assert.deepEqual(read(again, log.slice(3, 5)), log.slice(3, 5));
 });

@@ -350,6 +350,7 @@ Deno.test("openDataDirectory() opens each segment and the marked snapshot once",
   };
   const loader: Loader = {
     segmentRead: () => Promise.resolve(),
+    needs: () => false,
     load: (snapshots, { position }) => Promise.resolve(snapshots.open(position).ok),
   };
   const opened = await openDataDirectory({ ...optionsFor(disk), loader });

@@ -184,11 +184,13 @@ export function latestMembership({ recovered }: Pick<DataDirectory, "recovered">
 }
 
 function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
-  const last = recovered.entries.at(-1) ?? recovered.snapshot.position;
+  const { snapshot: { position }, entries, released: { terms = [] } = {} } = recovered;
+  const released = { index: position.index + terms.length, term: terms.at(-1) ?? position.term };
+  const last = entries.findLast(({ index }) => index > released.index) ?? released;
   log.info("recovered", {
     boot: identity.boot,
-    snapshot: recovered.snapshot.position.index,
-    entries: recovered.entries.length,
+    snapshot: position.index,
+    entries: last.index - position.index,
     last: `${last.index}@${last.term}`,
     term: recovered.hard.term,
   });

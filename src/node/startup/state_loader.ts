@@ -1,8 +1,8 @@
 /** Loads the state of a starting node while recovery checks its snapshot, and reports the progress. */
 
 import { ok, type Result } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
-import type { SnapshotRef } from "../../raft/mod.ts";
+import { type KvState, levelSetBy } from "../../kv/mod.ts";
+import type { Entry, SnapshotRef } from "../../raft/mod.ts";
 import type { Loader, LoadStep, SnapshotStore } from "../../storage/mod.ts";
 import { loadSnapshot } from "../applier.ts";
 import type { NodeOptions } from "../options.ts";
@@ -23,6 +23,10 @@ export class StateLoader implements Loader {
   segmentRead(step: LoadStep): Promise<void> {
     return this.#advance("log", step);
   }
+
+  /** The level must be known before the log is applied (N9). */
+  readonly needs = ({ kind, payload }: Entry): boolean =>
+    kind === "command" && levelSetBy(payload) > 0;
 
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const loaded = await this.#read(snapshots, ref);

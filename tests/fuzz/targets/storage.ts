@@ -52,7 +52,7 @@ export const wal: Target = {
     }
     const { replay, end, segments, decisions, lastFrame } = found.value;
     const { startIndex, lastIndex, mark } = replay.shape;
-    const kept = replay.entriesAfter(0);
+    const kept = replay.after(0).entries;
     expect(lastIndex >= mark.position.index, () => `ends at ${lastIndex}, below its mark`);
     expect(lastFrame.bytes.length > 0 && end.sequence > 0, () => "there is no last frame");
     const sizeBytes = kept.reduce((sum, { payload }) => sum + payload.length + 22, 0);

@@ -1,6 +1,8 @@
 /** A node that starts with a long log. */
 
 import assert from "node:assert/strict";
+import { bytesEqual, EMPTY, utf8 } from "../../../src/base/mod.ts";
+import { overwrite, value } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
 Deno.test("A node takes the snapshot that is due at the end of its replay, not within it", async () => {
@@ -15,4 +17,49 @@ Deno.test("A node takes the snapshot that is due at the end of its replay, not w
   const snapshots = () => cluster.disk(id).list("data/snapshots").map((name) => parseInt(name));
   while (cluster.node(id).status().snapshotIndex === 0) await cluster.put(id, "more", "value");
   assert.ok(Math.min(...snapshots()) > 900, `${snapshots()}`);
+});
+
+/** A stopped node with 8 MB of log and no snapshot. Some of its values are long. */
+async function withLongLog(): Promise<{ cluster: SimCluster; id: string; values: string[] }> {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const id = await cluster.leader();
+  const values = Array.from(
+    { length: 1_500 },
+    (_, at) => `${at}`.padEnd(at % 150 === 9 ? 300_000 : 3_500, `${at} `),
+  );
+  for (const [at, value] of values.entries()) assert.ok((await cluster.put(id, `${at}`, value)).ok);
+  cluster.crash(id);
+  return { cluster, id, values };
+}
+
+Deno.test("A node starts without its committed log in memory, and applies all of it", async () => {
+  const { cluster, id, values } = await withLongLog();
+  const { memory, status } = await cluster.wait(
+    cluster.launch(id).then((node) => value(node).metrics()),
+  );
+  assert.ok(status.applied < 100 && memory.log < 500_000, `${status.applied} ${memory.log}`);
+  await cluster.ready();
+  for (const [at, text] of values.entries()) {
+    assert.ok(
+      bytesEqual(cluster.node(id).state.get(utf8(`${at}`))?.value ?? EMPTY, utf8(text)),
+      `${at}`,
+    );
+  }
+});
+
+Deno.test("A node halts if its log is damaged between recovery and applying", async () => {
+  const { cluster, id } = await withLongLog();
+  const disk = cluster.disk(id);
+  const path = `data/wal/${disk.list("data/wal")[2]}`;
+  const node = await cluster.wait(
+    cluster.launch(id).then((started) => {
+      overwrite(disk, path, 500_000, Uint8Array.of(1, 2, 3));
+      return value(started);
+    }),
+  );
+  await cluster.clock.until(() => cluster.halted.has(id));
+  const reason = cluster.halted.get(id) ?? "";
+  assert.match(reason, /^entry \d+ of the log cannot be read to apply it: .* a frame is damaged/);
+  assert.ok(reason.includes(path), reason);
+  assert.equal(node.status().applied + 1, parseInt(reason.slice("entry ".length)));
 });
