@@ -6,18 +6,20 @@ import { limits, type Process } from "../base/mod.ts";
 const ENOUGH_BYTES = 65 * 1024 * 1024;
 /** Time for a collection, which runs in small steps. */
 const COLLECTION_MS = 1_000;
-const SOCKETS_MAX = 2_000;
+/** How many closed sockets of a kind cause a collection. Each keeps about 2 KB, or 13 KB with TLS. */
+const SOCKETS_MAX = { plain: 2_000, tls: 500 };
 
-let closed = 0;
+/** At 1, a collection is due. */
+let closedShare = 0;
 
 /**
- * The runtime frees the native part of a closed socket, about 2 KB, only in a full garbage collection.
+ * The runtime frees the native part of a closed socket only in a full garbage collection.
  * V8 does not know of this memory, so it would wait until many short connections have taken 100 MB.
  */
-export function socketClosed(): void {
-  closed++;
-  if (closed < SOCKETS_MAX) return;
-  closed = 0;
+export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
+  closedShare += 1 / SOCKETS_MAX[kind];
+  if (closedShare < 1) return;
+  closedShare = 0;
   beginCollection();
 }
 

@@ -59,7 +59,7 @@ export class SocketConnection implements Connection {
     const closed = connectionOpened();
     socket.on("close", () => {
       closed();
-      socketClosed();
+      if (!encrypted) socketClosed("plain"); // the others are counted where they are accepted
       this.#fail("closed on this side");
       for (const settle of this.#leaving) settle();
     });

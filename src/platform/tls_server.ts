@@ -8,6 +8,7 @@ import type { TlsOptions, TLSSocket } from "node:tls";
 import type { Address, ListenAddress } from "../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isOfBrowser, peekAtHello } from "./client_hello.ts";
+import { socketClosed } from "./free_memory.ts";
 import { listenOn } from "./network.ts";
 import { letGoWhenDestroyed, remoteOf } from "./socket_connection.ts";
 
@@ -57,7 +58,11 @@ export async function listenTls(
       (isOfBrowser(hello) ? forBrowsers : usual).emit("connection", socket);
     });
   });
-  front.on("connection", (socket: Socket) => handshakes.add(socket));
+  front.on("connection", (socket: Socket) => {
+    // Here, because one whose handshake fails keeps memory too, and never becomes a connection.
+    socket.on("close", () => socketClosed("tls"));
+    handshakes.add(socket);
+  });
   const listener = await listenOn(front, address);
   return {
     address: listener.address,

@@ -14,6 +14,8 @@ const ROUNDS = 10;
 const AT_ONCE = 8;
 /** A connection that stays in memory takes at least 5 KB. */
 const KEPT_BYTES_MAX = 2_500;
+/** A few more than cause a collection. */
+const HANDSHAKES = 600;
 
 /** Set in the process that this test starts from the same file. */
 const collect = (globalThis as { gc?: () => void }).gc;
@@ -77,6 +79,34 @@ if (collect === undefined) {
       assert.ok(kept < KEPT_BYTES_MAX, `${Math.round(kept)} bytes for each`);
     });
   }
+  Deno.test("failed handshakes lead to a full collection, which frees their native part", async () => {
+    const listener = await encrypted(() => {});
+    try {
+      const garbage = await oldGarbage(collect);
+      for (let count = 0; count < HANDSHAKES; count += AT_ONCE) {
+        await Promise.all(Array.from({ length: AT_ONCE }, () => reset(dialed(listener.address))));
+      }
+      // An idle process collects by itself after 8 s.
+      for (let turns = 0; turns < 300 && !garbage.isCollected; turns++) await turn();
+      assert.ok(garbage.isCollected);
+    } finally {
+      listener.close();
+    }
+  });
+}
+
+/** An object that only a full collection frees. */
+async function oldGarbage(collect: () => void): Promise<{ readonly isCollected: boolean }> {
+  const registry = new FinalizationRegistry(() => watched.isCollected = true);
+  const watched = { isCollected: false, registry };
+  const held = [{}];
+  registry.register(held[0] as object, null);
+  for (let i = 0; i < 3; i++) {
+    await turn();
+    collect();
+  }
+  held.pop();
+  return watched;
 }
 
 async function keptOfEach({ listen, visit }: Kind, collect: () => void): Promise<number> {
