@@ -128,6 +128,11 @@ export class ReplicatedData {
     return this.#views.open(this.applied);
   }
 
+  /** See {@link Items.deferOrder}. */
+  deferOrder(isDeferred: boolean): void {
+    this.#items.deferOrder(isDeferred);
+  }
+
   /** Returns whether the key had an item. The value must not change any more. */
   put(key: Uint8Array, item: Item): boolean {
     const { value, contentType, revision, lease } = item;

@@ -86,6 +86,7 @@ export class History {
   /** In place of the default limits. */
   bytesMax: number | undefined;
   #isExtended = false;
+  #isSkipping = false;
   #floor: Revision;
   #pastFloor: Revision;
   /** Changes before it are kept only within the smaller default limit. */
@@ -127,8 +128,14 @@ export class History {
     this.#trim(Infinity);
   }
 
+  /** Entries of this size follow the next one. Changes that they would push out are not added at all. */
+  expect(bytes: number): void {
+    this.#isSkipping = bytes > this.#limitBytes && this.log.end === 0;
+  }
+
   /** `item` is null for a deletion. */
   add({ revision, position }: Cursor, item: StoredItem | null, previous: StoredItem | null): void {
+    if (this.#isSkipping) return void (this.#floor = this.#pastFloor = revision);
     const { log } = this;
     const isLast = log.end === log.head || !this.#isBehind(log.end - 1, revision, position - 1);
     assert(isLast, "changes come in their order");
@@ -212,6 +219,10 @@ export class History {
     }
   }
 
+  get #limitBytes(): number {
+    return this.bytesMax ?? (this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes);
+  }
+
   #isBehind(at: number, revision: Revision, position: number): boolean {
     const own = this.log.revision(at);
     return own === revision ? this.log.position(at) > position : own > revision;
@@ -227,8 +238,7 @@ export class History {
    */
   #trim(revision: Revision): void {
     const { log } = this;
-    const bytesMax = this.bytesMax ??
-      (this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes);
+    const bytesMax = this.#limitBytes;
     while (log.sizeBytes > Math.min(bytesMax, limits.historyBytes)) {
       const half = log.sizeBytes > bytesMax ? bytesMax / 2 : Infinity;
       if (log.previousSizeBytes > half && log.revision(log.pastHead) < revision) {

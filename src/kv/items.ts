@@ -7,6 +7,7 @@ import { fromUtf8, type Hash, utf8 } from "../base/mod.ts";
 import type { Digestible } from "./digest.ts";
 import { KeyIndex } from "./key_index.ts";
 import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
+import { sortByKey, SORTED_SLOTS_MAX } from "./key_sort.ts";
 import { type Copies, type Slab, Slabs } from "./slabs.ts";
 import { type Slot, Slots } from "./slots.ts";
 import type { Item, KeyRange, LeaseId, Listed } from "./types.ts";
@@ -16,7 +17,9 @@ export class Items {
   readonly #slots = new Slots();
   readonly #slabs = new Slabs(this.#slots);
   readonly #index = new KeyIndex();
-  readonly order = new KeyOrder();
+  readonly #order = new KeyOrder();
+  /** New items that are not in `#order` yet. Null: each is added at once. */
+  #unordered: Set<Slot> | null = null;
   readonly #types = new ContentTypes();
   /** The argument of `#isWanted`. Creating a closure would cost as much as the search itself. */
   #wanted: Uint8Array = new Uint8Array();
@@ -42,6 +45,20 @@ export class Items {
     return this.#slabs.unusedBytes;
   }
 
+  get order(): KeyOrder {
+    this.#completeOrder();
+    return this.#order;
+  }
+
+  /**
+   * While this is set, new keys are sorted in batches, or when their order is needed. That takes less time
+   * in all, but much of it at once.
+   */
+  deferOrder(isDeferred: boolean): void {
+    if (!isDeferred) this.#completeOrder();
+    this.#unordered = isDeferred ? this.#unordered ?? new Set() : null;
+  }
+
   /** The slot of the item under `key`, or NO_SLOT. */
   find(key: Uint8Array): Slot {
     this.#wanted = key;
@@ -54,7 +71,8 @@ export class Items {
     this.#slots.setExpiresMs(slot, 0);
     this.#put(slot, key, value, contentType);
     this.#index.add(this.#hash.keyed(key), slot);
-    this.order.add(slot, this.comparison(key));
+    if (this.#unordered === null) this.#order.add(slot, this.comparison(key));
+    else if (this.#unordered.add(slot).size === SORTED_SLOTS_MAX) this.#completeOrder();
     return slot;
   }
 
@@ -66,7 +84,7 @@ export class Items {
 
   /** Deletes the item in `slot`, whose key is `key`. */
   delete(slot: Slot, key: Uint8Array): void {
-    this.order.remove(slot, this.comparison(key));
+    if (this.#unordered?.delete(slot) !== true) this.#order.remove(slot, this.comparison(key));
     this.#index.remove(this.#hash.keyed(key), slot);
     this.#slabs.release(slot);
     this.#slots.setLease(slot, undefined);
@@ -137,6 +155,14 @@ export class Items {
   /** A function that compares `key` with the key in a slot. */
   comparison(key: Uint8Array): (slot: Slot) => number {
     return (slot) => this.#compare(key, slot);
+  }
+
+  #completeOrder(): void {
+    if (this.#unordered === null || this.#unordered.size === 0) return;
+    const list = Uint32Array.from(this.#unordered);
+    this.#unordered.clear();
+    sortByKey(list, this.#slots, this.#slabs);
+    for (const slot of list) this.#order.add(slot, this.comparison(this.at(slot).key));
   }
 
   #put(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {

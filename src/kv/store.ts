@@ -261,6 +261,15 @@ export class KvState {
       : this.#executeOnce(command.value, named);
   }
 
+  /**
+   * A starting node says that entries of this size will follow the next one without a pause. They are
+   * applied faster then. The replicated data does not depend on it.
+   */
+  expect(bytes: number): void {
+    this.#data.deferOrder(bytes > 0);
+    this.#history.expect(bytes);
+  }
+
   /** Counts the entry at `index`, which is not a command. */
   applyOther(index: number): void {
     this.#advance(index);

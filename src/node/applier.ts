@@ -30,6 +30,8 @@ export type ApplierOptions = {
   /** The highest level that this node supports. */
   readonly levelMax: number;
   readonly historyBytes?: number | undefined;
+  /** The payloads of the entries that were known to be committed at the start. */
+  readonly replayBytes?: number | undefined;
   readonly hooks: ApplierHooks;
 };
 
@@ -45,10 +47,13 @@ export class Applier {
    */
   #bytesSince = 0;
   #entriesSince = 0;
+  /** What is left of `replayBytes`. */
+  #replayBytes: number;
 
   constructor(options: ApplierOptions, kv: KvState) {
     this.#options = options;
     this.#kv = kv;
+    this.#replayBytes = options.replayBytes ?? 0;
     kv.history.bytesMax = options.historyBytes;
   }
 
@@ -142,6 +147,7 @@ export class Applier {
 
   #apply(entry: Entry): void {
     invariant("N4", entry.index === this.applied + 1, () => `${entry.index} after ${this.applied}`);
+    if (this.#replayBytes > 0) this.#kv.expect(this.#replayBytes -= entry.payload.length);
     let outcome: Outcome | null = null;
     if (entry.kind === "command") outcome = this.#kv.apply(entry.index, entry.payload);
     else this.#kv.applyOther(entry.index);
@@ -166,6 +172,7 @@ export class Applier {
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
       this.#kv = loaded.value;
+      this.#replayBytes = 0;
       this.#kv.history.bytesMax = this.#options.historyBytes;
       this.#checkLevel();
       this.snapshotStarted();

@@ -123,6 +123,7 @@ export class Parts {
       },
       levelMax: level.max,
       historyBytes: options.storage.historyBytes,
+      replayBytes: directory.recovered.released?.lengths.reduce((sum, bytes) => sum + bytes),
       isDiverged: () => this.digests.divergedAt !== null,
     }, kv);
     this.digests = new Digests({

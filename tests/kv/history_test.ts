@@ -168,3 +168,16 @@ Deno.test("History stays bounded if each previous item alone exceeds its limit",
   for (let left = 100; left > 0; left--) apply(state, put("a", new Uint8Array(20_000)));
   assert.equal(state.history.floor, state.applied - 1);
 });
+
+Deno.test("KvState.expect() skips the history only while more than its limit follows", () => {
+  const state = new KvState(hash);
+  state.history.bytesMax = 10_000;
+  for (const [at, bytes] of [20_000, 10_001, 10_000, 0].entries()) {
+    state.expect(bytes);
+    state.apply(at + 1, encodeCommand({ checks: [], mutations: [put(`${at}`, utf8("v"))] }));
+  }
+  const since = (revision: number) =>
+    state.history.since({ revision, position: Infinity }, { countMax: 9, bytesMax: 999 });
+  assert.deepEqual(since(2)?.changes.map(({ revision }) => revision), [3, 4]);
+  assert.deepEqual([since(1), state.at(1), state.size], [null, "forgotten", 4]);
+});

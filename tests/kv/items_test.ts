@@ -1,10 +1,11 @@
 /** Items in slabs: lookup, order, valid views after changes, and bounded memory. */
 
 import assert from "node:assert/strict";
-import { compareBytes, type Hash, hex, limits, utf8 } from "../../src/base/mod.ts";
+import { compareBytes, EMPTY, type Hash, hex, limits, utf8 } from "../../src/base/mod.ts";
 import { Items } from "../../src/kv/items.ts";
 import { KeyIndex } from "../../src/kv/key_index.ts";
 import { KeyOrder, slotsDown, slotsUp } from "../../src/kv/key_order.ts";
+import { SORTED_SLOTS_MAX } from "../../src/kv/key_sort.ts";
 import { Slabs } from "../../src/kv/slabs.ts";
 import { NO_SLOT, type Slot, Slots } from "../../src/kv/slots.ts";
 import { Views } from "../../src/kv/views.ts";
@@ -100,6 +101,35 @@ for (
     }));
   });
 }
+
+Deno.test("Items are in order if that was deferred, also with long common parts of keys", () => {
+  const keys = fc.array(fc.constantFrom(0, 0, 0, 1, 255), { maxLength: 14 }).map((all) =>
+    Uint8Array.from(all)
+  );
+  fc.assert(fc.property(steps(keys, 300), fc.nat(300), (all, checkedAt) => {
+    const world = new World(hash);
+    world.items.deferOrder(true);
+    all.forEach((step, number) => {
+      world.step(step, number);
+      if (number === checkedAt) world.check();
+    });
+    world.items.deferOrder(checkedAt % 2 === 0);
+    world.check();
+  }));
+});
+
+Deno.test("Items are in order if more of them were deferred than one sort takes", () => {
+  const items = new Items(hash);
+  items.deferOrder(true);
+  const count = SORTED_SLOTS_MAX + 1_000;
+  const keyOf = (number: number) => utf8(`${number}`.padStart(6, "0"));
+  for (let at = 0; at < count; at++) items.add(keyOf(at * 7919 % count), EMPTY, "");
+  let next = 0;
+  for (const { key } of items.range({ start: EMPTY, end: null }, false)) {
+    assert.equal(compareBytes(key, keyOf(next++)), 0);
+  }
+  assert.equal(next, count);
+});
 
 Deno.test("Items keep a long value without copying it, unless it is a small part of its buffer", () => {
   const items = new Items(hash);

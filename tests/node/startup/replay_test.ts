@@ -1,7 +1,7 @@
 /** A node that starts with a long log. */
 
 import assert from "node:assert/strict";
-import { bytesEqual, EMPTY, utf8 } from "../../../src/base/mod.ts";
+import { bytesEqual, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { overwrite, value } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
@@ -20,8 +20,10 @@ Deno.test("A node takes the snapshot that is due at the end of its replay, not w
 });
 
 /** A stopped node with 8 MB of log and no snapshot. Some of its values are long. */
-async function withLongLog(): Promise<{ cluster: SimCluster; id: string; values: string[] }> {
-  const cluster = await SimCluster.started({ nodes: 1 });
+async function withLongLog(
+  historyBytes = 32_000_000,
+): Promise<{ cluster: SimCluster; id: string; values: string[] }> {
+  const cluster = await SimCluster.started({ nodes: 1, historyBytes });
   const id = await cluster.leader();
   const values = Array.from(
     { length: 1_500 },
@@ -45,6 +47,19 @@ Deno.test("A node starts without its committed log in memory, and applies all of
       `${at}`,
     );
   }
+});
+
+Deno.test("After a replay, the history has the latest changes up to its limit", async () => {
+  const { cluster, id, values } = await withLongLog(2_000_000);
+  await cluster.start(id);
+  await cluster.ready();
+  const { history } = cluster.node(id).state;
+  const since = (revision: number) =>
+    history.since({ revision, position: Infinity }, { countMax: Infinity, bytesMax: Infinity });
+  const keys = since(history.floor)?.changes.map(({ key }) => latin1Text(key)) ?? [];
+  assert.ok(keys.length > 250, `${keys.length}`);
+  assert.deepEqual(keys, values.map((_, at) => `${at}`).slice(-keys.length));
+  assert.equal(since(history.floor - 1), null);
 });
 
 Deno.test("A node halts if its log is damaged between recovery and applying", async () => {
