@@ -1,4 +1,7 @@
-/** Describes the machine, because the results depend on it. */
+/** Describes the machine and the source, because the results depend on them. */
+
+import { printed } from "../tests/e2e/support/process.ts";
+import { ROOT } from "../tools/paths.ts";
 
 export type Machine = {
   readonly cpu: string;
@@ -26,6 +29,17 @@ export async function describeMachine(directory: string): Promise<Machine> {
     syncMs: medianSyncMs(`${directory}/sync-probe`),
     load1: Deno.loadavg()[0] as number,
   };
+}
+
+/** Ends in `-dirty` if the program's source differs from the commit. */
+export async function describeCommit(): Promise<string> {
+  const git = async (...args: string[]) => (await printed("git", { args, cwd: ROOT })).trim();
+  try {
+    const changes = await git("status", "--porcelain", "--", "main.ts", "src");
+    return await git("rev-parse", "--short=7", "HEAD") + (changes === "" ? "" : "-dirty");
+  } catch {
+    return "unknown"; // The source is not a repository.
+  }
 }
 
 /** The lower bound for the latency of a write. */

@@ -1,5 +1,6 @@
 /** Builds if needed, runs the benchmark, and prints tables. Stops all processes that it has started. */
 
+import { existsSync } from "node:fs";
 import { buildBinary, isSingleBinary } from "../tools/build.ts";
 import { orUsage } from "../tools/command_line.ts";
 import { ROOT } from "../tools/paths.ts";
@@ -7,11 +8,11 @@ import { BINARY } from "../tests/e2e/support/cluster.ts";
 import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
 import { kevaKind } from "./keva/target.ts";
-import { describeMachine } from "./machine.ts";
+import { describeCommit, describeMachine } from "./machine.ts";
 import { natsKind } from "./nats/target.ts";
 import { type Options, optionsOf, USAGE } from "./options.ts";
 import { planMs } from "./plan.ts";
-import { reportText, wrongAnswers } from "./report.ts";
+import { joined, type Report, reportText, wrongAnswers } from "./report.ts";
 import { run } from "./run.ts";
 import { RealStage } from "./stage.ts";
 import type { TargetKind } from "./target.ts";
@@ -21,6 +22,7 @@ import { zookeeperKind } from "./zookeeper/target.ts";
 const PATIENCE_MS = 300_000;
 /** The limit for each experiment and target. Writing five million keys takes 15 minutes. */
 const EXPERIMENT_MS_MAX = 40 * 60_000;
+const LAUNCHER = "Keva is a launcher here: it starts later and takes more memory than a binary.";
 
 async function main(options: Options): Promise<number> {
   if (Deno.build.os !== "linux") {
@@ -28,13 +30,10 @@ async function main(options: Options): Promise<number> {
   }
   // A binary that E2E_BINARY names is used as it is.
   if (BINARY === `${ROOT}/dist/keva`) await buildBinary();
-  if (!isSingleBinary(BINARY)) {
-    console.error("Keva is a launcher here: it starts later and takes more memory than a binary.");
-  }
   await Deno.mkdir(options.dir, { recursive: true });
   const kinds = await kindsOf(options);
   const directory = await Deno.makeTempDir({ dir: options.dir, prefix: "bench-" });
-  const stage = new RealStage(kinds, directory);
+  const stage = new RealStage(kinds, directory, options.scale);
   let cleaned: Promise<void> | undefined;
   const cleanUp = (): Promise<void> =>
     cleaned ??= stage.stop().then(() => Deno.remove(directory, { recursive: true }));
@@ -80,14 +79,30 @@ async function kindsOf({ targets, targetsNamed, against }: Options): Promise<Tar
 }
 
 async function measureAll(options: Options, directory: string, stage: RealStage): Promise<number> {
-  const report = await run(options, await describeMachine(directory), stage);
-  console.log(reportText(report));
-  if (options.json !== undefined) {
-    await Deno.writeTextFile(options.json, `${JSON.stringify(report, null, 2)}\n`);
+  const { json, addsToJson } = options;
+  const commit = await describeCommit();
+  const earlier = json !== undefined && addsToJson ? earlierReport(json, commit) : undefined;
+  const notes = isSingleBinary(BINARY) ? [] : [LAUNCHER];
+  for (const note of notes) console.error(note);
+  const setting = { commit, machine: await describeMachine(directory), notes };
+  const failures: string[] = [];
+  let report: Report | undefined;
+  for await (report of run(options, setting, { stage, failures })) {
+    if (json === undefined) continue;
+    Deno.writeTextFileSync(json, `${JSON.stringify(joined(earlier, report), null, 2)}\n`);
   }
-  const wrong = wrongAnswers(report.details);
-  for (const fault of wrong) console.error(fault);
-  return wrong.length === 0 ? 0 : 1;
+  console.log(reportText(report!));
+  const faults = [...failures, ...wrongAnswers(report!.details)];
+  for (const fault of faults) console.error(fault);
+  return faults.length === 0 ? 0 : 1;
+}
+
+/** Undefined if there is none. Throws if it is of another commit. */
+function earlierReport(path: string, commit: string): Report | undefined {
+  if (!existsSync(path)) return undefined;
+  const report: Report = JSON.parse(Deno.readTextFileSync(path));
+  if (report.commit === commit) return report;
+  throw new Error(`${path} is of commit ${report.commit}, not ${commit}; delete it to begin anew`);
 }
 
 const options = orUsage(USAGE, () => optionsOf(Deno.args));

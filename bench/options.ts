@@ -3,15 +3,17 @@
 import { parseFlags } from "../tools/command_line.ts";
 import { ROOT } from "../tools/paths.ts";
 import type { Experiment } from "./events/experiment.ts";
-import { EXPERIMENTS } from "./events/mod.ts";
+import { EXPERIMENTS, PAGE_EXPERIMENTS } from "./events/mod.ts";
 import { type Plan, planOf } from "./plan.ts";
 import { hasExperiments, type TargetName, TARGETS } from "./target.ts";
 
 export const USAGE =
-  `deno task bench [--quick] [--grpc] [--only PATTERN] [--targets LIST | --against FILE] [FLAG…]
+  `deno task bench [--quick] [--grpc | --page] [--only PATTERN] [--targets LIST | --against FILE] [FLAG…]
 
   --quick         only the rows with a goal, in fewer and shorter rounds
   --grpc          other rows, in which the same client uses etcd's API on Keva and on etcd
+  --page          the rows and experiments of docs/performance.md, or some of them with --only;
+                  adds them to bench/report.json, which must be absent or of the same commit
   --only PATTERN  the rows and experiments whose name matches a regular expression, as in
                   --only 'writes, 64|reads of'; experiments run only if they are named
   --targets LIST  what is measured (default keva,etcd; without etcd if it is not available);
@@ -19,17 +21,22 @@ export const USAGE =
                   experiments leave these three out
   --against FILE  another binary of Keva instead of etcd; the effect of a change shows best
                   in many short rounds, --rounds 15 --seconds 1.5
-  --json FILE     also writes all figures and rounds as JSON
+  --json FILE     also writes all figures and rounds as JSON, after the rows and each experiment
   --rounds N      the rounds of each row
   --seconds S     the measured time of each round
   --keys N        the number of keys with values of 256 bytes
+  --scale X       multiplies the sizes and durations of the experiments with overwrites
   --dir DIR       the directory for the data during the run (default dist/, not the system's
                   temporary directory, which may be memory)
 
 Experiments, each with its own clusters:
 ${EXPERIMENTS.map(({ name }) => `  ${name}`).join("\n")}`;
 
+export const PAGE_REPORT = `${ROOT}/bench/report.json`;
+
 export type Options = {
+  /** As typed into a shell. */
+  readonly command: string;
   readonly plan: Plan;
   readonly experiments: readonly Experiment[];
   readonly targets: readonly TargetName[];
@@ -38,6 +45,9 @@ export type Options = {
   /** Another binary of Keva to compare with. */
   readonly against: string | undefined;
   readonly json: string | undefined;
+  /** Whether the file keeps the rows that this run does not measure. */
+  readonly addsToJson: boolean;
+  readonly scale: number;
   readonly dir: string;
 };
 
@@ -46,6 +56,7 @@ export function optionsOf(args: string[]): Options | undefined {
   const flags = parseFlags(args, {
     quick: "switch",
     grpc: "switch",
+    page: "switch",
     only: "text",
     targets: "text",
     against: "text",
@@ -53,25 +64,30 @@ export function optionsOf(args: string[]): Options | undefined {
     rounds: "count",
     seconds: "amount",
     keys: "count",
+    scale: "amount",
     dir: "text",
   });
   if (flags === undefined) return undefined;
-  const { quick, targets, against, rounds, seconds, keys, json, dir = `${ROOT}/dist` } = flags;
+  const { quick, page, targets, against, rounds, seconds, keys, json, dir = `${ROOT}/dist` } =
+    flags;
   if (targets !== undefined && against !== undefined) {
     throw new Error("--against and --targets exclude each other");
+  }
+  if (page && (quick || flags.grpc || (targets ?? against) !== undefined)) {
+    throw new Error("--page excludes --quick, --grpc, --targets and --against");
   }
   const only = flags.only === undefined ? undefined : new RegExp(flags.only, "i");
   const plan = planOf({
     quick,
     isGrpc: flags.grpc,
+    isPage: page,
     ...(only !== undefined && { only }),
     ...(keys !== undefined && { keys }),
     ...(rounds !== undefined && { rounds }),
     ...(seconds !== undefined && { measureMs: seconds * 1000 }),
   });
-  const experiments = only === undefined || flags.grpc
-    ? []
-    : EXPERIMENTS.filter(({ name }) => only.test(name));
+  const experiments = (page ? PAGE_EXPERIMENTS : flags.grpc ? [] : EXPERIMENTS)
+    .filter(({ name }) => only?.test(name) ?? page);
   const names: TargetName[] = against !== undefined
     ? ["keva", "other"]
     : targets?.split(",").map(targetName) ?? ["keva", "etcd"];
@@ -85,14 +101,21 @@ export function optionsOf(args: string[]): Options | undefined {
     throw new Error(`no row's name matches --only "${flags.only}"`);
   }
   return {
+    command: ["deno task bench", ...args.map(quoted)].join(" "),
     plan,
     experiments,
     targets: names,
-    targetsNamed: targets !== undefined,
+    targetsNamed: page || targets !== undefined,
     against,
-    json,
+    json: json ?? (page ? PAGE_REPORT : undefined),
+    addsToJson: page,
+    scale: flags.scale ?? 1,
     dir,
   };
+}
+
+function quoted(word: string): string {
+  return /^[\w.,/=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 function targetName(text: string): TargetName {

@@ -8,6 +8,9 @@ import type { Sample } from "./measure.ts";
 import type { Plan } from "./plan.ts";
 
 export type Report = {
+  readonly commit: string;
+  /** That of each run. */
+  readonly commands: readonly string[];
   readonly startedAt: string;
   readonly targets: readonly { readonly name: string; readonly version: string }[];
   readonly machine: Machine;
@@ -17,6 +20,24 @@ export type Report = {
   readonly notes: readonly string[];
   readonly samples: readonly Sample[];
 };
+
+/** Adds a later run of the same commit. Rows that were measured again are replaced. */
+export function joined(earlier: Report | undefined, later: Report): Report {
+  if (earlier === undefined) return later;
+  const merged = <T>(of: (report: Report) => readonly T[], nameOf: (one: T) => string): T[] => {
+    const names = new Set(of(later).map(nameOf));
+    return [...of(earlier).filter((one) => !names.has(nameOf(one))), ...of(later)];
+  };
+  return {
+    ...earlier,
+    commands: merged(({ commands }) => commands, String),
+    plan: later.plan.rows.length > 0 ? later.plan : earlier.plan,
+    rows: merged(({ rows }) => rows, ({ name }) => name),
+    details: merged(({ details }) => details, detailName),
+    notes: merged(({ notes }) => notes, String),
+    samples: merged(({ samples }) => samples, detailName),
+  };
+}
 
 const GENERATOR_BUSY_MAX = 0.9;
 /** The required share of the planned rate. With less, the system was overloaded, and latencies grow. */

@@ -1,10 +1,9 @@
-/** Runs all rounds, then the experiments, and returns the report. */
+/** Runs all rounds, then the experiments, and reports after each part. */
 
 import { compare, type Series } from "./comparison.ts";
 import { detailName, detailsOf } from "./details.ts";
 import { number } from "./figures.ts";
 import { fillAll } from "./fill.ts";
-import type { Machine } from "./machine.ts";
 import { measure, type Sample, untilIdle } from "./measure.ts";
 import type { Options } from "./options.ts";
 import { leftOut, type Plan, roundsOf } from "./plan.ts";
@@ -13,16 +12,32 @@ import { seriesOf } from "./rows.ts";
 import type { RealStage } from "./stage.ts";
 import type { Target } from "./target.ts";
 
-export async function run(
-  { plan, experiments }: Options,
-  machine: Machine,
-  stage: RealStage,
-): Promise<Report> {
+/** What is known before a run. */
+type Setting = Pick<Report, "commit" | "machine" | "notes">;
+
+/** The last report is complete. An experiment that fails is skipped, and added to `failures`. */
+export async function* run(
+  { plan, experiments, command }: Options,
+  { commit, machine, notes }: Setting,
+  { stage, failures }: { stage: RealStage; failures: string[] },
+): AsyncGenerator<Report> {
   const startedAt = new Date().toISOString();
   const targets = stage.kinds.map(({ name, version }) => ({ name, version }));
   console.log(headline({ targets, machine }));
   const samples: Sample[] = [];
   const series: Series[] = [];
+  const report = (): Report => ({
+    commit,
+    commands: [command],
+    startedAt,
+    targets,
+    machine,
+    plan,
+    rows: series.map(compare),
+    details: detailsOf(samples),
+    notes: [...notes, ...notesOf(samples, machine)],
+    samples,
+  });
   if (plan.rows.length > 0) {
     console.log(`left out: ${leftOut(plan).join("; ") || "nothing"}`);
     const memory = await stage.withAll(async (targets) => {
@@ -31,21 +46,19 @@ export async function run(
       return memory;
     }, { isGrpc: plan.isGrpc });
     series.push(...plan.rows.flatMap((row) => seriesOf(row, samples)), ...memory);
+    yield report();
   }
   for (const experiment of experiments) {
-    stage.say(`${experiment.name}:`);
-    series.push(...await experiment.run(stage));
+    stage.say(`${experiment.name}, from ${new Date().toTimeString().slice(0, 8)}:`);
+    try {
+      series.push(...await experiment.run(stage));
+    } catch (error) {
+      if (stage.isStopped) throw error;
+      failures.push(`${experiment.name}: ${error instanceof Error ? error.message : error}`);
+      stage.say(`failed: ${failures.at(-1)}`);
+    }
+    yield report();
   }
-  return {
-    startedAt,
-    targets,
-    machine,
-    plan,
-    rows: series.map(compare),
-    details: detailsOf(samples),
-    notes: notesOf(samples, machine),
-    samples,
-  };
 }
 
 /** All targets run a row before the next one begins. */

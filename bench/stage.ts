@@ -11,12 +11,15 @@ import {
 
 export class RealStage implements Stage {
   readonly kinds: readonly TargetKind[];
+  readonly scale: number;
   readonly #directory: string;
   readonly #made = new Set<Target>();
   #count = 0;
+  #isStopped = false;
 
   /** All targets store their data in `directory`. */
-  constructor(kinds: readonly TargetKind[], directory: string) {
+  constructor(kinds: readonly TargetKind[], directory: string, scale = 1) {
+    this.scale = scale;
     this.kinds = kinds;
     this.#directory = directory;
   }
@@ -26,6 +29,10 @@ export class RealStage implements Stage {
     return this.kinds.map(({ name }) => name).filter(hasExperiments);
   }
 
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   async with<T>(
     name: TargetName,
     run: (target: Target) => Promise<T>,
@@ -33,6 +40,7 @@ export class RealStage implements Stage {
   ): Promise<T> {
     const kind = this.kinds.find((kind) => kind.name === name);
     if (kind === undefined) throw new Error(`there is no ${name}`);
+    if (this.#isStopped) throw new Error("the benchmark was stopped");
     const directory = `${this.#directory}/${name}-${++this.#count}`;
     await Deno.mkdir(directory);
     const target = kind.make(directory, shape);
@@ -61,6 +69,7 @@ export class RealStage implements Stage {
 
   /** Stops all targets. May be called at any time. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     await Promise.all([...this.#made].map((target) => this.#end(target)));
   }
 

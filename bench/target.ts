@@ -60,6 +60,11 @@ export type Shape = {
   readonly alone?: true;
   /** Whether revisions are dropped after a minute. For etcd only, which otherwise keeps all. */
   readonly compacts?: true;
+  /**
+   * Whether most writes are batched. For etcd only, which keeps a number of entries in memory and
+   * reads them at a start: it is told to keep as many bytes as it does with single writes.
+   */
+  readonly batched?: true;
   /** Whether the clients use etcd's API. For Keva only. */
   readonly isGrpc?: boolean;
 };

@@ -9,6 +9,8 @@ export type Data = {
   readonly valueBytes: number;
   /** Whether each `GROUP_KEYS` keys have a prefix of `PREFIX_BYTES` in common. */
   readonly grouped?: true;
+  /** Whether each request is a transaction that writes `BATCH_KEYS` keys. For etcd's API only. */
+  readonly batched?: true;
 };
 
 export type Workload = {
@@ -33,6 +35,8 @@ export type Workload = {
 
 export const VALUE_BYTES = 256;
 export const GROUP_KEYS = 100;
+/** With values of 4 KiB, a transaction fits into the default window of an HTTP/2 stream. */
+export const BATCH_KEYS = 8;
 export const WATCHES = 1_000;
 
 const KIB = 1024;

@@ -70,6 +70,14 @@ export class CallFrames {
     this.#view = new DataView(this.bytes.buffer);
   }
 
+  /** Overwrites bytes of the first message from `at` on, also across the ends of frames. */
+  overwrite(at: number, bytes: Uint8Array): void {
+    for (let i = 0; i < bytes.length; i++) {
+      const frames = Math.floor((MESSAGE_HEAD_BYTES + at + i) / FRAME_PAYLOAD_BYTES_MAX);
+      this.bytes[this.messageAt + at + i + frames * FRAME_HEAD_BYTES] = bytes[i]!;
+    }
+  }
+
   set stream(stream: number) {
     for (const at of this.#headsAt) this.#view.setUint32(at + 5, stream);
   }

@@ -6,12 +6,18 @@ import { encodeMessage, type MessageReader } from "../../src/api/protobuf/codec.
 import { concat, utf8 } from "../../src/base/mod.ts";
 import type { Place } from "../load/connection.ts";
 import { randomValue, valueFault } from "../load/session.ts";
-import { GROUP_KEYS, KEY_BYTES, type Operation, PREFIX_BYTES } from "../workload.ts";
+import { BATCH_KEYS, GROUP_KEYS, KEY_BYTES, type Operation, PREFIX_BYTES } from "../workload.ts";
 import { CallFrames, encodeRequestHeaders } from "./frames.ts";
 
-export type CallKind = Operation | "prefix" | "compare";
+export type CallKind = Operation | "prefix" | "compare" | "batch";
 
-const METHOD = { write: "Put", read: "Range", prefix: "Range", compare: "Txn" } as const;
+const METHOD = {
+  write: "Put",
+  read: "Range",
+  prefix: "Range",
+  compare: "Txn",
+  batch: "Txn",
+} as const;
 
 /** Placeholders in a prepared message. */
 const KEY = utf8("?".repeat(KEY_BYTES));
@@ -42,11 +48,23 @@ export class KvCall {
   }
 
   set key(key: Uint8Array) {
+    if (key.length > KEY_BYTES) {
+      this.#setBatch(key);
+      return;
+    }
     const { bytes } = this.frames;
     const part = this.#isPrefix ? key.subarray(0, PREFIX_BYTES) : key;
     for (const at of this.#keysAt) bytes.set(part, at);
     // The end of the range.
     if (this.#isPrefix) bytes[this.#keysAt[1]! + PREFIX_BYTES - 1]!++;
+  }
+
+  /** Each key has two places: its own, and the beginning of its value. */
+  #setBatch(keys: Uint8Array): void {
+    for (const [place, at] of this.#keysAt.entries()) {
+      const start = Math.floor(place / 2) * KEY_BYTES;
+      this.frames.overwrite(at - this.frames.messageAt, keys.subarray(start, start + KEY_BYTES));
+    }
   }
 
   /** The revision of a compare, which follows its key and a tag. */
@@ -66,6 +84,10 @@ function messageOf(kind: CallKind, valueBytes: number): Uint8Array[] {
   }
   const put = { key: KEY, value: concat([KEY, randomValue(valueBytes - KEY_BYTES)]) };
   if (kind === "write") return encodeMessage(etcd.PUT_REQUEST, put);
+  if (kind === "batch") {
+    const success = Array.from({ length: BATCH_KEYS }, () => ({ request_put: put }));
+    return encodeMessage(etcd.TXN_REQUEST, { success });
+  }
   return encodeMessage(etcd.TXN_REQUEST, {
     compare: [{ target: MOD, key: KEY, mod_revision: REVISION }],
     success: [{ request_put: put }],

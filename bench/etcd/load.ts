@@ -10,7 +10,7 @@ import { type Connect, type Place, SharedProtocol } from "../load/connection.ts"
 import type { Job } from "../load/job.ts";
 import { serveJobs } from "../load/process.ts";
 import type { Protocol, Session } from "../load/session.ts";
-import type { Operation, Workload } from "../workload.ts";
+import { KEY_BYTES, type Operation, type Workload } from "../workload.ts";
 import { Http2Connection } from "./http2.ts";
 import { type CallKind, compareFault, groupFault, itemFault, KvCall, revisionOf } from "./kv.ts";
 import { Watched } from "./watches.ts";
@@ -20,6 +20,7 @@ const FAULT_OF = {
   read: itemFault,
   prefix: groupFault,
   compare: compareFault,
+  batch: compareFault,
 } as const;
 
 /**
@@ -45,6 +46,7 @@ class GrpcSession implements Session {
   }
 
   ask(operation: Operation, key: Uint8Array): Promise<string | null> {
+    if (key.length > KEY_BYTES) return this.#call("batch", key);
     if (this.#mode === "fill") return this.#fill(key);
     if (this.#mode === "compare") return this.#compareAndPut(key);
     return this.#call(this.#mode === "prefix" ? "prefix" : operation, key);

@@ -22,11 +22,14 @@ import {
   type TargetKind,
   type TargetNode,
 } from "../target.ts";
+import { BATCH_KEYS } from "../workload.ts";
 import { opening } from "./frames.ts";
 import { findEtcd, findEtcdctl } from "./install.ts";
 
-/** The largest size that etcd recommends. */
-const QUOTA_BYTES = 8 * 2 ** 30;
+/** The quota counts the file, which also has old revisions and partly filled pages. */
+const QUOTA_BYTES = 64 * 2 ** 30;
+/** The default. */
+const SNAPSHOT_COUNT = 100_000;
 
 type Member = { readonly name: string; readonly clientUrl: string; readonly peerUrl: string };
 
@@ -45,7 +48,7 @@ class EtcdTarget implements Target {
   readonly directory: string;
   readonly greeting = opening();
   readonly #binary: string;
-  readonly #compacts: boolean;
+  readonly #shape: Shape;
   readonly #members: readonly Member[];
   readonly #generator = new LoadProcess(new URL("./load.ts", import.meta.url).href);
   readonly #processes = new Map<string, RunningProcess>();
@@ -53,7 +56,7 @@ class EtcdTarget implements Target {
   /** The nodes store their data in `directory`. */
   constructor(binary: string, directory: string, shape: Shape = {}) {
     const names = shape.alone ? ["n1"] : ["n1", "n2", "n3"];
-    this.#compacts = shape.compacts ?? false;
+    this.#shape = shape;
     this.#binary = binary;
     this.directory = directory;
     const ports = freePorts(2 * names.length);
@@ -181,7 +184,8 @@ class EtcdTarget implements Target {
       "initial-cluster": this.#initialCluster,
       "initial-cluster-state": clusterState,
       "quota-backend-bytes": QUOTA_BYTES,
-      ...this.#compacts && { "auto-compaction-retention": "1m" },
+      ...this.#shape.compacts && { "auto-compaction-retention": "1m" },
+      ...this.#shape.batched && { "snapshot-count": SNAPSHOT_COUNT / BATCH_KEYS },
     };
     const args = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
     this.#processes.set(name, new RunningProcess(this.#binary, { args }));

@@ -4,7 +4,7 @@ import type { Goal, Series } from "../comparison.ts";
 import { fill, measure, type Sample, untilIdle } from "../measure.ts";
 import type { Target, TargetName } from "../target.ts";
 import { type Workload, workloadName } from "../workload.ts";
-import { type Experiment, seriesOf, type Stage, USUAL } from "./experiment.ts";
+import { type Experiment, onEach, rssBytes, seriesOf, type Stage, USUAL } from "./experiment.ts";
 
 const ROUNDS = 9;
 const THREADED = { alone: true, settings: "http.client_threads = 2\n" } as const;
@@ -33,6 +33,19 @@ export const alone: Experiment = {
           ? stage.with("keva", (threaded) => measureAll(targets, threaded), THREADED)
           : measureAll(targets),
     ),
+};
+
+/** Without a rest, in which garbage would be collected. */
+export const aloneMemory: Experiment = {
+  name: "memory of one node",
+  run: async (stage) => {
+    const seen = await onEach(stage, async (target) => {
+      await fill(target, USUAL);
+      return rssBytes(target).map((bytes) => bytes / 1024 ** 2);
+    }, { alone: true });
+    const goal: Goal = { of: "ratio", relation: "≤", bound: 1 };
+    return [seriesOf("one node, right after 100,000 writes: RSS MiB", goal, seen, (mib) => mib)];
+  },
 };
 
 async function measureAll(plain: readonly Target[], threaded?: Target): Promise<Series[]> {

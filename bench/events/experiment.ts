@@ -12,6 +12,8 @@ import { type Data, VALUE_BYTES, type Workload } from "../workload.ts";
 
 export interface Stage {
   readonly targets: readonly TargetName[];
+  /** Multiplies the sizes and durations of the experiments with overwrites. */
+  readonly scale: number;
   /** Starts a new cluster, and stops it after `run`. */
   with<T>(name: TargetName, run: (target: Target) => Promise<T>, shape?: Shape): Promise<T>;
   say(progress: string): void;

@@ -1,7 +1,7 @@
 /** All experiments. */
 
 import { access } from "./access.ts";
-import { alone } from "./alone.ts";
+import { alone, aloneMemory } from "./alone.ts";
 import { backups, largeBackups } from "./backups.ts";
 import { closed } from "./closed.ts";
 import { commands } from "./commands.ts";
@@ -17,18 +17,26 @@ import { long } from "./long.ts";
 import { many } from "./many.ts";
 import { joins, replacement } from "./members.ts";
 import { once } from "./once.ts";
-import { largeOverwrites, overwrites } from "./overwrites.ts";
+import { OVERWRITES } from "./overwrites.ts";
 import { denoKv, http2 } from "./protocols.ts";
 import { restart } from "./restart.ts";
 import { snapshots } from "./snapshots.ts";
 import { watching } from "./watching.ts";
 
+/** Those of docs/performance.md. The longest come last. */
+export const PAGE_EXPERIMENTS: readonly Experiment[] = [
+  restart,
+  failover,
+  aloneMemory,
+  snapshots,
+  ...OVERWRITES,
+];
+
 export const EXPERIMENTS: readonly Experiment[] = [
   restart,
   million,
   fiveMillion,
-  overwrites,
-  largeOverwrites,
+  ...OVERWRITES,
   failover,
   snapshots,
   backups,
@@ -47,6 +55,7 @@ export const EXPERIMENTS: readonly Experiment[] = [
   many,
   once,
   alone,
+  aloneMemory,
   closed,
   deleted,
   long,

@@ -29,9 +29,9 @@ export const restart: Experiment = {
   },
 };
 
-export async function restarts(target: Target, stage: Stage): Promise<number[]> {
+export async function restarts(target: Target, stage: Stage, trials = TRIALS): Promise<number[]> {
   const times: number[] = [];
-  for (let trial = 0; trial < TRIALS; trial++) {
+  for (let trial = 0; trial < trials; trial++) {
     await Promise.all(target.nodes.map(({ name }) => target.kill(name)));
     const ms = await firstWriteMs(target);
     stage.say(`${target.name}: first write ${Math.round(ms)} ms after the start`);
@@ -44,15 +44,15 @@ export async function restarts(target: Target, stage: Stage): Promise<number[]> 
 async function firstWriteMs(target: Target): Promise<number> {
   let startedAt = 0;
   let elapsedMs = NaN;
-  let started = Promise.resolve();
-  await target.load({ kind: "probe", data: FEW }, (edge) => {
+  const started = Promise.withResolvers<void>();
+  const probed = target.load({ kind: "probe", data: FEW }, (edge) => {
     if (edge === "end") {
       elapsedMs = performance.now() - startedAt;
       return;
     }
     startedAt = performance.now();
-    started = target.start();
+    started.resolve(target.start());
   });
-  await started;
+  await Promise.all([probed, started.promise]);
   return elapsedMs;
 }

@@ -8,7 +8,7 @@ import { type Experiment, p99sOf, pacedWrites, USUAL } from "./experiment.ts";
 
 const ROUNDS = 3;
 const PER_SECOND = 1_000;
-const TWICE: Goal = { of: "keva", relation: "≤", bound: 2 };
+const STEADY: Goal = { of: "keva", relation: "≤", bound: 1.5 };
 
 /** More than the benchmark writes. */
 const NEVER = "[storage]\nsnapshot_entries = 100000000\nsnapshot_bytes = 17179869184\n";
@@ -19,11 +19,16 @@ export const snapshots: Experiment = {
   name: "writes during snapshots",
   run: async (stage) => {
     if (!stage.targets.includes("keva")) return [];
-    const without = await stage.with("keva", p99s, { settings: NEVER });
+    const without = await stage.with("keva", async (target) => {
+      await fill(target, USUAL);
+      return await p99s(target);
+    }, { settings: NEVER });
     const during = await stage.with("keva", async (target) => {
+      await fill(target, USUAL);
       const before = await target.metrics();
       const rounds = await p99s(target);
       const taken = growthOf(COUNT, before, await target.metrics());
+      if (taken.includes(0)) throw new Error("a node took no snapshot during the rounds");
       const seconds = growthOf(SECONDS, before, await target.metrics());
       const each = seconds.map((sum, node) => Math.round(sum * 1000 / (taken[node] ?? 1)));
       stage.say(`snapshots taken by each node: ${taken.join(", ")}, of ${each.join(", ")} ms`);
@@ -34,7 +39,7 @@ export const snapshots: Experiment = {
     return [
       { name: `${at}, no snapshots: p99 ms`, goal: null, values: { keva: without } },
       { name: `${at}, snapshots every 2 s: p99 ms`, goal: null, values: { keva: during } },
-      { name: `${at}: p99 with to without snapshots`, goal: TWICE, values: { keva: times } },
+      { name: `${at}: p99 with to without snapshots`, goal: STEADY, values: { keva: times } },
     ];
   },
 };
@@ -42,7 +47,6 @@ export const snapshots: Experiment = {
 const COUNT = "keva_snapshot_duration_seconds_count";
 const SECONDS = "keva_snapshot_duration_seconds_sum";
 
-async function p99s(target: Target): Promise<number[]> {
-  await fill(target, USUAL);
-  return await p99sOf(target, pacedWrites(PER_SECOND, 128), ROUNDS);
+function p99s(target: Target): Promise<number[]> {
+  return p99sOf(target, pacedWrites(PER_SECOND, 128), ROUNDS);
 }

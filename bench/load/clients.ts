@@ -12,6 +12,7 @@ const RETRY_MS = 20;
 
 export type Request = {
   readonly operation: Operation;
+  /** With batched data, several keys one after another. */
   readonly key: Uint8Array;
   /** When it should be sent. Latency is measured from this time. */
   readonly dueAt: number;

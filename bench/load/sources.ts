@@ -1,6 +1,7 @@
 /** Sources of requests: as fast as possible, or at a fixed rate. */
 
-import { type Data, KEY_BYTES, keysOf, type Workload } from "../workload.ts";
+import { concat } from "../../src/base/mod.ts";
+import { BATCH_KEYS, type Data, KEY_BYTES, keysOf, type Workload } from "../workload.ts";
 import type { Request, Source } from "./clients.ts";
 import { BEAT_MS, beats } from "./metronome.ts";
 
@@ -11,10 +12,12 @@ export type Endless = { readonly source: Source; end(): void };
 export function eachKey(data: Data): Source {
   const keyAt = keyReader(data);
   let written = 0;
-  return () =>
-    written === data.keys
-      ? null
-      : { operation: "write", key: keyAt(written++), dueAt: performance.now() };
+  return () => {
+    if (written >= data.keys) return null;
+    const key = keyAt(written, 1);
+    written += key.length / KEY_BYTES;
+    return { operation: "write", key, dueAt: performance.now() };
+  };
 }
 
 export function requestsOf(workload: Workload): Endless {
@@ -23,7 +26,7 @@ export function requestsOf(workload: Workload): Endless {
   const keys = hot ? 1 : data.keys;
   const draw = (dueAt: number): Request => ({
     operation: Math.random() < readShare ? "read" : "write",
-    key: keyAt(Math.floor(Math.random() * keys)),
+    key: keyAt(below(keys), data.batched ? 1 + below(keys / BATCH_KEYS - 1) : 1),
     dueAt,
   });
   return perSecond === null ? closedLoop(draw) : paced(draw, perSecond);
@@ -67,7 +70,20 @@ function paced(draw: Draw, perSecond: number): Endless {
   };
 }
 
-function keyReader(data: Data): (number: number) => Uint8Array {
-  const bytes = keysOf(data);
-  return (number) => bytes.subarray(number * KEY_BYTES, (number + 1) * KEY_BYTES);
+function below(limit: number): number {
+  return Math.floor(Math.random() * limit);
+}
+
+/** Millions of keys take seconds to compute, which must not delay each round. */
+const computed = new Map<string, Uint8Array>();
+
+/** Returns the key with a number. For batched data, further keys follow at distances of `step`. */
+function keyReader(data: Data): (number: number, step: number) => Uint8Array {
+  const name = `${data.keys} ${data.valueBytes} ${data.grouped}`;
+  const bytes = computed.get(name) ?? keysOf(data);
+  computed.set(name, bytes);
+  const keyAt = (number: number) => bytes.subarray(number * KEY_BYTES, (number + 1) * KEY_BYTES);
+  if (!data.batched) return keyAt;
+  return (number, step) =>
+    concat(Array.from({ length: BATCH_KEYS }, (_, i) => keyAt((number + i * step) % data.keys)));
 }

@@ -77,6 +77,18 @@ Deno.test("experiments run only if they are named", () => {
   assert.deepEqual(optionsOf(["--only", "leader killed"])?.plan.rows, []);
 });
 
+Deno.test("--page selects the rows and experiments of the page, and --only some of them", () => {
+  const all = optionsOf(["--page"])!;
+  assert.ok(namesOf(all.plan).includes("reads, 64 clients"));
+  assert.ok(!namesOf(all.plan).includes("reads, 256 clients"));
+  assert.ok(!all.experiments.some(({ name }) => name === "durability"));
+  assert.match(all.json!, /bench\/report\.json$/);
+  const { plan, experiments, command } = optionsOf(["--page", "--only", "8 GiB|durability"])!;
+  assert.deepEqual(plan.rows, []);
+  assert.deepEqual(experiments.map(({ name }) => name), ["overwrites in 8 GiB, one node"]);
+  assert.equal(command, "deno task bench --page --only '8 GiB|durability'");
+});
+
 Deno.test("experiments leave out the targets that have only rows", () => {
   const { targets } = optionsOf(["--only", ".", "--targets", "keva,etcd,floor,zookeeper,nats"])!;
   const kinds = targets.map((name) => ({ name, version: "1", make: () => assert.fail() }));
@@ -95,6 +107,7 @@ Deno.test("optionsOf() refuses wrong flags in one sentence", () => {
       /^"durability" needs keva or etcd in --targets$/,
     ],
     [["--grpc", "--targets", "keva,floor"], /^--grpc allows only keva and etcd in --targets$/],
+    [["--page", "--targets", "keva"], /^--page excludes /],
     [["--rounds", "1.5"], /^--rounds is "1.5"; allowed: whole numbers above 0$/],
     [["--keys", "0"], /^--keys is "0"; allowed: whole numbers above 0$/],
   ];

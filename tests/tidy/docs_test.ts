@@ -40,7 +40,7 @@ function leadsSomewhere(page: string, link: string): boolean {
   return anchor === undefined || headingsOf(target).map(anchorOf).includes(anchor);
 }
 
-Deno.test("the references of settings and metrics are current; if not, run `deno task docs`", async () => {
+Deno.test("references and measured figures are current; if not, run `deno task docs`", async () => {
   for (const [path, text] of await references()) assert.equal(read(path), text);
 });
 

@@ -1,16 +1,24 @@
-/** Writes the pages of the manual that are generated from the source. */
+/** Writes the pages of the manual that are generated from the source and from measurements. */
 
 import { taskFlags } from "../command_line.ts";
 import { ROOT } from "../paths.ts";
 import { metricsPage } from "./metrics.ts";
+import { performancePages } from "./performance.ts";
 import { settingsPage } from "./settings.ts";
 
 /** The text that each page should have, by its path. */
 export async function references(): Promise<Map<string, string>> {
-  const example = Deno.readTextFileSync(`${ROOT}/keva.toml.example`);
+  const read = (path: string) => Deno.readTextFileSync(`${ROOT}/${path}`);
+  const { readme, page, chart } = performancePages(JSON.parse(read("bench/report.json")), {
+    readme: read("README.md"),
+    page: read("docs/performance.md"),
+  });
   return new Map([
-    ["docs/settings.md", await formatted(settingsPage(example))],
+    ["docs/settings.md", await formatted(settingsPage(read("keva.toml.example")))],
     ["docs/metrics.md", await formatted(metricsPage())],
+    ["docs/performance.md", await formatted(page)],
+    ["docs/performance.svg", chart],
+    ["README.md", await formatted(readme)],
   ]);
 }
 
@@ -31,7 +39,10 @@ async function formatted(markdown: string): Promise<string> {
 }
 
 if (import.meta.main) {
-  taskFlags("deno task docs  writes docs/settings.md and docs/metrics.md from the source", {});
+  taskFlags(
+    "deno task docs  writes the references in docs/, and the figures of bench/report.json",
+    {},
+  );
   for (const [path, text] of await references()) {
     Deno.writeTextFileSync(`${ROOT}/${path}`, text);
     console.log(`wrote ${path}`);

@@ -1,0 +1,194 @@
+/** The figures in docs/performance.md, in its chart and in the README, from a report of the bench. */
+
+import type { Comparison } from "../../bench/comparison.ts";
+import { number } from "../../bench/figures.ts";
+import type { Report } from "../../bench/report.ts";
+import { type Bar, chart } from "./chart.ts";
+import { code, table } from "./markdown.ts";
+
+type Line = {
+  readonly label: string;
+  /** The name in the report; for overwrites, the part after that of the experiment. */
+  readonly row: string;
+  /** Absent: less is better. `neither`: the figure only describes the run. */
+  readonly better?: "more" | "neither";
+  readonly inChart?: true;
+};
+
+const RESTART = "kill -9 of all, to first write";
+
+const SMALL: readonly Line[] = [
+  { label: "writes/s, 1 client", row: "writes, 1 client: per s", better: "more" },
+  { label: "writes/s, 64 clients", row: "writes, 64 clients: per s", better: "more" },
+  { label: "reads/s, 1 client", row: "reads, 1 client: per s", better: "more" },
+  { label: "reads/s, 64 clients", row: "reads, 64 clients: per s", better: "more" },
+  { label: "p99 of writes at 1,000/s, ms", row: "writes at 1,000/s: p99 ms" },
+  {
+    label: "pause after the leader is killed, ms",
+    row: "longest gap of writes, leader killed -9: ms",
+  },
+  { label: "restart without keys, ms", row: `${RESTART}, no keys: ms` },
+  { label: "restart with 100,000 keys, ms", row: `${RESTART}, 100,000 keys: ms` },
+  { label: "memory without keys, MiB", row: "memory per node, no keys: RSS MiB" },
+  { label: "memory with 100,000 keys, MiB", row: "memory per node, 100,000 keys: RSS MiB" },
+  {
+    label: "the same on one node alone, MiB",
+    row: "one node, right after 100,000 writes: RSS MiB",
+  },
+  {
+    label: "p99 with a snapshot every 2 s, to none",
+    row: "writes at 1,000/s: p99 with to without snapshots",
+  },
+];
+
+const LARGE: readonly Line[] = [
+  { label: "writes/s at full speed", row: "full speed, writes/s", better: "more", inChart: true },
+  { label: "longest pause at full speed, ms", row: "full speed, longest pause ms" },
+  { label: "fixed rate: writes/s asked", row: "fixed rate, planned writes/s", better: "neither" },
+  { label: "fixed rate: writes/s reached", row: "fixed rate, writes/s", better: "neither" },
+  { label: "fixed rate: p99, ms", row: "fixed rate, p99 ms", inChart: true },
+  {
+    label: "fixed rate: % of time in a snapshot",
+    row: "fixed rate, % of the time with a snapshot",
+  },
+  { label: "failed writes", row: "failed writes" },
+  { label: "peak memory, MiB", row: "peak RSS MiB", inChart: true },
+  {
+    label: "peak without cached files, MiB",
+    row: "peak RSS MiB without file pages",
+    inChart: true,
+  },
+  { label: "peak of a new follower, MiB", row: "peak RSS MiB of a new follower" },
+  { label: "bytes to disk for each byte", row: "bytes on disk for each byte", inChart: true },
+  { label: "restart, s", row: "restart, s", inChart: true },
+  { label: "only reading and checking all files, s", row: "reading and checksums of all files, s" },
+];
+
+/** The rows of the README's table, by their labels there. */
+const HEADLINES: Readonly<Record<string, readonly [row: string, unit: "" | "s" | "MiB"]>> = {
+  "durable writes/s, 64 clients": ["writes, 64 clients: per s", ""],
+  "linearizable reads/s, 64 clients": ["reads, 64 clients: per s", ""],
+  "pause after the leader's process is killed": [
+    "longest gap of writes, leader killed -9: ms",
+    "s",
+  ],
+  "restart of all nodes with 100,000 keys": [`${RESTART}, 100,000 keys: ms`, "s"],
+  "memory of an empty node": ["memory per node, no keys: RSS MiB", "MiB"],
+};
+
+const NONE = "–";
+
+type Pages = { readonly readme: string; readonly page: string };
+
+/** Replaces the figures, and keeps the other text. */
+export function performancePages(report: Report, pages: Pages): Pages & { chart: string } {
+  const sizes = (nodes: string) => sizesOf(report, nodes);
+  const parts = {
+    run: runOf(report),
+    small: tableOf(report, SMALL, [{ title: "", prefix: "" }]),
+    cluster: tableOf(report, LARGE, sizes("three nodes")),
+    alone: tableOf(report, LARGE, sizes("one node")),
+  };
+  let { page, readme } = pages;
+  for (const [name, text] of Object.entries(parts)) {
+    const begin = `<!-- deno task docs: ${name} -->`;
+    page = replaced(page, new RegExp(`${begin}[^]*?(?=<!-- end -->)`), `${begin}\n\n${text}\n\n`);
+  }
+  for (const [label, [name, unit]] of Object.entries(HEADLINES)) {
+    const cells = ["keva", "etcd"].map((target) => headline(rowOf(report, name), target, unit));
+    readme = replaced(readme, new RegExp(`^\\| ${label} .*`, "m"), `|${label}|${cells.join("|")}|`);
+  }
+  const charted = LARGE.filter(({ inChart }) => inChart);
+  const groups = [
+    { title: "Small values, three nodes", bars: barsOf(report, SMALL, "") },
+    ...["three nodes", "one node"].flatMap((nodes) =>
+      sizes(nodes).slice(-1).map(({ title, prefix }) => (
+        { title: `${title} in values of 4 KiB, ${nodes}`, bars: barsOf(report, charted, prefix) }
+      ))
+    ),
+  ];
+  return { readme, page, chart: chart(groups) };
+}
+
+function replaced(text: string, place: RegExp, part: string): string {
+  if (!place.test(text)) throw new Error(`a page has no place for its figures: ${place}`);
+  return text.replace(place, () => part);
+}
+
+function rowOf({ rows }: Report, name: string): Comparison | undefined {
+  return rows.find((row) => row.name === name);
+}
+
+type Size = { readonly title: string; readonly prefix: string };
+
+/** Those for which overwrites were measured, the smallest first. */
+function sizesOf({ rows }: Report, nodes: string): Size[] {
+  const pattern = new RegExp(`^overwrites in (.*), ${nodes}: `);
+  const sizes = new Map(rows.flatMap(({ name }) => {
+    const [prefix, title] = pattern.exec(name) ?? [];
+    return prefix === undefined ? [] : [[prefix, { prefix, title: title! }] as const];
+  }));
+  const mib = ({ title }: Size) => parseInt(title) * (title.endsWith("GiB") ? 1024 : 1);
+  return [...sizes.values()].sort((a, b) => mib(a) - mib(b));
+}
+
+function runOf({ commit, commands, startedAt, targets, machine, notes }: Report): string {
+  const { cores, cpu, memoryBytes, kernel, syncMs } = machine;
+  return [
+    `**Programs:** ${targets.map(({ name, version }) => `${name} ${version}`).join(" and ")}, ` +
+    `at commit ${commit}, on ${startedAt.slice(0, 10)}.`,
+    `**Machine:** ${cores} cores (${cpu}), ${Math.round(memoryBytes / 2 ** 30)} GiB, ` +
+    `Linux ${parseFloat(kernel)}, ${syncMs.toFixed(2)} ms for a sync.`,
+    `**Command:** ${commands.map(code).join(", then ")}`,
+    ...notes,
+  ].map((line) => `- ${line}`).join("\n");
+}
+
+function tableOf(report: Report, lines: readonly Line[], sizes: readonly Size[]): string {
+  const head = sizes.flatMap(({ title }) => [title ? `${title}: Keva` : "Keva", "etcd"]);
+  const rows = lines.map((line) => [
+    line.label,
+    ...sizes.flatMap(({ prefix }) => {
+      const row = rowOf(report, prefix + line.row);
+      const keva = figure(row, "keva");
+      return [isBehind(line, row) ? `**${keva}**` : keva, figure(row, "etcd")];
+    }),
+  ]).filter(([, ...cells]) => cells.some((cell) => cell !== NONE));
+  if (rows.length === 0) return "Not measured.";
+  return table(["", ...head], rows).replace(/^\| - \|.*/m, `|-|${"-:|".repeat(head.length)}`);
+}
+
+function barsOf(report: Report, lines: readonly Line[], prefix: string): Bar[] {
+  return lines.flatMap((line) => {
+    const row = rowOf(report, prefix + line.row);
+    const advantage = advantageOf(line, row);
+    if (!Number.isFinite(Math.log(advantage))) return [];
+    return { label: line.label, keva: figure(row, "keva"), etcd: figure(row, "etcd"), advantage };
+  });
+}
+
+/** Above 1 if Keva is better. From the medians, so that it agrees with the figures next to it. */
+function advantageOf({ better }: Line, row: Comparison | undefined): number {
+  const ratio = median(row, "keva") / median(row, "etcd");
+  return better === "neither" ? NaN : better === "more" ? ratio : 1 / ratio;
+}
+
+function isBehind(line: Line, row: Comparison | undefined): boolean {
+  return advantageOf(line, row) < 1;
+}
+
+function median(row: Comparison | undefined, target: string): number {
+  return row?.figures[target]?.median ?? NaN;
+}
+
+function figure(row: Comparison | undefined, target: string): string {
+  const value = median(row, target);
+  return Number.isNaN(value) ? NONE : value === 0 ? "0" : number(value);
+}
+
+function headline(row: Comparison | undefined, target: string, unit: string): string {
+  const value = median(row, target);
+  if (Number.isNaN(value)) return NONE;
+  if (unit === "s") return `${Number((value / 1000).toPrecision(2))} s`;
+  return `${Math.round(Number(value.toPrecision(3))).toLocaleString("en")} ${unit}`;
+}
