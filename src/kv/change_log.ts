@@ -34,6 +34,7 @@ class Page {
 
   set(slot: Slot, item: StoredItem, slab: Slab, offset: number): void {
     const { slots } = this;
+    slab.hold();
     this.slabs[slot] = slab;
     slots.place(slot, 0, offset);
     slots.measure(slot, item.keyBytes, item.typeBytes, item.length);
@@ -41,6 +42,11 @@ class Page {
     slots.setExpiresMs(slot, item.expiresMs);
     slots.setCounts(slot, item.created, item.version);
     slots.setLease(slot, item.lease);
+  }
+
+  clear(slot: Slot): void {
+    this.slabs[slot]?.drop();
+    this.slabs[slot] = undefined;
   }
 }
 
@@ -106,7 +112,7 @@ export class ChangeLog {
     const [page, slot] = [this.#page(this.pastHead), slotOf(this.pastHead++) + 1];
     this.sizeBytes -= page.costs[slot] as number;
     this.previousSizeBytes -= page.costs[slot] as number;
-    page.slabs[slot] = undefined;
+    page.clear(slot);
   }
 
   /** Removes the oldest change. */
@@ -114,7 +120,7 @@ export class ChangeLog {
     if (this.pastHead === this.head) this.releasePrevious();
     const [page, slot] = [this.#page(this.head), slotOf(this.head++)];
     this.sizeBytes -= page.costs[slot] as number;
-    page.slabs[slot] = undefined;
+    page.clear(slot);
     if (this.head % PAGE_CHANGES > 0) return;
     this.#sparePage = this.#pages.shift();
     this.#pagesGone++;
@@ -138,8 +144,7 @@ export class ChangeLog {
 
   key(at: number): Uint8Array {
     const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
-    const start = slots.offset(slot);
-    return (slabs[slot] as Slab).bytes.subarray(start, start + slots.keyBytes(slot));
+    return (slabs[slot] as Slab).part(slots.offset(slot), slots.keyBytes(slot));
   }
 
   /** Faster than comparing `key`, because it makes no view. */

@@ -63,8 +63,8 @@ export class Change {
 
   /** The effect of the changes `first` and `last` of one key, and of those between them. */
   constructor(log: ChangeLog, last: number, first = last) {
-    this.#stored = log.item(last);
-    this.#previous = log.previous(first);
+    this.#stored = log.item(last).lent();
+    this.#previous = log.previous(first)?.lent() ?? null;
     this.revision = log.revision(last);
     this.position = log.position(last);
     this.deleted = log.isDeletion(last);

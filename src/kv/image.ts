@@ -182,10 +182,12 @@ function itemBytes({ keyBytes, typeBytes, length }: StoredItem): number {
 }
 
 function writeItem(block: ByteWriter, stored: StoredItem): void {
-  const { slab: { bytes }, offset, keyBytes, typeBytes } = stored;
+  const { slab: { bytes, isShared }, offset, keyBytes, typeBytes, length } = stored;
   block.u32(keyBytes).part(bytes, offset, keyBytes);
   block.u16(typeBytes).part(bytes, offset + keyBytes, typeBytes);
-  block.u64(stored.revision).bytes(stored.value);
+  block.u64(stored.revision).u32(length);
+  if (isShared) block.part(bytes, stored.valueOffset, length); // copied, so no slab is lent
+  else block.raw(stored.value);
 }
 
 function countedItemBytes(stored: StoredItem): number {

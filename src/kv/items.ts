@@ -120,18 +120,18 @@ export class Items {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
-  /** The item that is in `slot` now. Later changes of the slot do not affect the result. */
+  /** The item that is in `slot` now. Read it before other items change, or hold its slab. */
   at(slot: Slot): StoredItem {
     return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
   }
 
-  /** The same, but it keeps no other items of the state in memory. */
+  /** The same, but it stays valid, and keeps no other items of the state in memory. */
   copyAt(slot: Slot, copies: Copies): StoredItem {
     const stored = this.at(slot);
-    if (!stored.slab.isShared) return stored;
+    if (!stored.slab.isShared) return stored.lent();
     const length = this.#slots.bytes(slot);
     const slab = copies.add(stored, length);
-    return new StoredItem(this.#slots, slab, slot, this.#types, slab.used - length);
+    return new StoredItem(this.#slots, slab, slot, this.#types, slab.used - length).lent();
   }
 
   /**
@@ -227,8 +227,14 @@ export class StoredItem implements Digestible {
     return this.version > 1 || this.lease !== undefined;
   }
 
+  /** Makes it valid as long as anything refers to it. */
+  lent(): this {
+    this.slab.lend();
+    return this;
+  }
+
   get key(): Uint8Array {
-    return this.slab.bytes.subarray(this.offset, this.offset + this.keyBytes);
+    return this.slab.part(this.offset, this.keyBytes);
   }
 
   get contentType(): string {
@@ -237,11 +243,29 @@ export class StoredItem implements Digestible {
   }
 
   get value(): Uint8Array {
-    return this.slab.value(this.offset + this.keyBytes + this.typeBytes, this.length);
+    return this.slab.value(this.valueOffset, this.length);
   }
 
+  get valueOffset(): number {
+    return this.offset + this.keyBytes + this.typeBytes;
+  }
+
+  /** For reads of many items, because it copies nothing. */
   get item(): Item {
-    const { value, contentType, revision, expiresMs, version, lease } = this;
+    return this.#withValue(this.value);
+  }
+
+  /** For reads of single items, which would soon have lent every slab. */
+  get itemAlone(): Item {
+    return this.#withValue(this.slab.valueAlone(this.valueOffset, this.length));
+  }
+
+  get listed(): Listed {
+    return { key: this.key, item: this.item };
+  }
+
+  #withValue(value: Uint8Array): Item {
+    const { contentType, revision, expiresMs, version, lease } = this;
     const item: { -readonly [Name in keyof Item]: Item[Name] } = { value, contentType, revision };
     if (version > 1) {
       item.created = this.created;
@@ -250,10 +274,6 @@ export class StoredItem implements Digestible {
     if (expiresMs !== 0) item.expiresMs = expiresMs;
     if (lease !== undefined) item.lease = lease;
     return item;
-  }
-
-  get listed(): Listed {
-    return { key: this.key, item: this.item };
   }
 }
 

@@ -88,7 +88,7 @@ export class Past {
 
   get(key: Uint8Array): Item | undefined {
     const stored = this.#data.get(key);
-    if (stored !== undefined && stored.revision <= this.#revision) return stored.item;
+    if (stored !== undefined && stored.revision <= this.#revision) return stored.itemAlone;
     const at = this.#firstUndone(this.#undone.byKey?.get(latin1Text(key)) ?? []);
     return at === undefined ? undefined : this.#undone.log.previous(at)?.item;
   }

@@ -9,14 +9,26 @@
  * Long values are not copied, because the memory for 8 MiB may take 50 ms to get. Such an item has a
  * slab of its own with key and content type, next to the value that came with the command.
  *
+ * Overwrites use up slabs quickly. If the garbage collector had to find them, it would go through the
+ * whole heap twice a second, and delay requests each time. So a slab counts its users, and is freed
+ * by the last one.
+ *
  * Invariants:
- * - S6 written bytes never change. Slabs are only appended to, and freed as a whole by the garbage
- *   collector when nothing refers to them. So views of items stay valid when the items change.
+ * - S6 written bytes never change, and an array that leaves this folder stays valid. Slabs are only
+ *   appended to, and one that has lent a part of its memory is left to the garbage collector.
  * - S7 at most a quarter of a full slab is unused. When more is, the remaining items are moved to
  *   another slab. So a byte that is overwritten or deleted causes at most three to be moved.
  */
 
-import { EMPTY, limits, setU32At, u32At, withoutRest } from "../base/mod.ts";
+import {
+  EMPTY,
+  invariant,
+  limits,
+  pooledBytes,
+  setU32At,
+  u32At,
+  withoutRest,
+} from "../base/mod.ts";
 import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
 
 const SLAB_BYTES = 64 * 1024;
@@ -29,7 +41,10 @@ const CACHE_LINE_BYTES = 64;
 const FETCHED_BYTES_MAX = 1024;
 
 export class Slab {
+  /** Only for reading at once, or while the slab is held. */
   readonly bytes: Uint8Array;
+  /** The memory that it takes. */
+  readonly sizeBytes: number;
   /** Views are made faster from it than by `subarray`. */
   readonly #memory: ArrayBuffer;
   readonly #longValue: Uint8Array | undefined;
@@ -37,6 +52,9 @@ export class Slab {
   readonly isShared: boolean;
   used = 0;
   liveBytes = 0;
+  /** Its maker is the first. */
+  #users = 1;
+  #isLent = false;
 
   /** Without a size, it is for many items. */
   constructor(ownBytes?: number, longValue?: Uint8Array) {
@@ -45,16 +63,42 @@ export class Slab {
     this.#memory = new ArrayBuffer(sizeBytes);
     this.bytes = new Uint8Array(this.#memory);
     this.#longValue = longValue;
+    this.sizeBytes = sizeBytes + (longValue?.buffer.byteLength ?? 0);
   }
 
-  /** The memory that it takes. */
-  get sizeBytes(): number {
-    return this.bytes.length + (this.#longValue?.buffer.byteLength ?? 0);
+  /** Keeps the bytes until `drop`. */
+  hold(): void {
+    this.#checkUsable();
+    this.#users++;
   }
 
-  /** The value of an item, which is at `start` unless it is long. */
+  drop(): void {
+    if (--this.#users === 0 && !this.#isLent) this.#memory.transfer(0);
+  }
+
+  /** Keeps the bytes as long as anything refers to them. */
+  lend(): void {
+    this.#checkUsable();
+    this.#isLent = true;
+  }
+
+  /** Lends a part. */
+  part(start: number, lengthBytes: number): Uint8Array {
+    this.lend();
+    return new Uint8Array(this.#memory, start, lengthBytes);
+  }
+
+  /** Lends the value of an item, which is at `start` unless it is long. */
   value(start: number, lengthBytes: number): Uint8Array {
-    return this.#longValue ?? new Uint8Array(this.#memory, start, lengthBytes);
+    return this.#longValue ?? this.part(start, lengthBytes);
+  }
+
+  /** The same, but it does not keep other items in memory. */
+  valueAlone(start: number, lengthBytes: number): Uint8Array {
+    if (!this.isShared) return this.value(start, lengthBytes);
+    const copy = pooledBytes(lengthBytes);
+    copy.set(new Uint8Array(this.#memory, start, lengthBytes));
+    return copy;
   }
 
   /** Like `compareBytes`, with a part of this slab as its second argument. */
@@ -74,15 +118,22 @@ export class Slab {
   get isWasteful(): boolean {
     return 4 * this.liveBytes < 3 * this.bytes.length;
   }
+
+  #checkUsable(): void {
+    invariant("S6", this.#users > 0 || this.#isLent, () => "a slab is used after it was freed");
+  }
 }
 
 /** Copies of old items, each of which would otherwise keep its whole slab in memory. */
 export class Copies {
   #open: Slab | undefined;
 
-  /** Appends the first `length` bytes of an item to a slab, and returns that. */
+  /** Appends the first `length` bytes of an item to a slab, and returns that. Hold or lend it. */
   add({ slab: { bytes }, offset }: { slab: Slab; offset: number }, length: number): Slab {
-    if (this.#open?.hasRoomFor(length) !== true) this.#open = new Slab();
+    if (this.#open?.hasRoomFor(length) !== true) {
+      this.#open?.drop();
+      this.#open = new Slab();
+    }
     const slab = this.#open;
     slab.bytes.set(bytes.subarray(offset, offset + length), slab.used);
     slab.used += length;
@@ -102,6 +153,8 @@ export class Slabs {
    * the slabs of new items.
    */
   #openForMoved = NO_SLAB;
+  /** Emptied by the last change, whose previous item may still be read from them. */
+  readonly #emptied: Slab[] = [];
   #sizeBytes = 0;
   #itemBytes = 0;
 
@@ -170,8 +223,9 @@ export class Slabs {
     this.#itemBytes += lengthBytes;
   }
 
-  /** The bytes of `slot` are no longer needed. */
+  /** The bytes of `slot` are no longer needed. They can be read until the next call. */
   release(slot: Slot): void {
+    while (this.#emptied.length > 0) this.#emptied.pop()?.drop();
     const number = this.#slots.slab(slot);
     const slab = this.#slab(number);
     const lengthBytes = this.#slots.bytes(slot);
@@ -243,6 +297,7 @@ export class Slabs {
     }
     this.#slabs[number] = undefined;
     this.#unusedNumbers.push(number);
+    this.#emptied.push(slab);
     this.#sizeBytes -= slab.sizeBytes;
   }
 }

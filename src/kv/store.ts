@@ -164,7 +164,7 @@ export class KvState {
   }
 
   get(key: Uint8Array): Item | undefined {
-    return this.#data.get(key)?.item;
+    return this.#data.get(key)?.itemAlone;
   }
 
   /** The items as of `revision`, which must have been applied; see {@link Pasts.at}. */

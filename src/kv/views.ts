@@ -57,7 +57,7 @@ export class View {
   readonly #items: Items;
   readonly #runs: Runs;
   readonly #open: View[];
-  /** The last item of `entriesOnce` so far. */
+  /** The last item of `entriesOnce` so far. Its slab is held. */
   #passed: StoredItem | undefined;
 
   constructor(revision: number, items: Items, open: View[]) {
@@ -68,26 +68,33 @@ export class View {
   }
 
   /** All items in the order of their keys, from the first key that is not below `from`. */
-  *entries(from?: Uint8Array): Generator<StoredItem> {
+  *#entries(from?: Uint8Array): Generator<StoredItem> {
     const compare: Comparison | undefined = from &&
       ((slot) => compareBytes(from, this.#at(slot).key));
     const prepare = from === undefined ? (run: Runs[number]) => this.#items.fetch(run) : undefined;
     for (const slot of slotsUp(this.#runs, compare, prepare)) yield this.#at(slot);
   }
 
-  /** Like `entries`, as the last use of this view. So items that were read need not be kept. */
+  /** All items in order, as the last use of this view. So items that were read need not be kept. */
   *entriesOnce(): Generator<StoredItem> {
     assert(this.#passed === undefined, "a view is read once");
-    for (const stored of this.entries()) yield this.#passed = stored;
+    for (const stored of this.#entries()) {
+      stored.slab.hold();
+      this.#passed?.slab.drop();
+      yield this.#passed = stored;
+    }
   }
 
-  hasPassed({ key }: StoredItem): boolean {
-    return this.#passed !== undefined && compareBytes(key, this.#passed.key) <= 0;
+  hasPassed({ slab, offset, keyBytes }: StoredItem): boolean {
+    const last = this.#passed;
+    if (last === undefined) return false;
+    const key = slab.bytes.subarray(offset, offset + keyBytes);
+    return last.slab.compare(key, last.offset, last.keyBytes) <= 0;
   }
 
   /** The items whose keys begin with `prefix`, in order. */
   *items(prefix: Uint8Array): Generator<[key: Uint8Array, item: Item]> {
-    for (const stored of this.entries(prefix)) {
+    for (const stored of this.#entries(prefix)) {
       if (!hasPrefix(stored.key, prefix)) return;
       yield [stored.key, stored.item];
     }

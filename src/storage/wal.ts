@@ -67,6 +67,7 @@ export class SegmentedWal implements Wal {
   readonly #frame: FrameWriter;
   readonly #reader: EntryReader;
   readonly #queue = new WriteQueue();
+  readonly #zeros = new Uint8Array(limits.walRoomBytes);
   /** Oldest first. Frames are written to the last one. */
   readonly #segments: Segment[];
   #file: DiskFile | undefined;
@@ -313,7 +314,7 @@ export class SegmentedWal implements Wal {
     const end = Math.min(next, this.#options.settings.segmentBytes);
     if (end <= start || this.#roomRefused) return;
     try {
-      file.writeAt(start, new Uint8Array(end - start));
+      file.writeAt(start, this.#zeros.subarray(0, end - start));
       this.#roomEnd = end;
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "full")) throw error;
