@@ -232,7 +232,7 @@ export const limits = {
    */
   logTailEntries: 4_096,
   logTailBytesMax: 16 * MIB,
-  /** Memory for applied entries. Older ones are read from disk if a follower needs them. */
+  /** Memory for applied entries that a follower lacks. Older ones are read from disk. */
   logMemoryBytes: 8 * MIB,
 
   /** One frame between nodes. Larger: the link is closed before memory is allocated. */

@@ -221,6 +221,15 @@ export class Core {
     return memberIds(this.membership).filter((id) => id !== this.id);
   }
 
+  /** No follower of this node lacks an entry up to here. */
+  get matchedByAll(): Index {
+    let lowest = Infinity;
+    for (const { matched } of this.leadership?.progress.values() ?? []) {
+      lowest = Math.min(lowest, matched);
+    }
+    return lowest;
+  }
+
   /**
    * Whether an entry of this term is committed. Before that, a new leader's commit may be outdated.
    */

@@ -60,6 +60,12 @@ import type {
 } from "./types.ts";
 import { isWellFormed } from "./well_formed.ts";
 
+/**
+ * The part of `keptBytes` for entries that no follower lacks. If they stayed longer, only a full
+ * garbage collection would free them.
+ */
+const UNNEEDED_SHARE = 1 / 16;
+
 /** The results of all inputs since the last `take()`. */
 export type Ready = {
   /** Can be sent immediately. */
@@ -219,7 +225,9 @@ export class Raft {
     assert(index >= core.applied && index <= core.commit, "applies committed entries in order");
     core.applied = index;
     if (!core.log.isReleased(index + 1)) core.readReleased = undefined;
-    core.log.release(index, core.options.stored?.keptBytes ?? Infinity);
+    const keptBytes = core.options.stored?.keptBytes ?? Infinity;
+    core.log.release(index, keptBytes);
+    core.log.release(Math.min(index, core.matchedByAll), keptBytes * UNNEEDED_SHARE);
   }
 
   /** Stores the commit index as soon as it covers `index`, so that it is known after a restart. */
