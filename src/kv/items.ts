@@ -162,7 +162,10 @@ export class Items {
     const list = Uint32Array.from(this.#unordered);
     this.#unordered.clear();
     sortByKey(list, this.#slots, this.#slabs);
-    for (const slot of list) this.#order.add(slot, this.comparison(this.at(slot).key));
+    for (const slot of list) {
+      const { slab, offset, keyBytes } = this.at(slot);
+      this.#order.add(slot, this.comparison(slab.bytes.subarray(offset, offset + keyBytes)));
+    }
   }
 
   #put(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {

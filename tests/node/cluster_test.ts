@@ -262,10 +262,10 @@ Deno.test("cluster: a larger state is written to snapshots less often", async ()
     }
     return taken.size - 1;
   };
-  // A state of 64 KiB needs a snapshot every 15 entries or so, one of 1 MiB four times less often.
+  // A state of 64 KiB needs a snapshot every 15 entries or so, one of 1 MiB every 256.
   const small = await snapshotsDuring(8, 256);
   await snapshotsDuring(256, 256);
-  const large = await snapshotsDuring(256, 256);
+  const large = await snapshotsDuring(256, 3 * 256);
   assert.ok(small >= 14 && small <= 16, `${small}`);
   assert.ok(large >= 2 && large <= 4, `${large}`);
 });

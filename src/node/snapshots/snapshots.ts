@@ -3,7 +3,7 @@
  * replace, and sending and receiving them.
  */
 
-import { assert, err, hex, type Result, sleep } from "../../base/mod.ts";
+import { assert, DiskError, err, hex, type Result, sleep } from "../../base/mod.ts";
 import type { Links, SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
 import { type Index, type Install, isVoter, type NodeId, type Raft } from "../../raft/mod.ts";
 import {
@@ -18,6 +18,7 @@ import type { Backup, SnapshotMetrics } from "../types.ts";
 import type { NodeOptions } from "../options.ts";
 import { pauseWhenBusy } from "./pace.ts";
 import { SnapshotIntake } from "./intake.ts";
+import { isSnapshotDue } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
@@ -45,8 +46,8 @@ const KEPT_TO_STATE_MAX = 4;
 const KEPT_PART_MIN = 1 / 4;
 const EARLY_INTERVAL_MS = 60_000;
 
-/** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
-const STATE_TO_LOG_MAX = 4;
+/** How long the free space of the disk is remembered, because every turn may ask for it. */
+const FREE_BYTES_KEPT_MS = 1_000;
 
 /** How long a backup waits for a snapshot that is being taken, and how often it looks. */
 const UP_TO_DATE_MS_MAX = 600_000;
@@ -64,6 +65,7 @@ export class Snapshots {
   /** Size of the log between it and the next one. */
   #logBytes = 0;
   #earlyAt = -Infinity;
+  #free = { at: -Infinity, bytes: 0 };
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
 
@@ -104,13 +106,31 @@ export class Snapshots {
 
   /** Starts a snapshot if enough entries have been applied since the last one. */
   takeWhenDue(): void {
-    const { applier, node } = this.#options;
-    const { bytes, entries } = applier.sinceSnapshot;
-    const scale = this.#scale();
-    const due = this.#lacksEntry || bytes >= scale * node.storage.snapshotBytes ||
-      entries >= this.#entriesDue(entries, scale * node.storage.snapshotEntries);
+    const { applier, node, raft } = this.#options;
+    const { voters } = raft.membership;
+    const rank = voters.findIndex(({ id }) => id === node.self);
+    const due = this.#lacksEntry || isSnapshotDue({
+      settings: node.storage,
+      state: applier.kv,
+      log: applier.sinceSnapshot,
+      turn: rank < 0 ? 0 : rank / voters.length,
+      diskFreeBytes: this.#diskFreeBytes,
+    });
     if (due && this.#mayTake()) void this.#take();
   }
+
+  readonly #diskFreeBytes = (): number => {
+    const { directory, ports: { clock, disk } } = this.#options.node;
+    if (clock.now() >= this.#free.at + FREE_BYTES_KEPT_MS) {
+      this.#free = { at: clock.now(), bytes: 0 };
+      try {
+        this.#free.bytes = disk.freeBytes(directory);
+      } catch (error) {
+        if (!(error instanceof DiskError)) throw error;
+      }
+    }
+    return this.#free.bytes;
+  };
 
   /** The entry at `index` cannot be read, so a follower that needs it needs a snapshot after it. */
   replaceLog(index: Index, error: StorageError): void {
@@ -190,31 +210,6 @@ export class Snapshots {
   #isMostlyWaste(keptBytes: number, neededBytes: number): boolean {
     const { snapshotBytes } = this.#options.node.storage;
     return keptBytes > KEPT_TO_STATE_MAX * neededBytes + KEPT_PART_MIN * snapshotBytes;
-  }
-
-  /**
-   * Multiplier for both settings when the state is large. Otherwise writing gigabytes after every
-   * 100,000 entries would keep the node and its disk busy. It is a power of two, so that the due
-   * positions of `#entriesDue` remain due when it grows.
-   */
-  #scale(): number {
-    const { applier, node } = this.#options;
-    let scale = 1;
-    while (STATE_TO_LOG_MAX * scale * node.storage.snapshotBytes < applier.kv.sizeBytes) scale *= 2;
-    return scale;
-  }
-
-  /**
-   * How many entries after the last snapshot the next one is due: at multiples of `interval`,
-   * shifted by another offset on each voter. So voters take turns, and a majority is never slowed
-   * down by its own snapshots.
-   */
-  #entriesDue(entries: number, interval: number): number {
-    const { applier, node, raft } = this.#options;
-    const { voters } = raft.membership;
-    const rank = Math.max(0, voters.findIndex(({ id }) => id === node.self));
-    const last = applier.applied - entries + Math.floor(rank * interval / voters.length);
-    return interval - last % interval;
   }
 
   /**

@@ -1,0 +1,57 @@
+/** Decides when the log has grown enough for the next snapshot. */
+
+/** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
+const STATE_TO_LOG_MAX = 4;
+/** By this part, the log of the last voter becomes longer than that of the first. */
+const STAGGER_SHARE = 1 / 4;
+/** The next snapshot, and a longer log before and after it, need this multiple of the data. */
+const FREE_TO_DATA_MIN = 3;
+
+export type Growth = {
+  readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
+  readonly state: {
+    readonly applied: number;
+    readonly sizeBytes: number;
+    readonly unusedBytes: number;
+  };
+  /** What was applied since the last snapshot. */
+  readonly log: { readonly bytes: number; readonly entries: number };
+  /** The position of this node among the voters, from 0 to below 1. */
+  readonly turn: number;
+  readonly diskFreeBytes: () => number;
+};
+
+/** Voters take turns, so that a majority is rarely slowed down by its own snapshots. */
+export function isSnapshotDue(growth: Growth): boolean {
+  const scale = scaleOf(growth);
+  return hasEnoughEntries(growth, scale * growth.settings.snapshotEntries) ||
+    hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
+}
+
+/**
+ * Multiplier for both settings when the state is large. Otherwise writing gigabytes after every
+ * 100,000 entries would keep the node and its disk busy. It is a power of two, so that due positions
+ * remain due when it grows.
+ */
+function scaleOf({ settings, state }: Growth): number {
+  let scale = 1;
+  while (STATE_TO_LOG_MAX * scale * settings.snapshotBytes < state.sizeBytes) scale *= 2;
+  return scale;
+}
+
+/** Snapshots are due at multiples of `interval`, shifted by another offset on each voter. */
+function hasEnoughEntries({ state, log, turn }: Growth, interval: number): boolean {
+  const last = state.applied - log.entries + Math.floor(turn * interval);
+  return log.entries >= interval - last % interval;
+}
+
+/**
+ * If the disk has room, the log may become as long as the data. Then snapshots write no more bytes
+ * than clients have sent.
+ */
+function hasEnoughBytes({ state, log, turn, diskFreeBytes }: Growth, bytesMin: number): boolean {
+  if (log.bytes < bytesMin) return false;
+  const dataBytes = state.sizeBytes - state.unusedBytes;
+  return log.bytes >= (1 + turn * STAGGER_SHARE) * dataBytes ||
+    diskFreeBytes() < FREE_TO_DATA_MIN * dataBytes;
+}

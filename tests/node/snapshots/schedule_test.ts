@@ -1,0 +1,45 @@
+/** When snapshots are due. */
+
+import assert from "node:assert/strict";
+import { isSnapshotDue } from "../../../src/node/snapshots/schedule.ts";
+
+const MIB = 1024 ** 2;
+const settings = { snapshotBytes: 64 * MIB, snapshotEntries: 100_000 };
+
+type Case = { dataMib: number; entryBytes: number; turn?: number; freeMib?: number };
+
+/** The log from the start until the first snapshot. */
+function firstLog({ dataMib, entryBytes, turn = 0, freeMib = Infinity }: Case) {
+  for (let entries = 1;; entries++) {
+    const isDue = isSnapshotDue({
+      settings,
+      state: { applied: entries, sizeBytes: 1.2 * dataMib * MIB, unusedBytes: 0.2 * dataMib * MIB },
+      log: { entries, bytes: entries * entryBytes },
+      turn,
+      diskFreeBytes: () => freeMib * MIB,
+    });
+    if (isDue) return { entries, mib: Math.round(entries * entryBytes / MIB) };
+  }
+}
+
+Deno.test("A snapshot is due after its setting, or after as many bytes as it will write", () => {
+  const mibs = [1, 60, 100, 1_024].map((dataMib) => firstLog({ dataMib, entryBytes: 4_096 }).mib);
+  assert.deepEqual(mibs, [64, 64, 100, 1_024]);
+});
+
+Deno.test("The log stays shorter on a disk with little room", () => {
+  assert.equal(firstLog({ dataMib: 1_024, entryBytes: 4_096, freeMib: 3_000 }).mib, 512);
+  assert.equal(firstLog({ dataMib: 1_024, entryBytes: 4_096, freeMib: 3_100 }).mib, 1_024);
+});
+
+Deno.test("Small entries are limited by their number, which grows with the state", () => {
+  const counts = [1, 200, 300].map((dataMib) => firstLog({ dataMib, entryBytes: 100 }).entries);
+  assert.deepEqual(counts, [100_000, 100_000, 200_000]);
+});
+
+Deno.test("Voters take their snapshots in turn", () => {
+  const logs = (entryBytes: number) =>
+    [0, 1 / 3, 2 / 3].map((turn) => firstLog({ dataMib: 120, entryBytes, turn }));
+  assert.deepEqual(logs(8_192).map(({ mib }) => mib), [120, 130, 140]);
+  assert.deepEqual(logs(100).map(({ entries }) => entries), [100_000, 66_667, 33_334]);
+});
