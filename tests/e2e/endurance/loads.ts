@@ -191,6 +191,10 @@ async function mokv(round: Round): Promise<void> {
   assert.deepEqual(await caller.grpc(["/api.KV/Get", KEY, PAIR], pair), pair);
   if (round.number % 5 === 0) {
     const listed = await Array.fromAsync(caller.grpcStream(["/api.KV/List", {}, KEY], {}));
+    // `fetch` does not show the error in the trailers.
+    if (!listed.some(({ key }) => textOf(key) >= round.key)) {
+      throw new Unavailable("a list broke off");
+    }
     assert.ok(listed.some(({ key }) => textOf(key) === round.key));
   }
   await caller.grpc(["/api.KV/Delete", KEY, {}], pair);
@@ -205,7 +209,13 @@ async function denoKvWatch(round: Round): Promise<void> {
   assert.equal((await caller.json("/deno/endurance", { supportedVersions: [3] })).version, 3);
   const watching = await post("watch", encodeMessage(denoKv.WATCH, { keys: [{ key }] }));
   const frames = framesOf(watching, 4, (head) => head.getUint32(0, true));
-  await nextOf(frames);
+  const change = async () => {
+    // Empty messages keep the connection alive.
+    let keys;
+    do ({ keys } = decoded(denoKv.WATCH_OUTPUT, await nextOf(frames))); while (keys.length === 0);
+    return keys[0]?.entry.value;
+  };
+  await change(); // the present value
   const stored = { data: value, encoding: denoKv.Encoding.bytes };
   const mutations = [{ key, value: stored, type: denoKv.MutationType.set }];
   const written = await post("atomic_write", encodeMessage(denoKv.WRITE, { mutations }));
@@ -215,10 +225,7 @@ async function denoKvWatch(round: Round): Promise<void> {
   const ranges = [{ start: key, end: bytesOf(`${round.key}!`), limit: 1 }];
   const read = await bodyOf(await post("snapshot_read", encodeMessage(denoKv.READ, { ranges })));
   assert.deepEqual(decoded(denoKv.READ_OUTPUT, read).ranges[0]?.entries[0]?.value, value);
-  let changed;
-  // Empty messages keep the connection alive.
-  do changed = decoded(denoKv.WATCH_OUTPUT, await nextOf(frames)).keys[0]; while (!changed);
-  assert.deepEqual(changed.entry.value, value);
+  assert.deepEqual(await change(), value);
 }
 
 async function monitoring({ caller, cluster }: Round): Promise<void> {

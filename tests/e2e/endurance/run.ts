@@ -166,7 +166,7 @@ class Run {
       } catch (error) {
         if (isUnavailable(error)) tally.unavailable++;
         else if (tally.wrong++ === 0) tally.firstError = (error as Error).stack ?? String(error);
-        if (tally.wrong + tally.unavailable <= 3) this.#options.say?.(`${name}: ${error}`);
+        if (tally.wrong + tally.unavailable <= 3) this.#options.say?.(`${name}: ${error}`.trim());
       }
       while (!this.#isOver && performance.now() < nextAt) {
         await pause(Math.min(nextAt - performance.now(), 500));
