@@ -4,6 +4,7 @@
 
 import { AwsV4Signer } from "aws4fetch";
 import {
+  abortableBody,
   type Clock,
   concat,
   EMPTY,
@@ -150,7 +151,8 @@ export class S3Client {
     signal.addEventListener("abort", end);
     try {
       const response = await this.#access.web(url, { ...init, signal: ending.signal });
-      const body = await bytesOf(response, request.bytesMax ?? TEXT_BYTES_MAX);
+      const bytesMax = request.bytesMax ?? TEXT_BYTES_MAX;
+      const body = await bytesOf(response, { bytesMax, signal: ending.signal });
       return this.#judged(request, response, body);
     } catch (error) {
       if (error instanceof S3Failure) throw error;
@@ -223,10 +225,13 @@ function encoded(text: string): string {
     .replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
-async function bytesOf(response: Response, bytesMax: number): Promise<Uint8Array> {
+async function bytesOf(
+  response: Response,
+  { bytesMax, signal }: { readonly bytesMax: number; readonly signal: AbortSignal },
+): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let length = 0;
-  for await (const part of response.body ?? []) {
+  for await (const part of response.body === null ? [] : abortableBody(response.body, signal)) {
     parts.push(part);
     length += part.length;
     if (length <= bytesMax) continue;

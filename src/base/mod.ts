@@ -7,6 +7,7 @@
  * May import: nothing.
  */
 
+export * from "./abortable_body.ts";
 export * from "./address.ts";
 export * from "./assert.ts";
 export * from "./authority_name.ts";

@@ -1,5 +1,6 @@
 /** The state of the cluster as a snapshot file, as it arrives. */
 
+import { abortableBody } from "../base/mod.ts";
 import { KevaError, notKeva } from "./error.ts";
 import type { Transport } from "./transport.ts";
 import type { BackupStream } from "./types.ts";
@@ -30,7 +31,7 @@ export async function openBackup(
     end();
     throw notKeva(`${response.url} did not answer with a backup`);
   }
-  const chunks = chunksOf(body, { url: response.url, end, signal });
+  const chunks = chunksOf(abortableBody(body, ending.signal), { url: response.url, end, signal });
   const [cluster = "", clusterId = ""] = ["keva-cluster", "keva-cluster-id"].map((name) =>
     headers.get(name) ?? ""
   );

@@ -6,7 +6,7 @@
  * refused, or if the node reported that there was no effect.
  */
 
-import { limits } from "../base/mod.ts";
+import { limits, unlessAborted } from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { type Endpoint, textOf, urlOf } from "./endpoint.ts";
 import { errorOf, FIND_OUT, KevaError } from "./error.ts";
@@ -206,11 +206,11 @@ export class Transport {
       noteAnswer(call, endpoint);
       const stamp = response.status === 412 ? response.headers.get(AS_OF) : null;
       if (request.asOf !== undefined && stamp !== null) {
-        await response.arrayBuffer();
+        await unlessAborted(response.arrayBuffer(), deadline.signal);
         request.asOf.text = stamp;
         return await this.#attempt(endpoint, request, deadline, receive);
       }
-      if (!response.ok) return await errorOf(response, isWrite);
+      if (!response.ok) return await unlessAborted(errorOf(response, isWrite), deadline.signal);
       return await receive(endpoint, response, deadline);
     } catch (cause) {
       const refusal = refusalOf(cause);
@@ -292,7 +292,7 @@ async function wholeAnswer(
   response: Response,
   attempt: Deadline,
 ): Promise<Answer> {
-  const body = new Uint8Array(await response.arrayBuffer());
+  const body = new Uint8Array(await unlessAborted(response.arrayBuffer(), attempt.signal));
   attempt.clear();
   return { endpoint, response, body };
 }

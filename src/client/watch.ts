@@ -6,6 +6,7 @@
  * position where the connection before it began.
  */
 
+import { abortableBody } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { KevaError, notKeva } from "./error.ts";
 import { type Decode, eventOf, eventsOf } from "./event_stream.ts";
@@ -146,7 +147,8 @@ export class WatchConnection {
       throw notKeva(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
-    for await (const event of eventsOf(body, { decode, beforeRead: () => this.#startTimeout() })) {
+    const beforeRead = (): void => this.#startTimeout();
+    for await (const event of eventsOf(abortableBody(body, signal), { decode, beforeRead })) {
       clearTimeout(this.#silence); // the caller may take any time to process the event
       yield event;
     }

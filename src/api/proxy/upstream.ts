@@ -5,7 +5,13 @@
  * unknown, and the page's client decides whether it can be repeated.
  */
 
-import { type Clock, NetworkError, type Secret, type Timer } from "../../base/mod.ts";
+import {
+  abortableBody,
+  type Clock,
+  NetworkError,
+  type Secret,
+  type Timer,
+} from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, type ResponseStream } from "../http/response.ts";
@@ -124,7 +130,9 @@ export class Upstream {
       headers: { ...Object.fromEntries(fields), "Content-Security-Policy": "sandbox" },
       body: null,
     };
-    if (answer.body !== null) return { ...response, stream: streamOf(answer.body, end) };
+    if (answer.body !== null) {
+      return { ...response, stream: streamOf(abortableBody(answer.body, call.signal), end) };
+    }
     end();
     return response;
   }

@@ -1,0 +1,24 @@
+/**
+ * Ends the reading of a response at a signal. The signal of `fetch` should do this, but Deno holds
+ * only a weak reference from it to the body: after a garbage collection, an abort does nothing.
+ */
+
+/** Fails with the reason of `signal`, and closes the connection. Reads nothing in advance. */
+export function abortableBody(
+  body: ReadableStream<Uint8Array>,
+  signal: AbortSignal,
+): ReadableStream<Uint8Array> {
+  const reader = body.getReader();
+  const cancel = (): Promise<void> => reader.cancel().catch(() => {}); // it may have failed
+  signal.addEventListener("abort", cancel, { once: true });
+  if (signal.aborted) void cancel();
+  return new ReadableStream({
+    async pull(stream) {
+      const { done, value } = await reader.read();
+      signal.throwIfAborted(); // a cancelled body looks complete
+      if (done) stream.close();
+      else stream.enqueue(value);
+    },
+    cancel,
+  }, { highWaterMark: 0 });
+}
