@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../../../src/api/protobuf/schema.ts";
-import { concat } from "../../../src/base/mod.ts";
+import { abortableBody, concat } from "../../../src/base/mod.ts";
 import { KevaClient } from "../../../src/client/mod.ts";
 import type { Node } from "../support/cluster.ts";
+import { textOf } from "../support/kv.ts";
 
 /** The node could not serve a request at the moment, as during an election. */
 export class Unavailable extends Error {}
@@ -17,6 +18,8 @@ export type Access = {
 };
 
 export type Version = "1.1" | "2";
+
+export type Chunks = AsyncGenerator<Uint8Array, void, void>;
 
 export type Method<Request, Response> = readonly [path: string, Request, Response];
 
@@ -66,7 +69,11 @@ export class Caller {
   }
 
   /** A request with a body is a POST, unless it says otherwise. */
-  async send(path: string, init: RequestInit = {}, status = 200): Promise<Response> {
+  async send(path: string, init: RequestInit = {}, status = 200): Promise<Chunks> {
+    return chunksOf(await this.#fetch(path, init, status), this.signal);
+  }
+
+  async #fetch(path: string, init: RequestInit, status: number): Promise<Response> {
     const response = await fetch(this.#origin + path, {
       method: init.body === undefined ? "GET" : "POST",
       ...init,
@@ -80,7 +87,7 @@ export class Caller {
   }
 
   async text(path: string, init: RequestInit = {}, status = 200): Promise<string> {
-    return await (await this.send(path, init, status)).text().catch(unavailable);
+    return textOf(concat(await Array.fromAsync(await this.send(path, init, status))));
   }
 
   // deno-lint-ignore no-explicit-any
@@ -107,7 +114,7 @@ export class Caller {
     viewOf(bytes).setUint32(1, bytes.length - GRPC_HEAD_BYTES);
     const body = staysOpen ? this.#untilEnd(bytes) : bytes.slice();
     const headers = { "content-type": "application/grpc", te: "trailers" };
-    const answer = await this.send(path, { body, headers });
+    const answer = await this.#fetch(path, { body, headers }, 200);
     const code = answer.headers.get("grpc-status") ?? "0";
     if (code !== "0") {
       await answer.body?.cancel();
@@ -115,7 +122,7 @@ export class Caller {
       throw GRPC_UNAVAILABLE.includes(code) ? new Unavailable(text) : new Error(text);
     }
     const lengthOf = (head: DataView): number => head.getUint32(1);
-    for await (const frame of framesOf(answer, GRPC_HEAD_BYTES, lengthOf)) {
+    for await (const frame of framesOf(chunksOf(answer, this.signal), GRPC_HEAD_BYTES, lengthOf)) {
       yield decoded(response, frame);
     }
   }
@@ -130,9 +137,9 @@ export class Caller {
   }
 }
 
-export async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array, void, void> {
+async function* chunksOf({ body }: Response, signal: AbortSignal): Chunks {
   try {
-    yield* body ?? [];
+    if (body !== null) yield* abortableBody(body, signal);
   } catch (error) {
     unavailable(error);
   }
@@ -140,12 +147,12 @@ export async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array, 
 
 /** The messages of a body in which each follows its length. */
 export async function* framesOf(
-  response: Response,
+  chunks: Chunks,
   headBytes: number,
   lengthOf: (head: DataView) => number,
-): AsyncGenerator<Uint8Array, void, void> {
+): Chunks {
   let unread: Uint8Array = new Uint8Array(0);
-  for await (const chunk of chunksOf(response)) {
+  for await (const chunk of chunks) {
     unread = concat([unread, chunk]);
     while (unread.length >= headBytes) {
       const end = headBytes + lengthOf(viewOf(unread));

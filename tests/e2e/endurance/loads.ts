@@ -10,7 +10,7 @@ import { HttpClient } from "../support/http.ts";
 import { bytesOf, textOf } from "../support/kv.ts";
 import {
   type Caller,
-  chunksOf,
+  type Chunks,
   connectionsFor,
   decoded,
   framesOf,
@@ -88,13 +88,13 @@ async function restWatch({ caller, key, value }: Round): Promise<void> {
   throw new Unavailable("the watch was interrupted");
 }
 
-async function restLease({ caller: { keva }, key, value }: Round): Promise<void> {
+async function restLease({ caller: { keva, signal }, key, value }: Round): Promise<void> {
   const { id } = await keva.grantLease(LONG_MS);
   await keva.put(key, value, { lease: id });
   await keva.renewLease(id);
   await keva.revokeLease(id);
   assert.equal(await keva.get(key), null);
-  const lock = await keva.lock(`${key}lock`);
+  const lock = await keva.lock(`${key}lock`, { signal });
   try {
     assert.equal((await keva.holder(`${key}lock`))?.fencingToken, lock.fencingToken);
   } finally {
@@ -163,7 +163,7 @@ async function etcdStreams(round: Round): Promise<void> {
 async function gateway({ caller, ...round }: Round): Promise<void> {
   const [key, value] = [btoa(round.key), btoa(round.value)];
   const body = JSON.stringify({ create_request: { key } });
-  const watch = chunksOf(await caller.send("/v3/watch", { body }));
+  const watch = await caller.send("/v3/watch", { body });
   let seen = textOf(await nextOf(watch));
   await caller.json("/v3/kv/put", { key, value });
   assert.equal((await caller.json("/v3/kv/range", { key })).kvs[0].value, value);
@@ -202,10 +202,10 @@ async function mokv(round: Round): Promise<void> {
 
 async function denoKvWatch(round: Round): Promise<void> {
   const [{ caller }, { key, value }] = [round, pairOf(round)];
-  const post = (path: string, parts: Uint8Array[]): Promise<Response> =>
+  const post = (path: string, parts: Uint8Array[]): Promise<Chunks> =>
     caller.send(`/deno/endurance/${path}`, { body: concat(parts).slice() });
-  const bodyOf = async (response: Response): Promise<Uint8Array> =>
-    concat(await Array.fromAsync(chunksOf(response)));
+  const bodyOf = async (chunks: Chunks): Promise<Uint8Array> =>
+    concat(await Array.fromAsync(chunks));
   assert.equal((await caller.json("/deno/endurance", { supportedVersions: [3] })).version, 3);
   const watching = await post("watch", encodeMessage(denoKv.WATCH, { keys: [{ key }] }));
   const frames = framesOf(watching, 4, (head) => head.getUint32(0, true));

@@ -8,7 +8,14 @@ import { pause, until } from "../../support/wait.ts";
 import { type Cluster, type Node, withCluster } from "../support/cluster.ts";
 import { KEYED, keysFor } from "../support/keys.ts";
 import { textOf } from "../support/kv.ts";
-import { type Access, Caller, connectionsFor, Unavailable, type Version } from "./caller.ts";
+import {
+  type Access,
+  Caller,
+  connectionsFor,
+  ROUND_MS_MAX,
+  Unavailable,
+  type Version,
+} from "./caller.ts";
 import { type Load, LOADS } from "./loads.ts";
 
 export type EnduranceOptions = {
@@ -161,7 +168,7 @@ class Run {
         const node = cluster.nodes[number % cluster.nodes.length] as Node;
         await using caller = this.#caller(node, version ?? (number % 4 < 2 ? "1.1" : "2"));
         const [key, value] = [`${prefix}-${number % KEYS}-`, `${prefix}-value-${number}`];
-        await run({ cluster, caller, number, key, value });
+        await unlessStuck(run({ cluster, caller, number, key, value }));
         tally.done++;
       } catch (error) {
         if (isUnavailable(error)) tally.unavailable++;
@@ -231,6 +238,13 @@ class Run {
   #caller(node: Node, version: Version): Caller {
     return new Caller(node, this.#access, this.#connections[version]);
   }
+}
+
+/** A round that goes on long after its signal has aborted would otherwise stop its load unnoticed. */
+function unlessStuck(round: Promise<void>): Promise<void> {
+  const stuck = Promise.withResolvers<never>();
+  const timer = setTimeout(() => stuck.reject(new Error("a round hangs")), 2 * ROUND_MS_MAX);
+  return Promise.race([round, stuck.promise]).finally(() => clearTimeout(timer));
 }
 
 function isUnavailable(error: unknown): boolean {
