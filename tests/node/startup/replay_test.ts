@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { bytesEqual, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { overwrite, value } from "../../storage/support.ts";
+import { failure, overwrite, value } from "../../storage/support.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
 Deno.test("A node takes the snapshot that is due at the end of its replay, not within it", async () => {
@@ -77,4 +77,13 @@ Deno.test("A node halts if its log is damaged between recovery and applying", as
   assert.match(reason, /^entry \d+ of the log cannot be read to apply it: .* a frame is damaged/);
   assert.ok(reason.includes(path), reason);
   assert.equal(node.status().applied + 1, parseInt(reason.slice("entry ".length)));
+});
+
+Deno.test("A node knows the level in its log before it applies that", async () => {
+  const { cluster, id } = await withLongLog();
+  cluster.levelMax.set(id, 2);
+  assert.match(
+    failure(await cluster.start(id)).reason,
+    /has level 3, .* supports only levels up to 2/,
+  );
 });
