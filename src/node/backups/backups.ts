@@ -293,5 +293,7 @@ export class Backups {
     if (made.ok) this.#learn({ ...made.value, by: this.#options.node.self });
     if (!this.#closed) await this.#maker.prune();
     this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
+    // Copying and checking take tens of MiB, which would stay with the process.
+    if (!this.#closed) this.#options.node.ports.process.returnMemory?.();
   }
 }

@@ -69,6 +69,15 @@ Deno.test("backups: a follower makes one per interval, and all nodes know it", a
   }
 });
 
+Deno.test("backups: the node that has made one returns memory to the system", async () => {
+  const cluster = await started();
+  const first = await agreed(cluster);
+  const returned: string[] = [];
+  for (const id of cluster.ids) cluster.host(id).process.returnMemory = () => returned.push(id);
+  const { by } = await agreed(cluster, first);
+  assert.deepEqual(returned, [by]);
+});
+
 Deno.test("backups: their time is known after a change of leader, and after a restart of all", async () => {
   const cluster = await started();
   const last = await agreed(cluster);
