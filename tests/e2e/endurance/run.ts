@@ -52,7 +52,7 @@ const SETTINGS = `[access]
 clients = "authenticated"
 [storage]
 segment_bytes = 524288
-snapshot_bytes = 2097152
+snapshot_entries = 2000
 history_bytes = 4194304
 [backup]
 to = "backups"
@@ -176,7 +176,7 @@ class Run {
         if (tally.wrong + tally.unavailable <= 3) this.#options.say?.(`${name}: ${error}`.trim());
       }
       while (!this.#isOver && performance.now() < nextAt) {
-        await pause(Math.min(nextAt - performance.now(), 500));
+        await pause(Math.max(0, Math.min(nextAt - performance.now(), 500)));
       }
     }
   }
