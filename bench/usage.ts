@@ -40,9 +40,12 @@ export function mainThreadMs(pid: number): number {
   return Number(Deno.readTextFileSync(`/proc/${pid}/task/${pid}/schedstat`).split(" ")[0]) / 1e6;
 }
 
-/** The bytes that the process has written to disks, in whole pages. */
-export function diskBytesOf(pid: number): number {
-  return Number(/^write_bytes: (\d+)$/m.exec(Deno.readTextFileSync(`/proc/${pid}/io`))?.[1]);
+/**
+ * The bytes that all processes have written to the device with `path`. `/proc/PID/io` would leave out
+ * the journal of the file system, and count a whole large page of the cache for each small write.
+ */
+export function deviceBytesOf(path: string): number {
+  return (statOf(`${deviceOf(path)}/stat`)[SECTORS_WRITTEN] ?? NaN) * SECTOR_BYTES;
 }
 
 /** The number of open files and connections. */
@@ -52,9 +55,7 @@ export function openFilesOf(pid: number): number {
 
 /** The number of cache flushes of the device with `path`, by all processes. */
 export function flushesOf(path: string): number {
-  const { dev } = Deno.statSync(path);
-  const [major, minor] = [(dev >> 8) & 0xfff, (dev & 0xff) | ((dev >> 12) & 0xfff00)];
-  const device = `/sys/dev/block/${major}:${minor}`;
+  const device = deviceOf(path);
   // Flushes are counted for the whole device, not for partitions.
   const counts = [`${device}/../stat`, `${device}/stat`].map(statOf).find(({ length }) =>
     length > 0
@@ -62,8 +63,16 @@ export function flushesOf(path: string): number {
   return counts?.[FLUSHES] ?? NaN;
 }
 
-/** The field number in the `stat` of a device, since Linux 5.5. */
+/** Field numbers in the `stat` of a device. Flushes are there since Linux 5.5. */
+const SECTORS_WRITTEN = 6;
 const FLUSHES = 15;
+const SECTOR_BYTES = 512;
+
+function deviceOf(path: string): string {
+  const { dev } = Deno.statSync(path);
+  const [major, minor] = [(dev >> 8) & 0xfff, (dev & 0xff) | ((dev >> 12) & 0xfff00)];
+  return `/sys/dev/block/${major}:${minor}`;
+}
 
 function statOf(path: string): number[] {
   try {

@@ -4,12 +4,12 @@
  */
 
 import type { Target } from "../target.ts";
-import { diskBytesOf, usageOf } from "../usage.ts";
+import { deviceBytesOf, usageOf } from "../usage.ts";
 import { pause } from "./experiment.ts";
 
 const POLL_MS = 100;
 
-/** What a node has done so far. */
+/** What a node has done so far. The nodes have equal shares of the bytes written to their device. */
 export type Mark = { readonly entries: number; readonly diskBytes: number };
 
 /** The mark at the end of a snapshot, with its last entry and its size. */
@@ -84,9 +84,8 @@ export async function marksOf(target: Target): Promise<Mark[]> {
     ? "etcd_server_proposals_applied_total"
     : "keva_raft_applied_index";
   const metrics = await target.metrics();
-  return target.nodes.map(({ pid }, at) => (
-    { entries: metrics[at]?.get(series) ?? NaN, diskBytes: diskBytesOf(pid) }
-  ));
+  const diskBytes = deviceBytesOf(target.directory) / target.nodes.length;
+  return metrics.map((node) => ({ entries: node.get(series) ?? NaN, diskBytes }));
 }
 
 /**

@@ -4,7 +4,7 @@ import type { Goal, Series } from "../comparison.ts";
 import { fill } from "../measure.ts";
 import { growthOf } from "../metrics.ts";
 import type { Metrics, Target, TargetName } from "../target.ts";
-import { diskBytesOf, flushesOf } from "../usage.ts";
+import { deviceBytesOf, flushesOf } from "../usage.ts";
 import { type Data, KEY_BYTES, VALUE_BYTES } from "../workload.ts";
 import { type Experiment, onEach, pause, seriesOf } from "./experiment.ts";
 
@@ -31,8 +31,8 @@ type Writes = {
   readonly syncs: number;
   /** Flushes of the shared device, from the kernel. */
   readonly flushes: number;
-  /** Bytes that each node has written, from the kernel. */
-  readonly diskBytes: readonly number[];
+  /** Bytes written to the shared device, from the kernel. */
+  readonly diskBytes: number;
   /** New log entries of each node of Keva, from its metrics. */
   readonly logEntries: readonly number[];
   readonly logBytes: readonly number[];
@@ -68,7 +68,7 @@ export const diskBytes: Experiment = {
         return perByte(writes.logBytes, writes);
       }),
       series("bytes on disk for each byte, 1 KiB values", null, rounds, (writes) => {
-        return perByte(writes.diskBytes, writes);
+        return perByte([writes.diskBytes / NODES], writes);
       }),
     ];
   },
@@ -107,7 +107,7 @@ async function writesOf(target: Target, data: Data): Promise<Writes> {
     acknowledged: data.keys,
     syncs: sum(growth(isKeva ? KEVA_SYNCS : ETCD_SYNCS)),
     flushes: after.flushes - before.flushes,
-    diskBytes: after.diskBytes.map((bytes, node) => bytes - (before.diskBytes[node] as number)),
+    diskBytes: after.diskBytes - before.diskBytes,
     logEntries: isKeva ? growth(KEVA_ENTRIES) : [],
     logBytes: isKeva ? growth(KEVA_LOG_BYTES) : [],
   };
@@ -115,14 +115,14 @@ async function writesOf(target: Target, data: Data): Promise<Writes> {
 
 type Counters = {
   readonly metrics: readonly Metrics[];
-  readonly diskBytes: readonly number[];
+  readonly diskBytes: number;
   readonly flushes: number;
 };
 
 async function countersOf(target: Target): Promise<Counters> {
   return {
     metrics: await target.metrics(),
-    diskBytes: target.nodes.map(({ pid }) => diskBytesOf(pid)),
+    diskBytes: deviceBytesOf(target.directory),
     flushes: flushesOf(target.directory),
   };
 }

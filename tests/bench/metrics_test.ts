@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { growthOf, parseMetrics } from "../../bench/metrics.ts";
-import { diskBytesOf, flushesOf, usageOf } from "../../bench/usage.ts";
+import { deviceBytesOf, flushesOf, usageOf } from "../../bench/usage.ts";
 import { LINUX, testWith } from "../support/needs.ts";
 
 Deno.test("parseMetrics() reads series with and without labels", () => {
@@ -20,7 +20,7 @@ Deno.test("growthOf() compares each node, and names missing metrics", () => {
 testWith("the resources of a process are read from /proc", [LINUX], () => {
   const { cpuSeconds, rssBytes, anonymousBytes } = usageOf(Deno.pid);
   assert.ok(cpuSeconds > 0 && rssBytes > anonymousBytes && anonymousBytes > 2 ** 20);
-  assert.ok(diskBytesOf(Deno.pid) >= 0);
-  const flushes = flushesOf(".");
-  assert.ok(Number.isNaN(flushes) || flushes >= 0, "not every file system has a device");
+  for (const count of [deviceBytesOf("."), flushesOf(".")]) {
+    assert.ok(Number.isNaN(count) || count >= 0, "not every file system has a device");
+  }
 });
