@@ -14,7 +14,7 @@ export const systemProcess: Process = {
       cpuSeconds: (user + system) / 1e6,
       residentBytes: rss,
       heapBytes: heapUsed,
-      bufferBytes: external,
+      bufferBytes: unwrapped(external, rss),
       openFiles: countOpenFiles(),
     };
   },
@@ -22,6 +22,11 @@ export const systemProcess: Process = {
   returnMemory: () => returnMemory(systemProcess),
   spareFiles: (enough) => tryFiles(enough).count,
 };
+
+/** The runtime reports the size of buffers modulo 4 GiB. Nearly all of a large process is buffers. */
+export function unwrapped(bufferBytes: number, residentBytes: number): number {
+  return bufferBytes + 2 ** 32 * Math.max(0, Math.floor((residentBytes - bufferBytes) / 2 ** 32));
+}
 
 /** The runtime reads the files of the control group, because a program needs all permissions for it. */
 function memoryLimitBytes(): number | undefined {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { systemProcess } from "../../src/platform/mod.ts";
+import { unwrapped } from "../../src/platform/usage.ts";
 import { PERMISSIONS } from "../../tools/npm/deno_options.js";
 import { ROOT } from "../../tools/paths.ts";
 import { OWN_MOUNTS, sampleControlGroup } from "../support/control_group.ts";
@@ -70,4 +71,12 @@ testWith("systemProcess takes the memory limit from the control group, or from t
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
+});
+
+Deno.test("The size of buffers is right beyond 4 GiB", () => {
+  const MIB = 2 ** 20;
+  for (const mib of [0, 100, 4_000, 4_097, 8_100, 9_000]) {
+    assert.equal(unwrapped(mib * MIB % 2 ** 32, (mib + 300) * MIB), mib * MIB);
+  }
+  assert.equal(unwrapped(200 * MIB, 100 * MIB), 200 * MIB, "buffers that were never written");
 });
