@@ -2,8 +2,11 @@
 
 import { limits, type Process } from "../base/mod.ts";
 
-/** V8 begins a collection when 64 MiB were added since the last one. */
-const ENOUGH_BYTES = 65 * 1024 * 1024;
+/**
+ * V8 begins a collection when 64 MiB were added since the last one, or with the flags of the program 4 %
+ * of the buffers and a few times the heap.
+ */
+const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
 /** Time for a collection, which runs in small steps. */
 const COLLECTION_MS = 1_000;
 /** How many closed sockets of a kind cause a collection. Each keeps about 2 KB, or 13 KB with TLS. */
@@ -40,5 +43,11 @@ export function returnMemory(process: Pick<Process, "spareFiles">): void {
 
 /** The system never provides this memory, because nothing is written to it. */
 function beginCollection(): void {
-  new ArrayBuffer(ENOUGH_BYTES).transfer(0);
+  const { rss, heapUsed } = Deno.memoryUsage();
+  const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
+  try {
+    new ArrayBuffer(bytes).transfer(0);
+  } catch {
+    // The system refuses so much, and V8 has collected all garbage before it gave up.
+  }
 }
