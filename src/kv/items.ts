@@ -35,7 +35,7 @@ export class Items {
     return this.#index.size;
   }
 
-  /** The memory for the bytes of items. Up to a quarter of it may be overwritten or deleted items. */
+  /** The memory for the bytes of items. Up to a fifth of it may be overwritten or deleted items. */
   get sizeBytes(): number {
     return this.#slabs.sizeBytes;
   }

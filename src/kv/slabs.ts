@@ -16,8 +16,8 @@
  * Invariants:
  * - S6 written bytes never change, and an array that leaves this folder stays valid. Slabs are only
  *   appended to, and one that has lent a part of its memory is left to the garbage collector.
- * - S7 at most a quarter of a full slab is unused. When more is, the remaining items are moved to
- *   another slab. So a byte that is overwritten or deleted causes at most three to be moved.
+ * - S7 at most a fifth of a full slab is unused. When more is, the remaining items are moved to
+ *   another slab. So a byte that is overwritten or deleted causes at most four to be moved.
  */
 
 import {
@@ -116,7 +116,7 @@ export class Slab {
   }
 
   get isWasteful(): boolean {
-    return 4 * this.liveBytes < 3 * this.bytes.length;
+    return 5 * this.liveBytes < 4 * this.bytes.length;
   }
 
   #checkUsable(): void {
@@ -267,7 +267,7 @@ export class Slabs {
     const last = this.#openForMoved;
     if (this.#slabs[last]?.hasRoomFor(lengthBytes)) return last;
     this.#openForMoved = this.#add(new Slab());
-    // This fills at most three quarters of the new slab, so there is still room.
+    // This fills at most four fifths of the new slab, so there is still room.
     if (last !== NO_SLAB) this.#tidy(last);
     return this.#openForMoved;
   }

@@ -122,7 +122,7 @@ export class KvState {
     return this.#work;
   }
 
-  /** The memory for the bytes of items, of which up to half may be deleted data. */
+  /** The memory for the bytes of items, of which up to a fifth may be deleted data. */
   get sizeBytes(): number {
     return this.#data.sizeBytes;
   }

@@ -238,7 +238,7 @@ Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall 
   }));
 });
 
-Deno.test("At most a quarter of the full slabs is unused (S7)", () => {
+Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
   type Bit = { readonly at: number; readonly length: number; readonly keep: boolean };
   const bit: fc.Arbitrary<Bit> = fc.record({ at: fc.nat(39), length: lengths, keep: fc.boolean() });
   fc.assert(fc.property(fc.array(bit, { minLength: 100, maxLength: 2_000 }), (bits) => {
@@ -260,7 +260,7 @@ Deno.test("At most a quarter of the full slabs is unused (S7)", () => {
         (sum, one) => sum + (one === undefined ? 0 : RECORD_HEAD_BYTES + slots.bytes(one)),
         0,
       );
-      assert.ok(slabs.sizeBytes <= 4 / 3 * live + 2 * SLAB_BYTES, `${slabs.sizeBytes} for ${live}`);
+      assert.ok(slabs.sizeBytes <= 5 / 4 * live + 2 * SLAB_BYTES, `${slabs.sizeBytes} for ${live}`);
       const heads = RECORD_HEAD_BYTES * stored.filter((one) => one !== undefined).length;
       assert.equal(slabs.unusedBytes, slabs.sizeBytes - live + heads);
     }
