@@ -15,10 +15,11 @@ import type { SnapshotWriter } from "./types.ts";
 
 const MIB = 1024 * 1024;
 /** Bytes from one sync to the next. */
-const SYNC_BYTES = 1 * MIB;
+const SYNC_BYTES = { usual: 1 * MIB, urgent: 8 * MIB };
 const DIGEST_BYTES_MAX = 255;
 
 export class SnapshotFileWriter implements SnapshotWriter {
+  isUrgent = false;
   readonly #context: SnapshotContext;
   readonly #ref: SnapshotRef;
   readonly #path: string;
@@ -51,7 +52,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (!written.ok) return written;
     this.#blocks++;
     this.#bytes += lengthBytes;
-    return this.#dirtyBytes < SYNC_BYTES ? ok() : await attemptAsync(() => this.#sync());
+    const syncBytes = this.isUrgent ? SYNC_BYTES.urgent : SYNC_BYTES.usual;
+    return this.#dirtyBytes < syncBytes ? ok() : await attemptAsync(() => this.#sync());
   }
 
   async finish(digest: string): Promise<Result<void, StorageError>> {

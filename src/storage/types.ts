@@ -173,6 +173,8 @@ export interface SnapshotWriter {
    * come in pieces.
    */
   append(...block: readonly Uint8Array[]): Promise<Result<void, StorageError>>;
+  /** While it is set, `append` waits for a sync only after several MiB. */
+  isUrgent: boolean;
   /**
    * Makes the snapshot durable. Only then may its mark be appended to the log. Aborts on failure.
    */

@@ -18,6 +18,11 @@ export class Pace {
   /** Called after each step. */
   async pause(): Promise<void> {
     await rest(this.#clock, this.#clock.now() - this.#startedAt);
+    this.restart();
+  }
+
+  /** Called after a step that gets no pause. */
+  restart(): void {
     this.#startedAt = this.#clock.now();
   }
 }

@@ -15,8 +15,13 @@ import {
 import type { SnapshotMetrics } from "../types.ts";
 import { Pace } from "./pace.ts";
 
-/** An image keeps the items that are overwritten meanwhile. Beyond this, it is written without pauses. */
-const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * An image keeps the items that are overwritten meanwhile, so it must be written faster the more clients
+ * write. It may keep this part of what it has written so far.
+ */
+const KEPT_SHARE = 1 / 32;
+/** With so much more it makes no pauses, and with twice as much it lets clients wait. */
+const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
 export class Snapshotter {
   readonly #clock: Clock;
@@ -88,7 +93,13 @@ export class Snapshotter {
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
-      await (image.keptBytes < KEPT_BYTES_MAX ? pace.pause() : this.#clock.yield());
+      const excessBytes = image.keptBytes - KEPT_SHARE * bytes;
+      writer.isUrgent = excessBytes >= 2 * KEPT_BYTES_MAX;
+      if (excessBytes < KEPT_BYTES_MAX) await pace.pause();
+      else {
+        if (!writer.isUrgent) await this.#clock.yield();
+        pace.restart();
+      }
     }
     return ok(bytes);
   }

@@ -26,3 +26,24 @@ Deno.test("Snapshotter pauses for clients, unless its image keeps much memory", 
   };
   assert.deepEqual([await secondsWith(1e6), await secondsWith(1e8)], [4, 1]);
 });
+
+Deno.test("Snapshotter lets clients wait while its image keeps more than its progress allows", async () => {
+  const clock = new VirtualClock();
+  const urgent: boolean[] = [];
+  const writer = {
+    isUrgent: false,
+    append: () => (urgent.push(writer.isUrgent), Promise.resolve(ok())),
+    finish: () => Promise.resolve(ok()),
+  };
+  const snapshotter = new Snapshotter({
+    clock,
+    log: { info: () => {} } as unknown as Log,
+    store: { create: () => ok(writer) } as unknown as SnapshotStore,
+  });
+  const block = [new Uint8Array(2 ** 20)];
+  const image = { keptBytes: 33 * 2 ** 20, blocks: () => Array(100).fill(block), close: () => {} };
+  let isDurable = false;
+  void snapshotter.take(snapshotAt(1, 1), image as unknown as Image).then((is) => isDurable = is);
+  await clock.until(() => isDurable);
+  assert.deepEqual([urgent.indexOf(true), urgent.lastIndexOf(true), urgent.length], [1, 32, 100]);
+});
