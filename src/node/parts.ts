@@ -1,6 +1,6 @@
 /** Creates the parts of a node and connects them with each other. The loop runs them. */
 
-import { hex, limits, ok, type Result } from "../base/mod.ts";
+import { err, hex, limits, ok, type Result } from "../base/mod.ts";
 import type { Command, KvState, Outcome } from "../kv/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import { Raft } from "../raft/mod.ts";
@@ -98,8 +98,9 @@ export class Parts {
           Math.min(limits.logMemoryBytes, options.storage.snapshotBytes / 8),
         read: (from, terms) => {
           const read = directory.wal.read(from, terms);
-          if (!read.ok) this.snapshots.replaceLog(from, read.error);
-          return read.ok ? read.value : null;
+          if (read.ok) return read;
+          this.snapshots.replaceLog(from, read.error);
+          return err(describeStorageError(read.error));
         },
       },
       electionTicks: ELECTION_TICKS,

@@ -11,7 +11,7 @@
  * - R11 a membership must be committed before the next one is appended (§4.1).
  */
 
-import { invariant, limits, type Random } from "../base/mod.ts";
+import { invariant, limits, type Random, type Result } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
 import { Log } from "./log.ts";
 import { isBootstrapping, isVoter, memberIds, Memberships } from "./membership.ts";
@@ -32,15 +32,15 @@ import type {
   Term,
 } from "./types.ts";
 
-/** The log on disk, from which a leader takes old entries for a follower that is far behind. */
+/** The log on disk, from which entries come for a follower or a state machine that is far behind. */
 export type StoredLog = {
   /** Beyond this size, entries that are applied and stable are released from memory. */
   readonly keptBytes: number;
   /**
-   * The entries from `from` on that have these terms, or the first of them.
-   * Null: they cannot be read, so the follower needs a snapshot that covers `from`.
+   * The entries from `from` on that have these terms, or the first of them, or why they cannot be read.
+   * Then a follower needs a snapshot that covers `from`.
    */
-  read(from: Index, terms: readonly Term[]): readonly Entry[] | null;
+  read(from: Index, terms: readonly Term[]): Result<Entry[], string>;
 };
 
 export type RaftOptions = {
@@ -101,8 +101,8 @@ export class Core {
   /** The commit index that is worth a sync of its own. */
   commitToStore: Index = 0;
   applied: Index;
-  /** Until the entries that were released at the start are applied. */
-  readReleased: Released["read"] | undefined;
+  /** The entries that were released at the start, until they are applied. */
+  replay: { readonly last: Index; readonly read: Released["read"] } | undefined;
   snapshot: SnapshotRef;
 
   role: Role = "follower";
@@ -148,7 +148,8 @@ export class Core {
     const { position, membership } = recovered.snapshot;
     this.snapshot = recovered.snapshot;
     this.log = new Log(position, recovered.entries, recovered.released);
-    this.readReleased = recovered.released?.read;
+    const { released } = recovered;
+    this.replay = released && { last: position.index + released.terms.length, read: released.read };
     this.#term = recovered.hard.term;
     this.#vote = recovered.hard.vote;
     this.#commit = Math.max(position.index, Math.min(recovered.hard.commit, this.log.last.index));

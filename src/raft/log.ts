@@ -76,9 +76,9 @@ export class Log {
     return this.#holds(index) && index < this.#entries.firstInMemory;
   }
 
-  /** Frees stable entries up to `applied` while more than `keptBytes` are in memory. */
-  release(applied: Index, keptBytes: number): void {
-    this.#entries.release(Math.min(applied, this.#stable), keptBytes);
+  /** Frees stable entries up to `committed` while more than `keptBytes` are in memory. */
+  release(committed: Index, keptBytes: number): void {
+    this.#entries.release(Math.min(committed, this.#stable), keptBytes);
   }
 
   /** Like `entryBytes`, also for a released entry. */

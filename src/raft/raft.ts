@@ -65,6 +65,11 @@ import { isWellFormed } from "./well_formed.ts";
  * garbage collection would free them.
  */
 const UNNEEDED_SHARE = 1 / 16;
+/**
+ * The multiple of `keptBytes` for committed entries that are not applied yet. While a node loads a
+ * snapshot, it may receive a log that is as large as the data.
+ */
+const UNAPPLIED_MULTIPLE = 4;
 
 /** The results of all inputs since the last `take()`. */
 export type Ready = {
@@ -224,7 +229,7 @@ export class Raft {
     const core = this.#core;
     assert(index >= core.applied && index <= core.commit, "applies committed entries in order");
     core.applied = index;
-    if (!core.log.isReleased(index + 1)) core.readReleased = undefined;
+    if (core.replay !== undefined && index >= core.replay.last) core.replay = undefined;
     const keptBytes = core.options.stored?.keptBytes ?? Infinity;
     core.log.release(index, keptBytes);
     core.log.release(Math.min(index, core.matchedByAll), keptBytes * UNNEEDED_SHARE);
@@ -296,6 +301,8 @@ export class Raft {
       if (core.leadership) replicate(core);
       advanceReads(core);
     }
+    const { stored } = core.options;
+    if (stored !== undefined) core.log.release(core.commit, UNAPPLIED_MULTIPLE * stored.keptBytes);
     const write = this.#takeWrite();
     const ready: Ready = {
       send: core.send,
@@ -317,16 +324,16 @@ export class Raft {
    */
   entries(from: Index, to: Index, bounds: { countMax: number; bytesMax: number }): Entry[] {
     const core = this.#core;
-    const { log, readReleased } = core;
+    const { log, replay, options: { stored } } = core;
     const { countMax, bytesMax } = bounds;
     assert(to <= core.commit, "only committed entries are applied");
-    if (readReleased === undefined || !log.isReleased(from)) {
-      return log.slice(from, to, countMax, bytesMax);
-    }
-    const read = readReleased(
-      from,
-      log.releasedTerms(from, Math.min(countMax, to - from + 1), bytesMax),
-    );
+    if (!log.isReleased(from)) return log.slice(from, to, countMax, bytesMax);
+    const termsTo = (last: Index) =>
+      log.releasedTerms(from, Math.min(countMax, last - from + 1), bytesMax);
+    const read = replay !== undefined && from <= replay.last
+      ? replay.read(from, termsTo(Math.min(to, replay.last)))
+      : stored?.read(from, termsTo(to));
+    assert(read !== undefined, "only a stored log releases entries");
     if (read.ok) return read.value;
     core.halt(`entry ${from} of the log cannot be read to apply it: ${read.error}`);
     return [];

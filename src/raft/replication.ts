@@ -123,9 +123,11 @@ function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
 /** As many as a message takes; see `StoredLog.read`. `to` is not below the commit index. */
 function entriesToSend({ log, options }: Core, from: Index, to: Index): readonly Entry[] | null {
   const { appendEntriesMax, appendBytesMax } = limits;
-  return options.stored !== undefined && log.isReleased(from)
-    ? options.stored.read(from, log.releasedTerms(from, appendEntriesMax, appendBytesMax))
-    : log.slice(from, to, appendEntriesMax, appendBytesMax);
+  if (options.stored === undefined || !log.isReleased(from)) {
+    return log.slice(from, to, appendEntriesMax, appendBytesMax);
+  }
+  const read = options.stored.read(from, log.releasedTerms(from, appendEntriesMax, appendBytesMax));
+  return read.ok ? read.value : null;
 }
 
 function sendAppend(

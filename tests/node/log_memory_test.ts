@@ -63,3 +63,20 @@ Deno.test("A leader reads nothing from disk for a follower that is down", async 
   await cluster.clock.advance(2 * cluster.electionTimeoutMs);
   assert.ok((await cluster.put(leader, "still", "leading")).ok);
 });
+
+Deno.test("A follower that cannot apply yet, as while it loads a snapshot, leaves its log on disk", async () => {
+  const cluster = await SimCluster.started({ nodes: 3, logMemoryBytes: 65_536 });
+  const [leader, slow] = [await cluster.leader(), await cluster.follower()];
+  const { applier } = cluster.node(slow).parts;
+  const advance = applier.advance;
+  applier.advance = () => false;
+  for (let i = 0; i < 100; i++) {
+    assert.ok((await cluster.put(leader, `${i}`, `${i}`.padEnd(i === 9 ? 300_000 : 25_000))).ok);
+  }
+  await cluster.clock.until(() => cluster.node(slow).consensus.commit > 100);
+  const { memory, status } = cluster.node(slow).metrics();
+  assert.ok(status.applied < 10 && memory.log <= 5 * 65_536, `${status.applied} ${memory.log}`);
+  applier.advance = advance;
+  await cluster.converged();
+  assert.equal(new Set(cluster.digests()).size, 1);
+});
