@@ -182,6 +182,8 @@ export interface Disk {
   rename(from: string, to: string): void;
   /** No error when the file is missing. */
   remove(path: string): void;
+  /** Resolves when the space of removed files is free. Absent: it is free at once. */
+  freed?(): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   /** Takes the exclusive lock on `path` (created when missing), or `busy` when another holds it. */
   lock(path: string): Result<DiskLock, DiskError>;

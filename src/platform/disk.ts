@@ -18,6 +18,7 @@ import {
 import { backgroundDisk } from "./background_disk.ts";
 import { diskError, isReadOnly } from "./disk_errors.ts";
 import { ownership } from "./owner.ts";
+import { RemovedFiles } from "./removed_files.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 
 const FILE_MODE = 0o600;
@@ -34,6 +35,7 @@ export function nativeDisk(): Disk {
    * configuration again.
    */
   const pipes = new Map<string, Uint8Array>();
+  const removed = new RemovedFiles();
   return {
     background: backgroundDisk(pipes),
     open: openAny,
@@ -52,7 +54,8 @@ export function nativeDisk(): Disk {
       });
     },
     rename: (from, to) => guard(from, "rename", () => Deno.renameSync(from, to)),
-    remove,
+    remove: (path) => remove(path, removed),
+    freed: () => removed.freed,
     syncDirectory,
     lock,
     deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
@@ -216,14 +219,14 @@ function exists(path: string): boolean {
   }
 }
 
-function remove(path: string): void {
+function remove(path: string, removed: RemovedFiles): void {
   try {
     guard(path, "remove", () => {
       const file = openLarge(path);
       try {
         Deno.removeSync(path);
       } finally {
-        if (file !== null) void emptyAndClose(file);
+        if (file !== null) removed.add(file);
       }
     });
   } catch (error) {
@@ -238,20 +241,6 @@ function openLarge(path: string): Deno.FsFile | null {
     return Deno.openSync(path, { write: true });
   } catch {
     return null;
-  }
-}
-
-/**
- * Frees the space of a removed file in another thread, so that the node can go on. A file with a
- * second name, as in a user's backup, must keep its content.
- */
-async function emptyAndClose(file: Deno.FsFile): Promise<void> {
-  try {
-    if (file.statSync().nlink === 0) await file.truncate(0);
-  } catch {
-    // The system frees the space when the file is closed.
-  } finally {
-    file.close();
   }
 }
 

@@ -1,0 +1,42 @@
+/**
+ * Frees the space of large removed files in another thread, a little at a time. While a file system
+ * frees a gigabyte at once, syncs of other files wait, above all if it tells the device (`discard`).
+ */
+
+const STEP_BYTES = 4 * 1024 * 1024;
+const PAUSE_SHARE = 3;
+/** So that a slow device frees space faster than it is filled. */
+const PAUSE_MS_MAX = 20;
+/** Each keeps a file descriptor. While more wait, there are no pauses. */
+const WAITING_MAX = 4;
+
+export class RemovedFiles {
+  /** Resolves when the files so far are freed. */
+  freed = Promise.resolve();
+  #waiting = 0;
+
+  /** Takes a file that was opened for writing, and has lost its name since. */
+  add(file: Deno.FsFile): void {
+    this.#waiting++;
+    this.freed = this.freed.then(() => this.#free(file));
+  }
+
+  async #free(file: Deno.FsFile): Promise<void> {
+    try {
+      const { size, nlink } = file.statSync();
+      // A file with a second name, as in a user's backup, must keep its content.
+      for (let left = nlink === 0 ? size : 0; left > 0;) {
+        const isCrowded = this.#waiting > WAITING_MAX;
+        const startedAt = performance.now();
+        await file.truncate(left = isCrowded ? 0 : Math.max(0, left - STEP_BYTES));
+        const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_SHARE * (performance.now() - startedAt));
+        if (!isCrowded) await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      }
+    } catch {
+      // The system frees the space when the file is closed.
+    } finally {
+      this.#waiting--;
+      file.close();
+    }
+  }
+}
