@@ -7,20 +7,26 @@
  * By default the heap limit depends on the memory of the machine (2 or 4 GiB). A fixed one makes Keva's
  * limits for data valid on every machine. Semi-spaces of 8 MiB save about 60 MiB of memory at the same
  * speed, because few young objects survive a collection. V8 compiles functions in batches; with larger
- * ones, a short command ends before most of them are compiled, which saves 2 ms. A full collection begins
- * when the buffers have grown by 4 %. By default 64 MiB are enough, so the time to load would grow with
- * the square of the data.
+ * ones, a short command ends before most of them are compiled, which saves 2 ms.
  */
-const V8_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
-  ",--baseline-batch-compilation-threshold=65536" +
-  ",--external-memory-accounted-in-global-limit,--external-memory-max-growing-factor=1.04";
+const HEAP_FLAGS = "--max-old-space-size=4096,--max-semi-space-size=8" +
+  ",--baseline-batch-compilation-threshold=65536";
+
+/**
+ * A full collection begins when the buffers have grown by 4 %. By default 64 MiB are enough, so the time
+ * to load would grow with the square of the data. Buffers then count towards a global limit, near which V8
+ * does nothing but collect. It is raised from twice the heap limit to 4 TiB.
+ */
+const BUFFER_FLAGS = "--external-memory-accounted-in-global-limit" +
+  ",--external-memory-max-growing-factor=1.04" +
+  ",--enforce-global-heap-limit,--maximum-global-heap-limit-factor=1024";
 
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
  * socket for systemd (src/platform/systemd.ts) needs `--unstable-net`.
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
-  .concat("--unstable-net", `--v8-flags=${V8_FLAGS}`);
+  .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${BUFFER_FLAGS}`);
 
 /**
  * The permissions that all commands together need. They cannot be limited to certain files, addresses
