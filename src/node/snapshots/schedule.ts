@@ -2,7 +2,7 @@
 
 /** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
 const STATE_TO_LOG_MAX = 4;
-/** By this part, the log of the last voter becomes longer than that of the first. */
+/** Later voters let their logs grow longer, by up to this share of the data. */
 const STAGGER_SHARE = 1 / 4;
 /** The next snapshot, and a longer log before and after it, need this multiple of the data. */
 const FREE_TO_DATA_MIN = 3;
@@ -17,7 +17,7 @@ export type Growth = {
   /** What was applied since the last snapshot. */
   readonly log: { readonly bytes: number; readonly entries: number };
   /** The position of this node among the voters, from 0 to below 1. */
-  readonly turn: number;
+  readonly phase: number;
   readonly diskFreeBytes: () => number;
 };
 
@@ -40,8 +40,8 @@ function scaleOf({ settings, state }: Growth): number {
 }
 
 /** Snapshots are due at multiples of `interval`, shifted by another offset on each voter. */
-function hasEnoughEntries({ state, log, turn }: Growth, interval: number): boolean {
-  const last = state.applied - log.entries + Math.floor(turn * interval);
+function hasEnoughEntries({ state, log, phase }: Growth, interval: number): boolean {
+  const last = state.applied - log.entries + Math.floor(phase * interval);
   return log.entries >= interval - last % interval;
 }
 
@@ -49,9 +49,9 @@ function hasEnoughEntries({ state, log, turn }: Growth, interval: number): boole
  * If the disk has room, the log may become as long as the data. Then snapshots write no more bytes
  * than clients have sent.
  */
-function hasEnoughBytes({ state, log, turn, diskFreeBytes }: Growth, bytesMin: number): boolean {
+function hasEnoughBytes({ state, log, phase, diskFreeBytes }: Growth, bytesMin: number): boolean {
   if (log.bytes < bytesMin) return false;
   const dataBytes = state.sizeBytes - state.unusedBytes;
-  return log.bytes >= (1 + turn * STAGGER_SHARE) * dataBytes ||
+  return log.bytes >= (1 + phase * STAGGER_SHARE) * dataBytes ||
     diskFreeBytes() < FREE_TO_DATA_MIN * dataBytes;
 }

@@ -113,7 +113,7 @@ export class Snapshots {
       settings: node.storage,
       state: applier.kv,
       log: applier.sinceSnapshot,
-      turn: rank < 0 ? 0 : rank / voters.length,
+      phase: rank < 0 ? 0 : rank / voters.length,
       diskFreeBytes: this.#diskFreeBytes,
     });
     if (due && this.#mayTake()) void this.#take();

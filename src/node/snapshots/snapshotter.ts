@@ -16,12 +16,14 @@ import type { SnapshotMetrics } from "../types.ts";
 import { Pace } from "./pace.ts";
 
 /**
- * An image keeps the items that are overwritten meanwhile, so it must be written faster the more clients
- * write. It may keep this part of what it has written so far.
+ * An image keeps a copy of each item that is overwritten before it is written. So the more clients
+ * overwrite, the faster it must be written. Copies of this share of the written bytes are normal.
  */
 const KEPT_SHARE = 1 / 32;
-/** With so much more it makes no pauses, and with twice as much it lets clients wait. */
-const KEPT_BYTES_MAX = 16 * 1024 * 1024;
+/** With this much beyond that share, the snapshot skips its pauses. */
+const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
+/** With this much, it also writes several MiB at a time, while clients wait. */
+const URGENT_FROM_BYTES = 32 * 1024 * 1024;
 
 export class Snapshotter {
   readonly #clock: Clock;
@@ -94,8 +96,8 @@ export class Snapshotter {
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
       const excessBytes = image.keptBytes - KEPT_SHARE * bytes;
-      writer.isUrgent = excessBytes >= 2 * KEPT_BYTES_MAX;
-      if (excessBytes < KEPT_BYTES_MAX) await pace.pause();
+      writer.isUrgent = excessBytes >= URGENT_FROM_BYTES;
+      if (excessBytes < NO_PAUSES_FROM_BYTES) await pace.pause();
       else {
         if (!writer.isUrgent) await this.#clock.yield();
         pace.restart();

@@ -6,16 +6,16 @@ import { isSnapshotDue } from "../../../src/node/snapshots/schedule.ts";
 const MIB = 1024 ** 2;
 const settings = { snapshotBytes: 64 * MIB, snapshotEntries: 100_000 };
 
-type Case = { dataMib: number; entryBytes: number; turn?: number; freeMib?: number };
+type Case = { dataMib: number; entryBytes: number; phase?: number; freeMib?: number };
 
 /** The log from the start until the first snapshot. */
-function firstLog({ dataMib, entryBytes, turn = 0, freeMib = Infinity }: Case) {
+function firstLog({ dataMib, entryBytes, phase = 0, freeMib = Infinity }: Case) {
   for (let entries = 1;; entries++) {
     const isDue = isSnapshotDue({
       settings,
       state: { applied: entries, sizeBytes: 1.2 * dataMib * MIB, unusedBytes: 0.2 * dataMib * MIB },
       log: { entries, bytes: entries * entryBytes },
-      turn,
+      phase,
       diskFreeBytes: () => freeMib * MIB,
     });
     if (isDue) return { entries, mib: Math.round(entries * entryBytes / MIB) };
@@ -39,7 +39,7 @@ Deno.test("Small entries are limited by their number, which grows with the state
 
 Deno.test("Voters take their snapshots in turn", () => {
   const logs = (entryBytes: number) =>
-    [0, 1 / 3, 2 / 3].map((turn) => firstLog({ dataMib: 120, entryBytes, turn }));
+    [0, 1 / 3, 2 / 3].map((phase) => firstLog({ dataMib: 120, entryBytes, phase }));
   assert.deepEqual(logs(8_192).map(({ mib }) => mib), [120, 130, 140]);
   assert.deepEqual(logs(100).map(({ entries }) => entries), [100_000, 66_667, 33_334]);
 });
