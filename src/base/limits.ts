@@ -232,7 +232,10 @@ export const limits = {
    */
   logTailEntries: 4_096,
   logTailBytesMax: 16 * MIB,
-  /** Memory for applied entries that a follower lacks. Older ones are read from disk. */
+  /**
+   * Memory for applied entries that a follower lacks. Older ones are read from disk. `raft/raft.ts`
+   * derives from it the limits for other entries.
+   */
   logMemoryBytes: 8 * MIB,
 
   /** One frame between nodes. Larger: the link is closed before memory is allocated. */

@@ -258,7 +258,7 @@ export class StoredItem implements Digestible {
     return this.#withValue(this.value);
   }
 
-  /** For reads of single items, which would soon have lent every slab. */
+  /** Copies a short value. If single reads borrowed it, soon no slab could be freed at once. */
   get itemAlone(): Item {
     return this.#withValue(this.slab.valueAlone(this.valueOffset, this.length));
   }

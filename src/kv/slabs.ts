@@ -52,7 +52,7 @@ export class Slab {
   readonly isShared: boolean;
   used = 0;
   liveBytes = 0;
-  /** Its maker is the first. */
+  /** Whoever made the slab counts as its first user. */
   #users = 1;
   #isLent = false;
 

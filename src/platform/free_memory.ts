@@ -3,8 +3,8 @@
 import { limits, type Process } from "../base/mod.ts";
 
 /**
- * V8 begins a collection when 64 MiB were added since the last one, or with the flags of the program 4 %
- * of the buffers and a few times the heap.
+ * The new memory that makes V8 begin a collection. By default 64 MiB do. With the program's flags
+ * (tools/npm/deno_options.js) it takes 4 % of the buffers plus a few times the heap. The sum covers both.
  */
 const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
 /** Time for a collection, which runs in small steps. */

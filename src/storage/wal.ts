@@ -432,7 +432,7 @@ export class SegmentedWal implements Wal {
         disk.remove(this.#segmentPath(oldest));
         this.#segments.shift();
         await disk.syncDirectory(path); // after each one: a crash must not leave a gap
-        // Many files at once would delay the syncs of the log. A full or closed one has none.
+        // Freeing many files at once would delay syncs. A full or closing log has no time to wait.
         if (this.#state === "open" && disk.freed !== undefined) await disk.freed();
       }
     } catch (error) {

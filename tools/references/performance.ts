@@ -132,11 +132,11 @@ function sizesOf({ rows }: Report, nodes: string): Size[] {
   return [...sizes.values()].sort((a, b) => mib(a) - mib(b));
 }
 
-function runOf({ commit, commands, startedAt, targets, machine, notes }: Report): string {
+function runOf({ commit, commands, targets, machine, notes }: Report): string {
   const { cores, cpu, memoryBytes, kernel, syncMs } = machine;
   return [
     `**Programs:** ${targets.map(({ name, version }) => `${name} ${version}`).join(" and ")}, ` +
-    `at commit ${commit}, on ${startedAt.slice(0, 10)}.`,
+    `at commit ${commit}.`,
     `**Machine:** ${cores} cores (${cpu}), ${Math.round(memoryBytes / 2 ** 30)} GiB, ` +
     `Linux ${parseFloat(kernel)}, ${syncMs.toFixed(2)} ms for a sync.`,
     `**Command:** ${commands.map(code).join(", then ")}`,
