@@ -3,6 +3,8 @@
  * peaks, so the rule compares medians: those of the first and of the last third of a series.
  */
 
+import { figureOf } from "../../../bench/figures.ts";
+
 /** A series may grow by the larger of the two. */
 export type Tolerance = { readonly share: number; readonly amount: number };
 
@@ -22,13 +24,9 @@ const TO_WHOLE = 3 / 2;
 /** The samples must be evenly spaced. Too few are not flat. */
 export function trendOf(series: readonly number[], { share, amount }: Tolerance): Trend {
   const third = (at: number): number =>
-    medianOf(series.slice(at * series.length / 3, (at + 1) * series.length / 3));
+    figureOf(series.slice(at * series.length / 3, (at + 1) * series.length / 3)).median;
   const medians = [third(0), third(1), third(2)] as const;
   const growth = (medians[2] - medians[0]) * TO_WHOLE;
   const allowed = Math.max(share * medians[0], amount);
   return { medians, peak: Math.max(...series), growth, allowed, isFlat: growth <= allowed };
-}
-
-function medianOf(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 }
