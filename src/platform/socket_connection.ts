@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import { setImmediate } from "node:timers";
 import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../base/mod.ts";
 import { socketClosed } from "./free_memory.ts";
@@ -187,13 +188,16 @@ function giveBack({ buffer, length }: Uint8Array): void {
 
 /**
  * This runtime never frees a socket that is destroyed while it reads, so stop reading first. The
- * runtime destroys it by itself when the other side resets the connection.
+ * runtime destroys it by itself when the other side resets the connection. If `waits` returns true,
+ * it is destroyed a turn later.
  */
-export function letGoWhenDestroyed(socket: Socket): void {
+export function letGoWhenDestroyed(socket: Socket, waits?: () => boolean): void {
   const { destroy } = socket;
   const value: Socket["destroy"] = (error) => {
     socket.pause();
-    return destroy.call(socket, error);
+    if (waits?.() !== true) return destroy.call(socket, error);
+    setImmediate(() => destroy.call(socket, error));
+    return socket;
   };
   // If it were assigned, V8 would keep each closed socket in memory until a full collection.
   Object.defineProperty(socket, "destroy", { value });

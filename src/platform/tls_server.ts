@@ -53,8 +53,12 @@ export async function listenTls(
   const usual = serverWith({});
   const forBrowsers = browserProtocols && serverWith({ ALPNProtocols: [...browserProtocols] });
   const front = forBrowsers === undefined ? usual : net.createServer((socket) => {
-    letGoWhenDestroyed(socket);
+    // After a peek, the runtime may close the socket of a failed handshake before it has sent the
+    // alert that tells the client why.
+    let hasPeeked = false;
+    letGoWhenDestroyed(socket, () => hasPeeked);
     peekAtHello(socket, (hello) => {
+      hasPeeked = true;
       (isOfBrowser(hello) ? forBrowsers : usual).emit("connection", socket);
     });
   });

@@ -174,6 +174,11 @@ clusterTest("tls: if certificates are required, clients without a valid one are 
   const none = await curl(cluster, n1, KEY);
   assert.equal(none.status, 0);
   assert.match(none.error, /certificate required/);
+  // Among other handshakes, the alert is more easily lost when the connection is closed.
+  for (let round = 0; round < 15; round++) {
+    const many = await Promise.all(Array.from({ length: 6 }, () => curl(cluster, n1, KEY)));
+    for (const { error } of many) assert.match(error, /certificate required/);
+  }
   const strangers: Pair[] = [
     second.web,
     await ca.issue({ subject: "CN=web", days: -1 }),
