@@ -4,16 +4,20 @@
  */
 
 export const BEAT_MS = 1;
+/** The positions in the array that both threads share. */
+export const SHARED = { beats: 0, isStopped: 1 } as const;
 
 /** Calls `onBeat` every millisecond until it returns false. */
 export async function beats(onBeat: () => boolean): Promise<void> {
-  const count = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  const shared = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
   const thread = new Worker(new URL("./metronome_thread.ts", import.meta.url), { type: "module" });
-  thread.postMessage(count);
+  thread.postMessage(shared);
   let seen = 0;
   do {
-    await Atomics.waitAsync(count, 0, seen).value;
-    seen = Atomics.load(count, 0);
+    await Atomics.waitAsync(shared, SHARED.beats, seen).value;
+    seen = Atomics.load(shared, SHARED.beats);
   } while (onBeat());
+  // `terminate` alone does not end a thread that is in a loop.
+  Atomics.store(shared, SHARED.isStopped, 1);
   thread.terminate();
 }

@@ -1,14 +1,14 @@
 /** The thread of the timer. It increments a shared counter every millisecond, and notifies its waiters. */
 
-import { BEAT_MS } from "./metronome.ts";
+import { BEAT_MS, SHARED } from "./metronome.ts";
 
 const scope = globalThis as unknown as { onmessage: (event: MessageEvent<Int32Array>) => void };
 
-scope.onmessage = ({ data }): void => {
-  const never = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+scope.onmessage = ({ data: shared }): void => {
   for (let next = performance.now();; next += BEAT_MS) {
-    Atomics.wait(never, 0, 0, Math.max(0, next - performance.now()));
-    Atomics.add(data, 0, 1);
-    Atomics.notify(data, 0);
+    const delayMs = Math.max(0, next - performance.now());
+    if (Atomics.wait(shared, SHARED.isStopped, 0, delayMs) !== "timed-out") return;
+    Atomics.add(shared, SHARED.beats, 1);
+    Atomics.notify(shared, SHARED.beats);
   }
 };
