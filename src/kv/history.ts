@@ -128,6 +128,13 @@ export class History {
     this.#trim(Infinity);
   }
 
+  /** Removes all changes. */
+  clear(): void {
+    const { log } = this;
+    if (log.head < log.end) this.#floor = this.#pastFloor = log.revision(log.end - 1);
+    while (log.head < log.end) log.shift();
+  }
+
   /** Entries of this size follow the next one. Changes that they would push out are not added at all. */
   expect(bytes: number): void {
     this.#isSkipping = bytes > this.#limitBytes && this.log.end === 0;

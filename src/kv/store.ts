@@ -158,6 +158,11 @@ export class KvState {
     this.#pasts.review();
   }
 
+  clearHistory(): void {
+    this.#history.clear();
+    this.#pasts.review();
+  }
+
   /** The position in the history after all changes. */
   get now(): Cursor {
     return { revision: this.applied, position: Infinity };

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - N4 entries are applied in order, each once; `kv.applied` is the last one.
- * - N5 while a snapshot is being loaded, nothing is applied, and reads see the old state.
+ * - N5 while a snapshot is being loaded, nothing is applied, and reads see the old items.
  */
 
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
@@ -17,6 +17,8 @@ export type ApplierHooks = {
   onApplied(entry: Entry, outcome: Outcome | null): void;
   /** A snapshot has replaced the state, which is now at `index`. */
   onRestored(index: Index): void;
+  /** A history or a state of this size has become garbage. */
+  onDropped(bytes: number): void;
   /** A verified snapshot cannot be loaded. The node must stop. */
   onFailure(reason: string): void;
 };
@@ -167,11 +169,17 @@ export class Applier {
     this.#loading = true;
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
+      // Two states are in memory meanwhile. The history would be lost with the old one anyway.
+      const historyBytes = this.#kv.history.sizeBytes;
+      this.#kv.clearHistory();
+      hooks.onDropped(historyBytes);
       const loaded = await loadSnapshot(snapshots, ref, { hash, pause: () => clock.yield() });
       if (this.#restoring !== ref) continue; // a newer one came meanwhile
       this.#restoring = null;
       if (!loaded.ok) return hooks.onFailure(loaded.error);
+      const { sizeBytes } = this.#kv;
       this.#kv = loaded.value;
+      hooks.onDropped(sizeBytes);
       this.#replayBytes = 0;
       this.#kv.history.bytesMax = this.#options.historyBytes;
       this.#checkLevel();

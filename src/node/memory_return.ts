@@ -1,4 +1,4 @@
-/** Decides when memory goes back to the system: after many items were deleted or have expired. */
+/** Decides when memory goes back to the system: after many items were deleted, or replaced by a snapshot. */
 
 import type { Clock, Process } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
@@ -21,6 +21,11 @@ export class MemoryReturn {
 
   constructor(ports: Ports) {
     this.#ports = ports;
+  }
+
+  /** Without delay, because new data is about to take the place of these bytes. */
+  dropped(bytes: number): void {
+    if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }
 
   tick(state: Pick<KvState, "sizeBytes" | "applied" | "tidyHistory">, snapshot: Index): void {

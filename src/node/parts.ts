@@ -120,6 +120,7 @@ export class Parts {
           this.digests.restored(index);
           loop.schedule();
         },
+        onDropped: (bytes) => this.memory.dropped(bytes),
         onFailure: (reason) => loop.halt(reason),
       },
       levelMax: level.max,

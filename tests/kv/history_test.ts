@@ -181,3 +181,17 @@ Deno.test("KvState.expect() skips the history only while more than its limit fol
   assert.deepEqual(since(2)?.changes.map(({ revision }) => revision), [3, 4]);
   assert.deepEqual([since(1), state.at(1), state.size], [null, "forgotten", 4]);
 });
+
+Deno.test("a cleared history serves only those who have seen all changes", () => {
+  const state = new KvState(hash);
+  apply(state, put("a", utf8("1")));
+  const early = state.now;
+  apply(state, put("a", utf8("2")));
+  const latest = state.now;
+  state.clearHistory();
+  assert.equal(state.history.sizeBytes, 0);
+  assert.equal(state.history.since(early, UNBOUNDED), null);
+  assert.equal(state.at(early.revision), "forgotten");
+  apply(state, put("a", utf8("3")));
+  assert.deepEqual(all(state, latest).map(({ previous }) => previous?.value), [utf8("2")]);
+});

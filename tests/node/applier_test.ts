@@ -21,7 +21,8 @@ function worldOf(payloads: readonly Uint8Array[]) {
       entries.slice(from - 1, Math.min(to, from - 1 + countMax)),
     applied: () => {},
   } as unknown as Raft;
-  const hooks = { onApplied: () => {}, onRestored: () => {}, onFailure: () => {} };
+  const ignore = () => {};
+  const hooks = { onApplied: ignore, onRestored: ignore, onDropped: ignore, onFailure: ignore };
   const hash = nativeHash();
   const snapshots = {} as SnapshotStore;
   const isDiverged = () => false;

@@ -9,7 +9,7 @@ import type { MemberParts } from "./parts.ts";
 const MIB = 2 ** 20;
 /** The runtime, the log in memory, and buffers. */
 const BASE_BYTES = 128 * MIB;
-/** Under overwrites, and while a snapshot is written. */
+/** The items with the space between them, and once more while a received snapshot is loaded. */
 const MEMORY_PER_BYTE = 2.3;
 /** A small node rarely fills its history and its buffers, and must be able to store something. */
 const MEMORY_SHARE_MIN = 0.2;
