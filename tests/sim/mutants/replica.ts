@@ -65,10 +65,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/submission.ts"),
     find: '    effect: "unknown",\n    reason: "this node caught up by a snapshot',
     replace: '    effect: "none",\n    reason: "this node caught up by a snapshot',
-    // A leader must be cut off with writes under way, and then be too far behind for the log.
-    suits: ({ nodes, burst, clients, snapshotEntries, limits }) =>
-      nodes > 1 && burst > 1 && clients >= 4 && snapshotEntries <= 20 &&
-      limits.logTailEntries <= 10,
+    // A leader must lose its links with writes under way, fall too far behind for the log, and be
+    // back before they time out.
+    suits: (swarm) =>
+      swarm.nodes === 3 && swarm.clients >= 4 && swarm.thinkMsMax <= 200 && swarm.delayMsMax >= 5 &&
+      swarm.faults.includes("isolate") && swarm.faults.includes("reset") &&
+      !swarm.faults.includes("blackout") && swarm.faultEveryMs <= 2 * swarm.electionTimeoutMs &&
+      swarm.snapshotEntries <= 20 && swarm.limits.logTailEntries <= 10 &&
+      swarm.electionTimeoutMs <= 1_000,
   },
   {
     name: "drained-without-the-others",
@@ -81,8 +85,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "majority-drained",
     story: "Nodes that are drained at the same time do not notice each other.",
     ...of("node/drain.ts"),
-    find: "return this.#isDrained || this.#isDeciding;",
-    replace: "return false;",
+    find: "others.filter(({ lack }) => lack === null);",
+    replace: "others.filter(({ lack, status }) => lack === null || status?.drained === true);",
+    // Two operators drain a majority only of a small cluster, and it is checked only for fixed members.
+    suits: ({ drains, nodes, memberChanges }) => drains && nodes === 3 && !memberChanges,
   },
   {
     name: "wrong-data-unnoticed",
