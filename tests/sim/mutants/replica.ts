@@ -153,7 +153,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/loop.ts"),
     find: "submit(encodeCommand(command));",
     replace: "submit(encodeCommand(\n" +
-      "      command.checks.every((check) => check.kind === 'revision' &&\n" +
+      "      command.checks?.every((check) => check.kind === 'revision' &&\n" +
       "          (this.parts.applier.kv.get(check.key)?.revision ?? 0) === check.revision)\n" +
       "        ? { ...command, checks: [] }\n" +
       "        : command,\n" +
