@@ -5,6 +5,6 @@
  */
 
 /** The levels that this version reads and writes. `CONTRIBUTING.md` says how to add one. */
-export const LEVELS: Levels = { min: 1, max: 3 };
+export const LEVELS: Levels = { min: 1, max: 4 };
 
 export type Levels = { readonly min: number; readonly max: number };
