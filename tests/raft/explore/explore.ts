@@ -46,7 +46,7 @@ function run(seed: number, trace: Trace): Outcome {
       checkTimeoutsVary(options, seed);
     } catch (error) {
       // This includes assertions of the core, because none of them may fail.
-      failure = error instanceof Error ? `${error.message}\n${stackOf(error)}` : String(error);
+      failure = error instanceof Error ? `${error}\n${stackOf(error)}` : String(error);
     }
     const committed = world?.oracle.commit ?? 0;
     return { seed, steps: world?.steps ?? 0, committed, failure };

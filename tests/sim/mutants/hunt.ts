@@ -1,11 +1,11 @@
 /**
  * Tests one mutant: puts its mistake into a copy of the sources, and runs the harness there until a
- * seed fails.
+ * check finds it.
  */
 
 import { ROOT } from "../../../tools/paths.ts";
 import { computedMs } from "../../support/processor.ts";
-import { LOADED, type Mutant } from "./mutant.ts";
+import { type Harness, isFound, LOADED, type Mutant } from "./mutant.ts";
 
 export type Hunt = {
   readonly mutant: Mutant;
@@ -13,12 +13,12 @@ export type Hunt = {
   /** The last seed that ran. */
   readonly seed: number;
   readonly seconds: number;
-  /** The output of the harness. */
+  /** The failure that has killed it, or why it counts as a survivor. */
   readonly how: string;
 };
 
 /** A seed of the core explorer takes milliseconds, so more of them can be tried. */
-const SEEDS_MAX: Record<Mutant["net"], number> = {
+const SEEDS_MAX: Record<Harness, number> = {
   sim: 200,
   replicas: 200,
   crash: 200,
@@ -30,14 +30,14 @@ const SEEDS_MAX: Record<Mutant["net"], number> = {
  */
 const SEED_COMPUTED_MS_MAX = 180_000;
 const WATCH_MS = 1_000;
-const COPIED = ["src", "tests", "tools", "deno.json"];
-/** These errors mean that the mutant no longer fits the sources. They do not count as found. */
-const NO_PROGRAM = /^(ReferenceError|TypeError: .* is not a function)/;
+const NOT_COPIED = [".git", "bench", "dist", "keva-data", "node_modules"];
 
 /** A copy of the sources. Only one `hunt` at a time may use it. */
 export function makeSandbox(): string {
   const directory = Deno.makeTempDirSync({ prefix: "keva-mutants-" });
-  for (const path of COPIED) copy(`${ROOT}/${path}`, `${directory}/${path}`);
+  for (const { name } of Deno.readDirSync(ROOT)) {
+    if (!NOT_COPIED.includes(name)) copy(`${ROOT}/${name}`, `${directory}/${name}`);
+  }
   Deno.symlinkSync(`${ROOT}/node_modules`, `${directory}/node_modules`);
   return directory;
 }
@@ -47,21 +47,29 @@ export async function hunt(sandbox: string, mutant: Mutant): Promise<Hunt> {
   const path = `${sandbox}/${mutant.file}`;
   const sound = Deno.readTextFileSync(path);
   Deno.writeTextFileSync(path, sound.replace(mutant.find, () => mutant.replace));
-  try {
-    const { seed, how } = await runNet(sandbox, mutant);
+  const seeds = { first: 1, count: SEEDS_MAX[mutant.net as Harness] ?? 1 };
+  const { seed, failure, ended } = await runNet(sandbox, mutant, seeds)
+    .finally(() => Deno.writeTextFileSync(path, sound));
+  const verdict = (killed: boolean, how: string) => {
     const seconds = (performance.now() - startedMs) / 1_000;
-    return { mutant, killed: how !== null, seed, seconds, how: how ?? "SURVIVED" };
-  } finally {
-    Deno.writeTextFileSync(path, sound);
-  }
+    return { mutant, killed, seed, seconds, how: how.split("\n")[0] as string };
+  };
+  if (failure === null) return verdict(false, ended ? "the process ends" : "nothing fails");
+  if (!isFound(mutant, failure)) return verdict(false, `another failure: ${failure}`);
+  const unchanged = await runNet(sandbox, mutant, { first: seed, count: 1 });
+  if (unchanged.failure === null && !unchanged.ended) return verdict(true, failure);
+  return verdict(false, `it also fails without the mistake: ${unchanged.failure}`);
 }
 
+/** The last seed, the last failure, and whether the process has ended before it was done. */
 async function runNet(
   sandbox: string,
-  { name, net }: Mutant,
-): Promise<{ seed: number; how: string | null }> {
+  { name }: Mutant,
+  seeds: { first: number; count: number },
+): Promise<{ seed: number; failure: string | null; ended: boolean }> {
+  const hunter = ["tests/sim/mutants/hunter.ts", name, `${seeds.first}`, `${seeds.count}`];
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-A", "--no-check", "tests/sim/mutants/hunter.ts", name, `${SEEDS_MAX[net]}`],
+    args: ["run", "-A", "--no-check", ...hunter],
     cwd: sandbox,
     stdout: "piped",
     stderr: "null",
@@ -76,7 +84,7 @@ async function runNet(
     child.kill("SIGKILL");
     clearInterval(watch);
   }, WATCH_MS);
-  let how: string | null = null;
+  let failure: string | null = null;
   let rest = "";
   for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
     const lines = (rest + text).split("\n");
@@ -85,17 +93,14 @@ async function runNet(
     for (const line of lines.filter((one) => one.startsWith("{"))) {
       const report = JSON.parse(line) as { seed: number; failure: string | null };
       seed = report.seed;
-      how = report.failure;
+      failure = report.failure ?? failure;
     }
     seedFromMs = computedMs(child.pid);
   }
   clearInterval(watch);
   const { success } = await child.status;
-  if (!loaded || NO_PROGRAM.test(how ?? "")) {
-    throw new Error(`the mutant ${name} is not a valid program`);
-  }
-  if (success) return { seed, how };
-  return { seed, how: loop ? "it never ends" : "the process ends" };
+  if (!loaded) throw new Error(`the mutant ${name} is not a valid program`);
+  return { seed, failure: loop ? "it never ends" : failure, ended: !success };
 }
 
 function copy(from: string, to: string): void {

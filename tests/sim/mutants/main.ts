@@ -32,7 +32,8 @@ async function work(): Promise<void> {
 
 function lineOf({ mutant, killed, seed, seconds, how }: Hunt): string {
   const { name, net } = mutant;
-  const verdict = killed ? `killed by ${net} seed` : `SURVIVED ${net} seeds up to`;
-  const cost = `${verdict} ${seed}`.padEnd(26) + `${seconds.toFixed(0)} s`.padStart(6);
+  const where = net.startsWith("tests/") ? net : `${net} seed ${seed}`;
+  const cost = `${killed ? "killed by" : "SURVIVED"} ${where}`.padEnd(26) +
+    `${seconds.toFixed(0)} s`.padStart(6);
   return `${name.padEnd(36)} ${cost}  ${how.slice(0, 120)}`;
 }

@@ -4,6 +4,8 @@
 
 import type { Swarm } from "../swarm.ts";
 
+export type Harness = "sim" | "replicas" | "crash" | "core";
+
 export type Mutant = {
   readonly name: string;
   /** The mistake, in one sentence. */
@@ -13,8 +15,15 @@ export type Mutant = {
   /** Must occur exactly once in `file`. */
   readonly find: string;
   readonly replace: string;
-  /** What must find it: the simulator, its part for replicas, the crash explorer, or the core explorer. */
-  readonly net: "sim" | "replicas" | "crash" | "core";
+  /**
+   * What must find it: the simulator, its part for replicas, the crash explorer, the core explorer,
+   * or a test file. For a file in `tests/e2e`, the program is built with the mistake.
+   */
+  readonly net: Harness | `tests/${string}_test.ts`;
+  /** For a test file: only the tests whose names contain this text run. Default: all. */
+  readonly only?: string;
+  /** The failure that the mistake must cause. Default: the failure of any check. */
+  readonly expects?: RegExp;
   /** For a mistake that only few seeds of the simulator can show: which ones to try. Default: all. */
   readonly suits?: (swarm: Swarm) => boolean;
 };
@@ -24,3 +33,11 @@ export type Mutant = {
  * found.
  */
 export const LOADED = "loaded";
+
+/** These errors show that the replacement does not fit the sources, not that a check works. */
+const BROKEN_PROGRAM = /\b(TypeError|ReferenceError)\b/;
+
+/** Whether `failure` shows that a check has found the mistake of `mutant`. */
+export function isFound({ expects }: Pick<Mutant, "expects">, failure: string): boolean {
+  return !BROKEN_PROGRAM.test(failure) && (expects?.test(failure) ?? true);
+}
