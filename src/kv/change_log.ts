@@ -18,6 +18,8 @@ import type { KeyRange, Revision } from "./types.ts";
 const PAGE_CHANGES = PAGE_SLOTS / 2;
 /** What a change takes in the tables, and in the index of `past.ts`. */
 const CHANGE_BYTES = 256;
+/** That index has a copy of each key, of which `CHANGE_BYTES` covers this much. */
+const INDEXED_KEY_BYTES = 96;
 const TYPES = new ContentTypes();
 
 class Page {
@@ -39,9 +41,8 @@ class Page {
     slots.place(slot, 0, offset);
     slots.measure(slot, item.keyBytes, item.typeBytes, item.length);
     slots.setRevision(slot, item.revision);
-    slots.setExpiresMs(slot, item.expiresMs);
     slots.setCounts(slot, item.created, item.version);
-    slots.setLease(slot, item.lease);
+    slots.setLifetime(slot, item.expiresMs, item.lease);
   }
 
   clear(slot: Slot): void {
@@ -81,7 +82,7 @@ export class ChangeLog {
     const page = this.#page(this.end++);
     const slot = 2 * place;
     const { keyBytes } = (item ?? previous) as StoredItem;
-    let [cost, previousCost] = [CHANGE_BYTES, 0];
+    let [cost, previousCost] = [CHANGE_BYTES + Math.max(0, keyBytes - INDEXED_KEY_BYTES), 0];
     if (item !== null) {
       page.set(slot, item, item.slab, item.offset);
       cost += this.#items.added(item.slab);

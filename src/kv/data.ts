@@ -3,7 +3,7 @@
  * `store.ts` changes it by applying commands, and `image_loader.ts` fills it from an image.
  */
 
-import { type Hash, invariant, latin1Bytes, latin1Text, limits } from "../base/mod.ts";
+import { type Hash, invariant, limits } from "../base/mod.ts";
 import { ItemsDigest } from "./digest.ts";
 import { Expiries } from "./expiries.ts";
 import { HEAD_BYTES, Image } from "./image.ts";
@@ -14,7 +14,7 @@ import { usedBytesOf } from "./quota.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
 import { NO_SLOT, type Slot } from "./slots.ts";
-import type { Item, KeyRange } from "./types.ts";
+import type { Item, KeyRange, LeaseId } from "./types.ts";
 import { type View, Views } from "./views.ts";
 
 /** The digest of all data, of which parts may be known only by their own digests. */
@@ -75,8 +75,8 @@ export class ReplicatedData {
     this.#digest = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
-    this.leases = new Leases(hash);
-    this.#expiries = new Expiries(hash);
+    this.leases = new Leases(hash, this.#items);
+    this.#expiries = new Expiries(hash, this.#items);
   }
 
   /** The number of items. */
@@ -142,9 +142,8 @@ export class ReplicatedData {
     if (previous === null) slot = this.#items.add(key, value, contentType);
     else this.#items.rewrite(slot, key, value, contentType);
     const counts = previous !== null && this.isCounting ? countsAfter(previous, revision) : item;
-    this.#items.stamp(slot, revision, counts, lease);
-    this.#setExpiry(slot, key, item.expiresMs ?? 0);
-    this.leases.move(key, previous?.lease, lease);
+    this.#items.stamp(slot, revision, counts);
+    this.#setLifetime(slot, key, item.expiresMs ?? 0, lease);
     const stored = this.#items.at(slot);
     this.#digest.add(keyCheck, key.length, stored);
     if (stored.isCounted) this.#countedItems++;
@@ -158,8 +157,7 @@ export class ReplicatedData {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT) return false;
     const stored = this.#leave(slot, this.#hash.crc32(key));
-    this.#setExpiry(slot, key, 0);
-    this.leases.move(key, stored.lease, undefined);
+    this.#setLifetime(slot, key, 0, undefined);
     this.#items.delete(slot, key);
     this.onChange(null, stored);
     return true;
@@ -167,7 +165,7 @@ export class ReplicatedData {
 
   /** The keys of the first `countMax` expired items. */
   expiredKeys(countMax: number): Uint8Array[] {
-    return this.#expiries.due(this.timeMs, countMax).map(latin1Bytes);
+    return this.#expiries.due(this.timeMs, countMax);
   }
 
   /** 16 hexadecimal digits over all data. All nodes have the same digest at the same index. */
@@ -187,7 +185,6 @@ export class ReplicatedData {
       leases: this.leases.frozen(),
       items: this.view(),
       hasCounts: this.#countedItems > 0,
-      expiries: this.#expiries.frozen(),
       records: this.records.all(),
       requests: this.requests.frozen(limits.imageBlockBytes - HEAD_BYTES),
       requestsForgottenMs: this.requests.forgottenMs,
@@ -202,11 +199,12 @@ export class ReplicatedData {
     this.records.version = this.records.deletedAt = applied;
   }
 
-  /** Sets the expiry time of a loaded item. False when the item is missing or already has one. */
+  /** Sets the expiry time of a loaded item. False when the item is missing or already has a lifetime. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT || this.#items.expiresMs(slot) !== 0) return false;
-    this.#setExpiry(slot, key, expiresMs);
+    if (this.#items.lease(slot) !== undefined) return false;
+    this.#setLifetime(slot, key, expiresMs, undefined);
     return true;
   }
 
@@ -220,10 +218,13 @@ export class ReplicatedData {
     return stored;
   }
 
-  #setExpiry(slot: Slot, key: Uint8Array, expiresMs: number): void {
-    const before = this.#items.expiresMs(slot);
-    if (before === expiresMs) return;
-    this.#expiries.change(latin1Text(key), before, expiresMs);
-    this.#items.setExpiresMs(slot, expiresMs);
+  #setLifetime(slot: Slot, key: Uint8Array, expiresMs: number, lease: LeaseId | undefined): void {
+    const [formerMs, formerLease] = [this.#items.expiresMs(slot), this.#items.lease(slot)];
+    if (formerMs === expiresMs && formerLease === lease) return;
+    if (formerLease !== undefined) this.leases.detach(formerLease, slot, key);
+    else if (formerMs !== 0) this.#expiries.remove(slot, key);
+    this.#items.setLifetime(slot, expiresMs, lease);
+    if (lease !== undefined) this.leases.attach(lease, slot, key);
+    else if (expiresMs !== 0) this.#expiries.add(slot, key);
   }
 }

@@ -1,5 +1,6 @@
 /**
- * The expiry times of items, in order.
+ * The items that expire, in order. Only their slots are kept here, because the quota does not count
+ * the memory for it.
  *
  * No clock is used here. A command removes expired items, and cluster time decides which items have
  * expired. So all nodes remove the same items at the same index.
@@ -7,13 +8,12 @@
  * Invariant S12: it contains exactly the items that have an `expiresMs`.
  */
 
-import { type Hash, invariant, latin1Bytes } from "../base/mod.ts";
+import type { Hash } from "../base/mod.ts";
 import { ItemsDigest } from "./digest.ts";
-import { newTree } from "./tree.ts";
+import type { Items } from "./items.ts";
+import { KeyOrder, slotsUp } from "./key_order.ts";
+import type { Slot } from "./slots.ts";
 import type { Lifetime } from "./types.ts";
-
-/** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
-const TIME_DIGITS = 14;
 
 /** The expiry time of an item that is stored at `timeMs`; 0 when it does not expire. */
 export function expiryOf(lifetime: Lifetime | undefined, timeMs: number): number {
@@ -24,63 +24,55 @@ export function expiryOf(lifetime: Lifetime | undefined, timeMs: number): number
 
 export class Expiries {
   readonly #hash: Hash;
+  readonly #items: Items;
   readonly #digest: ItemsDigest;
   /** Ordered by expiry time, then by key. */
-  readonly #due = newTree<undefined>();
+  readonly #due = new KeyOrder();
+  #size = 0;
 
-  constructor(hash: Hash) {
+  constructor(hash: Hash, items: Items) {
     this.#hash = hash;
+    this.#items = items;
     this.#digest = new ItemsDigest(hash);
   }
 
   get size(): number {
-    return this.#due.size;
+    return this.#size;
   }
 
   /** The next expiry time; Infinity when there is none. */
   get nextMs(): number {
-    const first = this.#due.minKey();
-    return first === undefined ? Infinity : timeOf(first);
+    const first = this.#due.runs[0]?.at(0);
+    return first === undefined ? Infinity : this.#items.expiresMs(first);
   }
 
-  /**
-   * Changes the expiry time of an item from `fromMs` to `toMs`; 0 means that it does not expire.
-   */
-  change(keyText: string, fromMs: number, toMs: number): void {
-    if (fromMs === toMs) return;
-    if (fromMs !== 0) {
-      const wasThere = this.#due.delete(entryOf(keyText, fromMs));
-      invariant("S12", wasThere, () => `an item due at ${fromMs} was not known`);
-      this.#digest.remove(...this.#digested(keyText, fromMs));
-    }
-    if (toMs !== 0) {
-      this.#due.set(entryOf(keyText, toMs), undefined);
-      this.#digest.add(...this.#digested(keyText, toMs));
-    }
+  /** The item in `slot` has got an expiry time. */
+  add(slot: Slot, key: Uint8Array): void {
+    this.#due.add(slot, this.#items.lifetimeComparison(slot, key));
+    this.#digest.add(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#size++;
   }
 
-  /** The keys of the first `countMax` items that have expired at `timeMs`, as text. */
-  due(timeMs: number, countMax: number): string[] {
-    const texts: string[] = [];
-    for (const entry of this.#due.keys()) {
-      if (texts.length >= countMax || timeOf(entry) > timeMs) break;
-      texts.push(keyTextOf(entry));
-    }
-    return texts;
+  /** The item in `slot` is about to lose its expiry time. */
+  remove(slot: Slot, key: Uint8Array): void {
+    this.#due.remove(slot, this.#items.lifetimeComparison(slot, key));
+    this.#digest.remove(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#size--;
   }
 
-  /** All present expiry times. Later changes do not affect them. */
-  frozen(): Iterable<[keyText: string, expiresMs: number]> {
-    return parsed(this.#due.clone().keys());
+  /** The keys of the first `countMax` items that have expired at `timeMs`. */
+  due(timeMs: number, countMax: number): Uint8Array[] {
+    const keys: Uint8Array[] = [];
+    for (const slot of slotsUp(this.#due.runs)) {
+      if (keys.length >= countMax || this.#items.expiresMs(slot) > timeMs) break;
+      keys.push(this.#items.keyAt(slot));
+    }
+    return keys;
   }
 
   /** The part for the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, ...this.#digest.sums];
-  }
-
-  #digested(keyText: string, expiresMs: number): Parameters<ItemsDigest["add"]> {
-    return digestedExpiry(this.#hash, latin1Bytes(keyText), expiresMs);
   }
 }
 
@@ -92,21 +84,4 @@ export function digestedExpiry(
 ): Parameters<ItemsDigest["add"]> {
   const digestible = { check: 0, contentType: "", length: 0, revision: expiresMs };
   return [hash.crc32(key), key.length, digestible];
-}
-
-function* parsed(entries: Iterable<string>): Generator<[string, number]> {
-  for (const entry of entries) yield [keyTextOf(entry), timeOf(entry)];
-}
-
-/** A text that sorts by the time first. */
-export function entryOf(keyText: string, expiresMs: number): string {
-  return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + keyText;
-}
-
-function timeOf(entry: string): number {
-  return Number.parseInt(entry.slice(0, TIME_DIGITS), 16);
-}
-
-function keyTextOf(entry: string): string {
-  return entry.slice(TIME_DIGITS);
 }

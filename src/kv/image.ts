@@ -24,7 +24,7 @@
  * Invariant S5: an image can be loaded only if the result has the digest of the original state.
  */
 
-import { ByteWriter, limits } from "../base/mod.ts";
+import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
 import type { Run } from "./byte_queue.ts";
 import type { StoredItem } from "./items.ts";
 import { COUNTS_BYTES_MAX, writeCounts } from "./item_codec.ts";
@@ -58,7 +58,6 @@ type Frozen = {
   readonly items: View;
   /** Whether any item has a lease, or counts of its writes. */
   readonly hasCounts: boolean;
-  readonly expiries: Iterable<[keyText: string, expiresMs: number]>;
   readonly records: readonly StateRecord[];
   readonly requests: Iterable<Run>;
   readonly requestsForgottenMs: number;
@@ -96,20 +95,28 @@ export class Image {
    * pieces, because long values are not copied. They are valid until the next block.
    */
   *blocks(): Generator<readonly Uint8Array[], void, undefined> {
-    const { timeMs, size, compacted, leases, items, hasCounts, records, expiries } = this.#frozen;
+    const { timeMs, size, compacted, leases, items, hasCounts, records } = this.#frozen;
     const { requests, requestsForgottenMs } = this.#frozen;
     yield headerBlock(this.applied, timeMs, size);
     yield* leaseBlocks(leases);
-    yield* hasCounts
-      ? section(COUNTED_ITEMS, items.entriesOnce(), countedItemBytes, writeCountedItem)
-      : section(ITEMS, items.entriesOnce(), itemBytes, writeItem);
+    const expiries = new WaitingExpiries();
+    const write = (block: ByteWriter, stored: StoredItem): void => {
+      writeItem(block, stored);
+      if (hasCounts) writeCounts(block, stored);
+      if (stored.expiresMs !== 0) expiries.add(stored);
+    };
+    const [kind, sizeOf] = hasCounts ? [COUNTED_ITEMS, countedItemBytes] : [ITEMS, itemBytes];
+    for (const block of section(kind, items.entriesOnce(), sizeOf, write)) {
+      yield block;
+      if (expiries.bytes > limits.imageBlockBytes / 2) yield* expiries.blocks();
+    }
     yield* recordBlocks(records);
     for (const { count, parts } of requests) {
       const block = new ByteWriter(limits.imageBlockBytes).u8(REQUESTS).u32(count);
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
-    yield* section(EXPIRIES, expiries, expiryBytes, writeExpiry);
+    yield* expiries.blocks();
     if (compacted > 0) yield compactedBlock(compacted);
     if (requestsForgottenMs === 0) return;
     yield new ByteWriter().u8(FORGOTTEN).u64(requestsForgottenMs).pieces();
@@ -117,6 +124,26 @@ export class Image {
 }
 
 type Block = readonly Uint8Array[];
+type Expiry = readonly [keyText: string, expiresMs: number];
+
+/** The expiry times of the items that were written last. Keeping all until the end would copy every key. */
+class WaitingExpiries {
+  bytes = 0;
+  #expiries: Expiry[] = [];
+
+  add({ slab, offset, keyBytes, expiresMs }: StoredItem): void {
+    const expiry = [latin1Text(slab.bytes.subarray(offset, offset + keyBytes)), expiresMs] as const;
+    this.#expiries.push(expiry);
+    this.bytes += expiryBytes(expiry);
+  }
+
+  /** Takes them out, in the order of their times, in which they are loaded fastest. */
+  blocks(): Iterable<Block> {
+    const expiries = this.#expiries.sort((a, b) => a[1] - b[1]);
+    [this.#expiries, this.bytes] = [[], 0];
+    return section(EXPIRIES, expiries, expiryBytes, writeExpiry);
+  }
+}
 
 export function headerBlock(applied: number, timeMs: number, size: number): Block {
   return new ByteWriter().u8(HEADER).u8(FORMAT).u64(applied).u64(timeMs).u64(size).pieces();
@@ -194,16 +221,11 @@ function countedItemBytes(stored: StoredItem): number {
   return itemBytes(stored) + COUNTS_BYTES_MAX;
 }
 
-function writeCountedItem(block: ByteWriter, stored: StoredItem): void {
-  writeItem(block, stored);
-  writeCounts(block, stored);
-}
-
-function expiryBytes([text]: [string, number]): number {
+function expiryBytes([text]: Expiry): number {
   return 12 + text.length;
 }
 
-function writeExpiry(block: ByteWriter, [text, expiresMs]: [string, number]): void {
+function writeExpiry(block: ByteWriter, [text, expiresMs]: Expiry): void {
   block.latin1(text).u64(expiresMs);
 }
 

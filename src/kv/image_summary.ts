@@ -7,6 +7,7 @@ import type { Hash } from "../base/mod.ts";
 import { digestOf } from "./data.ts";
 import { ItemsDigest } from "./digest.ts";
 import { digestedExpiry } from "./expiries.ts";
+import { Items } from "./items.ts";
 import { Leases } from "./leases.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
@@ -32,7 +33,7 @@ export class ImageSummary {
     this.#expiries = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
-    this.leases = new Leases(hash);
+    this.leases = new Leases(hash, new Items(hash));
   }
 
   get recordSource(): RecordSource {

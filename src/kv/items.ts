@@ -3,7 +3,7 @@
  * instead of one object per item, which makes garbage collection fast.
  */
 
-import { fromUtf8, type Hash, utf8 } from "../base/mod.ts";
+import { fromUtf8, type Hash, pooledBytes, utf8 } from "../base/mod.ts";
 import type { Digestible } from "./digest.ts";
 import { KeyIndex } from "./key_index.ts";
 import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
@@ -65,10 +65,10 @@ export class Items {
     return this.#index.find(this.#hash.keyed(key), this.#isWanted);
   }
 
-  /** Adds an item for `key`, which must not have one. It has no revision and no expiry time yet. */
+  /** Adds an item for `key`, which must not have one. It has no revision and no lifetime yet. */
   add(key: Uint8Array, value: Uint8Array, contentType: string): Slot {
     const slot = this.#slots.take();
-    this.#slots.setExpiresMs(slot, 0);
+    this.#slots.setLifetime(slot, 0, undefined);
     this.#put(slot, key, value, contentType);
     this.#index.add(this.#hash.keyed(key), slot);
     if (this.#unordered === null) this.#order.add(slot, this.comparison(key));
@@ -87,20 +87,17 @@ export class Items {
     if (this.#unordered?.delete(slot) !== true) this.#order.remove(slot, this.comparison(key));
     this.#index.remove(this.#hash.keyed(key), slot);
     this.#slabs.release(slot);
-    this.#slots.setLease(slot, undefined);
     this.#slots.giveBack(slot);
   }
 
-  /** Sets what a write has changed besides the bytes and the expiry time. */
+  /** Sets what a write has changed besides the bytes and the lifetime. */
   stamp(
     slot: Slot,
     revision: number,
     { created = revision, version = 1 }: Pick<Item, "created" | "version">,
-    lease: LeaseId | undefined,
   ): void {
     this.#slots.setRevision(slot, revision);
     this.#slots.setCounts(slot, created, version);
-    this.#slots.setLease(slot, lease);
   }
 
   /** 0: the item does not expire. */
@@ -108,8 +105,20 @@ export class Items {
     return this.#slots.expiresMs(slot);
   }
 
-  setExpiresMs(slot: Slot, expiresMs: number): void {
-    this.#slots.setExpiresMs(slot, expiresMs);
+  lease(slot: Slot): LeaseId | undefined {
+    return this.#slots.lease(slot);
+  }
+
+  setLifetime(slot: Slot, expiresMs: number, lease: LeaseId | undefined): void {
+    this.#slots.setLifetime(slot, expiresMs, lease);
+  }
+
+  /** A copy of the key in `slot`, which keeps no slab in memory. */
+  keyAt(slot: Slot): Uint8Array {
+    const start = this.#slots.offset(slot);
+    const key = pooledBytes(this.#slots.keyBytes(slot));
+    key.set(this.#slabs.of(slot).bytes.subarray(start, start + key.length));
+    return key;
   }
 
   /**
@@ -155,6 +164,11 @@ export class Items {
   /** A function that compares `key` with the key in a slot. */
   comparison(key: Uint8Array): (slot: Slot) => number {
     return (slot) => this.#compare(key, slot);
+  }
+
+  /** A function that compares the item in `own`, whose key is `key`, by its lifetime and then by its key. */
+  lifetimeComparison(own: Slot, key: Uint8Array): (slot: Slot) => number {
+    return (slot) => this.#slots.compareLifetimes(own, slot) || this.#compare(key, slot);
   }
 
   #completeOrder(): void {

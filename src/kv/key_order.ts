@@ -1,5 +1,5 @@
 /**
- * The slots in the order of their keys: a list of short sorted runs. Freezing the order copies only
+ * Slots in the order of their keys, or of their lifetimes and keys: a list of short sorted runs. Freezing the order copies only
  * the list. A run is copied when it first changes after that.
  *
  * Invariants:

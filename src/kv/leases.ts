@@ -11,17 +11,20 @@ import {
   DecodeError,
   type Hash,
   invariant,
-  latin1Bytes,
-  latin1Text,
   limits,
 } from "../base/mod.ts";
 import { type Digestible, ItemsDigest } from "./digest.ts";
-import { entryOf } from "./expiries.ts";
+import type { Items } from "./items.ts";
+import { KeyOrder, slotsUp } from "./key_order.ts";
+import { NO_SLOT, type Slot } from "./slots.ts";
 import { newTree } from "./tree.ts";
 import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "./types.ts";
 
 /** Far from the small numbers that people choose. */
 const FIRST_CHOSEN_ID = 1n << 62n;
+
+/** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
+const TIME_DIGITS = 14;
 
 export const LEASE_BYTES = 24;
 
@@ -29,10 +32,14 @@ export class Leases {
   readonly #digest: ItemsDigest;
   readonly #byId = new Map<LeaseId, Lease>();
   readonly #byExpiry = newTree<Lease>();
+  readonly #items: Items;
+  /** The slots of the items that have a lease, ordered by lease and then by key. */
+  readonly #leased = new KeyOrder();
   /** Only of leases that have items. */
-  readonly #keys = new Map<LeaseId, Set<string>>();
+  readonly #itemCounts = new Map<LeaseId, number>();
 
-  constructor(hash: Hash) {
+  constructor(hash: Hash, items: Items) {
+    this.#items = items;
     this.#digest = new ItemsDigest(hash);
   }
 
@@ -58,17 +65,16 @@ export class Leases {
   }
 
   itemCount(id: LeaseId): number {
-    return this.#keys.get(id)?.size ?? 0;
+    return this.#itemCounts.get(id) ?? 0;
   }
 
-  /** In order, because nodes that loaded a snapshot have added them in another one. */
-  keys(id: LeaseId): Uint8Array[] {
-    return [...this.#keys.get(id) ?? []].sort().map(latin1Bytes);
-  }
-
-  /** Faster than `keys`, but the order differs between nodes. */
-  unsortedKeys(id: LeaseId): IteratorObject<Uint8Array> {
-    return Iterator.from(this.#keys.get(id) ?? []).map(latin1Bytes);
+  /** In ascending order. Read them within one turn, and change no item meanwhile. */
+  *keys(id: LeaseId): Generator<Uint8Array> {
+    const unsigned = (one: LeaseId | undefined) => BigInt.asUintN(64, one as LeaseId);
+    const start = (slot: Slot) => unsigned(id) > unsigned(this.#items.lease(slot)) ? 1 : -1;
+    for (const slot of slotsUp(this.#leased.runs, start).take(this.itemCount(id))) {
+      yield this.#items.keyAt(slot);
+    }
   }
 
   /** An id for the entry at `revision`. Revisions never repeat, so an old holder renews no new lease. */
@@ -87,22 +93,23 @@ export class Leases {
   }
 
   delete(id: LeaseId): void {
-    invariant("S16", !this.#keys.has(id), () => `lease ${id} ends before its items`);
+    invariant("S16", !this.#itemCounts.has(id), () => `lease ${id} ends before its items`);
     this.#forget(id);
   }
 
-  /** The item of `key` had the lease `from`, and has `to` now. */
-  move(key: Uint8Array, from: LeaseId | undefined, to: LeaseId | undefined): void {
-    if (from === to) return;
-    const text = latin1Text(key);
-    if (from !== undefined) {
-      const keys = this.#keys.get(from);
-      invariant("S16", keys?.delete(text) === true, () => `lease ${from} lacks its key`);
-      if (keys?.size === 0) this.#keys.delete(from);
-    }
-    if (to === undefined) return;
-    invariant("S16", this.#byId.has(to), () => `an item has the unknown lease ${to}`);
-    this.#keys.set(to, (this.#keys.get(to) ?? new Set<string>()).add(text));
+  /** The item in `slot` has got the lease `id`. */
+  attach(id: LeaseId, slot: Slot, key: Uint8Array): void {
+    invariant("S16", this.#byId.has(id), () => `an item has the unknown lease ${id}`);
+    this.#leased.add(slot, this.#items.lifetimeComparison(slot, key));
+    this.#itemCounts.set(id, this.itemCount(id) + 1);
+  }
+
+  /** The item in `slot` is about to lose the lease `id`. */
+  detach(id: LeaseId, slot: Slot, key: Uint8Array): void {
+    this.#leased.remove(slot, this.#items.lifetimeComparison(slot, key));
+    const left = this.itemCount(id) - 1;
+    if (left === 0) this.#itemCounts.delete(id);
+    else this.#itemCounts.set(id, left);
   }
 
   /** Why the puts among `mutations` cannot have their leases, or null. */
@@ -111,7 +118,7 @@ export class Leases {
     for (const mutation of mutations) {
       if (mutation.kind !== "put") continue;
       const id = leaseOf(mutation.lifetime);
-      if (id === undefined || this.#keys.get(id)?.has(latin1Text(mutation.key))) continue;
+      if (id === undefined || this.#has(id, mutation.key)) continue;
       if (!this.#byId.has(id)) return "leaseMissing";
       const count = ((added ??= new Map()).get(id) ?? this.itemCount(id)) + 1;
       if (count > limits.leaseItemsMax) return "leaseFull";
@@ -123,6 +130,11 @@ export class Leases {
   /** The part for the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, ...this.#digest.sums];
+  }
+
+  #has(id: LeaseId, key: Uint8Array): boolean {
+    const slot = this.#items.find(key);
+    return slot !== NO_SLOT && this.#items.lease(slot) === id;
   }
 
   #forget(id: LeaseId): void {
@@ -153,7 +165,7 @@ export function readLeaseId(reader: ByteReader): LeaseId {
 }
 
 function orderOf({ id, expiresMs }: Lease): string {
-  return entryOf(String(id), expiresMs);
+  return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + id;
 }
 
 function digestible({ id, ttlMs, expiresMs }: Lease): Digestible {

@@ -1,8 +1,8 @@
 /**
  * The table of items. The number of an item in it is called its slot. It has 40 bytes per item,
- * which say where the item's bytes are, its revision and its expiry time. Objects would take five
- * times as much memory and make garbage collection slower. Counts of writes and leases take memory
- * only where items have them.
+ * which say where the item's bytes are, its revision, and its expiry time or lease. Objects would take
+ * five times as much memory and make garbage collection slower. Counts of writes take memory only
+ * where items have them.
  */
 
 import type { LeaseId } from "./types.ts";
@@ -19,22 +19,25 @@ export const NO_SLOT: Slot = -1;
 /** The slab number of a slot that has no bytes. */
 export const NO_SLAB = 0;
 
-/** The position of each field in a slot. Revision and expiry time take two words. */
+/** The position of each field in a slot. Revision and lifetime take two words. */
 const SLAB = 0;
 const OFFSET = 1;
 const KEY_BYTES = 2;
+/** It also has the flag `LEASED`. */
 const TYPE_BYTES = 3;
 const VALUE_BYTES = 4;
 const CHECK = 5;
 const REVISION = 6;
-const EXPIRES = 8;
+/** The id of the lease if the item is `LEASED`, and otherwise its expiry time. No item has both. */
+const LIFETIME = 8;
+
+const LEASED = 1 << 16;
 
 export class Slots {
   /** The table grows by pages, because copying a large table would block the node for a while. */
   readonly #pages: Uint32Array[] = [];
   /** For each page: the creation revision and version of its items, or 0 if they were written once. */
   readonly #counts: (Float64Array | null)[] = [];
-  readonly #leases = new Map<Slot, LeaseId>();
   #end: Slot = 0;
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
   #free: Slot = NO_SLOT;
@@ -70,7 +73,7 @@ export class Slots {
    */
   measure(slot: Slot, keyBytes: number, typeBytes: number, valueBytes: number): void {
     this.#set(slot, KEY_BYTES, keyBytes);
-    this.#set(slot, TYPE_BYTES, typeBytes);
+    this.#set(slot, TYPE_BYTES, typeBytes | this.#get(slot, TYPE_BYTES) & LEASED);
     this.#set(slot, VALUE_BYTES, valueBytes);
   }
 
@@ -87,7 +90,7 @@ export class Slots {
   }
 
   typeBytes(slot: Slot): number {
-    return this.#get(slot, TYPE_BYTES);
+    return this.#get(slot, TYPE_BYTES) & ~LEASED;
   }
 
   valueBytes(slot: Slot): number {
@@ -117,11 +120,25 @@ export class Slots {
 
   /** 0: the item does not expire. */
   expiresMs(slot: Slot): number {
-    return this.#getLong(slot, EXPIRES);
+    return this.#isLeased(slot) ? 0 : this.#getLong(slot, LIFETIME);
   }
 
-  setExpiresMs(slot: Slot, expiresMs: number): void {
-    this.#setLong(slot, EXPIRES, expiresMs);
+  lease(slot: Slot): LeaseId | undefined {
+    if (!this.#isLeased(slot)) return undefined;
+    return BigInt(this.#get(slot, LIFETIME + 1) | 0) << 32n | BigInt(this.#get(slot, LIFETIME));
+  }
+
+  setLifetime(slot: Slot, expiresMs: number, lease: LeaseId | undefined): void {
+    this.#set(slot, TYPE_BYTES, this.typeBytes(slot) | (lease === undefined ? 0 : LEASED));
+    if (lease === undefined) return this.#setLong(slot, LIFETIME, expiresMs);
+    this.#set(slot, LIFETIME, Number(BigInt.asUintN(32, lease)));
+    this.#set(slot, LIFETIME + 1, Number(lease >> 32n));
+  }
+
+  /** Compares the expiry times of two items, or their leases as unsigned numbers. */
+  compareLifetimes(a: Slot, b: Slot): number {
+    return this.#get(a, LIFETIME + 1) - this.#get(b, LIFETIME + 1) ||
+      this.#get(a, LIFETIME) - this.#get(b, LIFETIME);
   }
 
   created(slot: Slot): number {
@@ -140,13 +157,8 @@ export class Slots {
     counts[2 * (slot % PAGE_SLOTS) + 1] = version;
   }
 
-  lease(slot: Slot): LeaseId | undefined {
-    return this.#leases.size === 0 ? undefined : this.#leases.get(slot);
-  }
-
-  setLease(slot: Slot, lease: LeaseId | undefined): void {
-    if (lease !== undefined) this.#leases.set(slot, lease);
-    else if (this.#leases.size > 0) this.#leases.delete(slot);
+  #isLeased(slot: Slot): boolean {
+    return (this.#get(slot, TYPE_BYTES) & LEASED) !== 0;
   }
 
   #get(slot: Slot, word: number): number {

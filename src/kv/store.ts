@@ -185,7 +185,7 @@ export class KvState {
 
   get leases(): Pick<
     Leases,
-    "size" | "get" | "keys" | "unsortedKeys" | "itemCount" | "due" | "frozen"
+    "size" | "get" | "keys" | "itemCount" | "due" | "frozen"
   > {
     return this.#data.leases;
   }
@@ -378,7 +378,7 @@ export class KvState {
         if (leases.get(action.id) === undefined) return err("leaseMissing");
         const isNewer = (key: Uint8Array) => (this.#data.get(key)?.revision ?? 0) > action.asOf;
         const isChecked = action.asOf < this.applied;
-        if (isChecked && leases.unsortedKeys(action.id).some(isNewer)) return err("leaseChanged");
+        if (isChecked && leases.keys(action.id).some(isNewer)) return err("leaseChanged");
         this.#endLease(action.id);
         return NO_LEASES;
       }
@@ -413,7 +413,7 @@ export class KvState {
   }
 
   #endLease(id: LeaseId): void {
-    for (const key of this.#data.leases.keys(id)) this.#mutate({ kind: "delete", key });
+    for (const key of this.#data.leases.keys(id).toArray()) this.#mutate({ kind: "delete", key });
     this.#data.leases.delete(id);
   }
 

@@ -83,9 +83,7 @@ export class LeaseService {
     const { access, commands, replica } = this.#options;
     const isForeign = (id: LeaseId): boolean =>
       replica.state.leases.itemCount(id) > 0 &&
-      replica.state.leases.unsortedKeys(id).every((key) =>
-        access.refuse(caller, "write", key) !== null
-      );
+      replica.state.leases.keys(id).every((key) => access.refuse(caller, "write", key) !== null);
     const refuse = () =>
       this.#refuseNonWriter(caller) ??
         (!this.#writesAll(caller) && new Set(ids).values().some(isForeign) ? HIDDEN_ITEMS : null);
@@ -132,7 +130,7 @@ export class LeaseService {
     const lease = state.leases.get(id);
     if (lease === undefined) return ok({ revision: state.applied, lease: null });
     const remainingMs = Math.min(lease.ttlMs, Math.max(0, lease.expiresMs - clusterTimeMs));
-    const keys = withKeys ? state.leases.keys(id).filter(readable.value) : [];
+    const keys = withKeys ? state.leases.keys(id).filter(readable.value).toArray() : [];
     return ok({ revision: state.applied, lease: { ...lease, remainingMs, keys } });
   }
 
@@ -157,7 +155,7 @@ export class LeaseService {
       last = this.#allowed = { caller, applied, version: access.version, ids: new Set() };
     }
     const isAllowed = last.ids.has(id) ||
-      leases.unsortedKeys(id).every((key) => access.refuse(caller, "write", key) === null);
+      leases.keys(id).every((key) => access.refuse(caller, "write", key) === null);
     if (isAllowed && leases.get(id) !== undefined) last.ids.add(id);
     return isAllowed ? null : HIDDEN_ITEMS;
   }

@@ -359,7 +359,10 @@ export function assertSame(state: KvState, model: RevisionModel, range: KeyRange
   assert.equal(state.leases.size, model.leases.size, `the number of leases ${where} is wrong`);
   for (const [id, lease] of model.leases) {
     const keys = rows.filter((row) => row.lease === id).map(({ key }) => key);
-    const found = [state.leases.get(id), state.leases.keys(id).map((key) => latin1Text(key))];
+    const found = [
+      state.leases.get(id),
+      state.leases.keys(id).toArray().map((key) => latin1Text(key)),
+    ];
     assert.deepEqual(found, [lease, keys], `lease ${id} ${where} differs from the model`);
   }
 }
