@@ -184,6 +184,7 @@ export type StampedCommand = Command & {
  */
 export type Named = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
+/** Only the decoder knows the limits, so the result needs `checkCommand` before it enters a log. */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
   writeCommand(writer, command);
@@ -241,15 +242,9 @@ function writeCommand(writer: ByteWriter, command: Command): void {
   if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
   if ("action" in command) writeAction(writer.u8(ACTION).u64(0), command.action);
   else writeChecked(writer, command);
-  assert(writer.length <= limits.commandBytesMax, "a command fits into a frame");
 }
 
 function writeChecked(writer: ByteWriter, command: Write | Transaction): void {
-  const operations = partsOfCommand(command).reduce((sum, { length }) => sum + length, 0);
-  assert(
-    operations <= limits.operationsPerLargeCommandMax,
-    "a command has a bounded number of operations",
-  );
   writer.u8("mutations" in command ? WRITE : TRANSACTION).u64(0);
   writeMany(writer, command.checks, writeCheck);
   if ("mutations" in command) writeMany(writer, command.mutations, writeMutation);
@@ -550,7 +545,6 @@ function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void
   const [kind, ms] = "afterMs" in lifetime
     ? [PUT_FOR, lifetime.afterMs]
     : [PUT_UNTIL, lifetime.atMs];
-  assert(ms > 0, "a lifetime is positive");
   writer.u8(kind).u64(ms);
 }
 

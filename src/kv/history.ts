@@ -85,6 +85,8 @@ export class History {
   readonly log = new ChangeLog();
   /** In place of the default limits. */
   bytesMax: number | undefined;
+  /** Lowers the default limits on a node with little memory. */
+  defaultBytesMax = Infinity;
   #isExtended = false;
   #isSkipping = false;
   #floor: Revision;
@@ -227,7 +229,8 @@ export class History {
   }
 
   get #limitBytes(): number {
-    return this.bytesMax ?? (this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes);
+    const usual = this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes;
+    return this.bytesMax ?? Math.min(usual, this.defaultBytesMax);
   }
 
   #isBehind(at: number, revision: Revision, position: number): boolean {

@@ -83,7 +83,7 @@ export function writeMany<T>(
   many: readonly T[],
   write: (writer: ByteWriter, one: T) => void,
 ): ByteWriter {
-  writer.u16(many.length);
+  writer.u16(Math.min(many.length, 0xffff)); // a count that wrapped around could look valid
   for (const one of many) write(writer, one);
   return writer;
 }

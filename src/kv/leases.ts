@@ -26,6 +26,9 @@ const FIRST_CHOSEN_ID = 1n << 62n;
 /** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
 const TIME_DIGITS = 14;
 
+/** What a lease takes on the heap. */
+const MEMORY_BYTES = 320;
+
 export const LEASE_BYTES = 24;
 
 export class Leases {
@@ -45,6 +48,10 @@ export class Leases {
 
   get size(): number {
     return this.#byId.size;
+  }
+
+  get sizeBytes(): number {
+    return this.size * MEMORY_BYTES;
   }
 
   get(id: LeaseId): Lease | undefined {

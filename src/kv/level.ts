@@ -49,6 +49,14 @@ export function levelSetBy(command: Uint8Array): number {
   return 0;
 }
 
+/** Why nodes that support levels up to `levelMax` could not apply an encoded command, or null. */
+export function checkCommand(command: Uint8Array, levelMax: number): string | null {
+  const decoded = decodeCommand(command);
+  if (!decoded.ok) return decoded.error;
+  const level = levelSetBy(command);
+  return level > levelMax ? `it is of level ${level}` : null;
+}
+
 function readLevel(body: Uint8Array | undefined): number {
   return body?.[0] ?? LEVELS.min;
 }

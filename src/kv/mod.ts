@@ -26,7 +26,7 @@ export type { Image } from "./image.ts";
 export { checkImage, ImageCopy, ImageLoader, loadImage } from "./image_loader.ts";
 export { type ImageHead, ImageWriter } from "./image_writer.ts";
 export { KvState } from "./store.ts";
-export { ACTIONS_LEVEL, levelSetBy, raiseLevelCommand } from "./level.ts";
+export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./level.ts";
 export { leaseOf } from "./leases.ts";
 export type { Past } from "./past.ts";
 export {
@@ -38,6 +38,6 @@ export {
   sort,
   withoutValue,
 } from "./query.ts";
-export { type MemberQuotas, memberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
+export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
 export type * from "./types.ts";
 export type { View } from "./views.ts";

@@ -28,6 +28,9 @@ const KINDS: readonly RecordKind[] = [
 ];
 const KIND_TAGS = KINDS.map((_, at) => at + 1);
 
+/** What a record takes on the heap besides its body. */
+const MEMORY_BYTES = 512;
+
 export type RecordName = { readonly of: RecordKind; readonly name: string };
 
 export class Records {
@@ -48,19 +51,22 @@ export class Records {
     return this.#records.size;
   }
 
+  get sizeBytes(): number {
+    return this.#records.values().reduce((sum, { body }) => sum + MEMORY_BYTES + body.length, 0);
+  }
+
   get(kind: RecordKind, name: string): StateRecord | undefined {
     return this.#records.get(keyOf(kind, name));
   }
 
   /** All records of one kind, ordered by name. */
   of(kind: RecordKind): StateRecord[] {
-    return this.all().filter((record) => record.kind === kind);
+    return sorted(this.#records.entries().filter(([, record]) => record.kind === kind));
   }
 
   /** All records, ordered by kind and name. */
   all(): StateRecord[] {
-    const entries = [...this.#records].sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0);
-    return entries.map(([, record]) => record);
+    return sorted(this.#records);
   }
 
   /** Whether there is room for all records that `mutations` add. */
@@ -111,7 +117,7 @@ export class Records {
 }
 
 export function writeRecordName(writer: ByteWriter, { of, name }: RecordName): void {
-  assert(isName(utf8(name)) && name.isWellFormed(), "a record has a valid name");
+  assert(name.isWellFormed(), "the name of a record can be encoded");
   writer.u8(KINDS.indexOf(of) + 1).text(name);
 }
 
@@ -126,6 +132,10 @@ export function readRecordBody(reader: ByteReader): Uint8Array {
   const body = reader.bytes();
   if (body.length > limits.recordBodyBytesMax) throw new DecodeError("record body too long");
   return body;
+}
+
+function sorted(entries: Iterable<[string, StateRecord]>): StateRecord[] {
+  return [...entries].sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0).map(([, record]) => record);
 }
 
 function isName(bytes: Uint8Array): boolean {

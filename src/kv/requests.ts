@@ -32,6 +32,8 @@ const LENGTH_BYTES = 2;
 /** The time (u64) and the proof (u32) between name and outcome. */
 const TIME_AND_PROOF_BYTES = 12;
 const OUTCOME_LENGTH_BYTES = 4;
+/** What a request takes in the maps that find it. */
+const INDEX_BYTES = 48;
 
 export type KeptRequest = {
   /** A checksum of the command, to detect another request with the same name. */
@@ -63,6 +65,10 @@ export class Requests {
 
   get size(): number {
     return this.#queue.size;
+  }
+
+  get sizeBytes(): number {
+    return this.#queue.sizeBytes + this.size * INDEX_BYTES;
   }
 
   /** Whether there ever was a request. Before that, requests are not part of the digest. */
@@ -199,11 +205,8 @@ function readKept(request: Uint8Array): KeptRequest {
 }
 
 export function writeRequestName(writer: ByteWriter, name: string): void {
-  const before = writer.length;
+  assert(name.isWellFormed(), "the name of a request can be encoded");
   writer.text(name);
-  const bytes = writer.length - before - LENGTH_BYTES;
-  const isShort = bytes > 0 && bytes <= limits.requestNameBytesMax;
-  assert(isShort && name.isWellFormed(), "a request has a valid name");
 }
 
 /** The name as a view in UTF-8, because its text is not needed to apply a command. */

@@ -38,7 +38,7 @@ import { leaseOf, type Leases } from "./leases.ts";
 import { ACTIONS_LEVEL, levelOf } from "./level.ts";
 import { planOperation } from "./operation.ts";
 import { type Past, Pasts } from "./past.ts";
-import { exceedsQuota, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
+import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
 import { planSteps } from "./transaction.ts";
 import type {
@@ -74,6 +74,7 @@ export class KvState {
   readonly #history: History;
   readonly #pasts: Pasts;
   #work = 0;
+  #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
@@ -145,6 +146,17 @@ export class KvState {
   /** Commands that add data beyond it are refused. Infinity when there is no quota. */
   get quotaBytes(): number {
     return this.#quotaBytes;
+  }
+
+  /** What the members have announced. `quotaBytes` is the smallest of them. */
+  get quotas(): MemberQuotas {
+    return this.#quotas;
+  }
+
+  /** About the memory for leases, records and remembered requests, which the quota does not count. */
+  get uncountedBytes(): number {
+    const { leases, records, requests } = this.#data;
+    return leases.sizeBytes + records.sizeBytes + requests.sizeBytes;
   }
 
   /** The latest changes. */
@@ -256,7 +268,7 @@ export class KvState {
   /** Applies the command of the entry at `index`. */
   apply(index: number, payload: Uint8Array): Outcome {
     const command = decodeCommand(payload);
-    // A leader refuses unreadable commands, so the log is damaged or from a newer version.
+    // Only commands that pass `checkCommand` enter the log, so the log is damaged or from a newer version.
     invariant("S1", command.ok, () => `unreadable command at ${index}`);
     this.#advance(index);
     this.#data.timeMs = Math.max(this.#data.timeMs, command.value.timeMs);
@@ -428,8 +440,8 @@ export class KvState {
   }
 
   #followQuota(): void {
-    const quotas = this.level < QUOTA_LEVEL ? [] : memberQuotas(this).values();
-    this.#quotaBytes = Math.min(...quotas);
+    this.#quotas = this.level < QUOTA_LEVEL ? new Map() : memberQuotas(this);
+    this.#quotaBytes = Math.min(...this.#quotas.values());
   }
 
   /** The position of the first check that fails, or -1. */

@@ -57,6 +57,8 @@ export type Failure = {
 export type FailureCode =
   /** No leader is known, or the request could not be sent to it. */
   | "noLeader"
+  /** The command exceeds a limit of the log. It has not left this node. */
+  | "parameterInvalid"
   /** A queue is full. */
   | "overloaded"
   /** There was no answer before the deadline. */

@@ -206,7 +206,7 @@ Deno.test("decodeCommand() holds every bound at its limit, and refuses one more"
   const checks = new Array(operationsPerLargeCommandMax - 1).fill(check);
   const full = encodeCommand({ checks, mutations: [remove] });
   assert.ok(decodeCommand(full).ok);
-  assert.throws(() => encodeCommand({ checks, mutations: [remove, remove] }));
+  assert.equal(decodeCommand(encodeCommand({ checks, mutations: [remove, remove] })).ok, false);
   const tooMany = new Uint8Array([...full, ...full.subarray(full.length - 6)]);
   new DataView(tooMany.buffer).setUint16(full.length - 8, 2, true);
   assert.equal(decodeCommand(tooMany).ok, false);
@@ -222,9 +222,10 @@ Deno.test("decodeCommand() holds the bounds of records at their limits, and refu
     });
   };
   assert.ok(decodeCommand(set("ä".repeat(recordNameBytesMax / 2))).ok);
-  for (const name of ["", "n".repeat(recordNameBytesMax + 1), "\ud800"]) {
-    assert.throws(() => set(name), JSON.stringify(name));
+  for (const name of ["", "n".repeat(recordNameBytesMax + 1)]) {
+    assert.equal(decodeCommand(set(name)).ok, false);
   }
+  assert.throws(() => set("\ud800"));
   assert.ok(decodeCommand(set("n", recordBodyBytesMax)).ok);
   assert.equal(decodeCommand(set("n", recordBodyBytesMax + 1)).ok, false);
   const named = set("n");
@@ -238,9 +239,10 @@ Deno.test("decodeCommand() holds the bounds of a request's name, and takes one t
   const named = (request: string) => encodeCommand({ checks: [], mutations: [], request });
   const { requestNameBytesMax } = limits;
   assert.ok(decodeCommand(named("ä".repeat(requestNameBytesMax / 2))).ok);
-  for (const name of ["", "n".repeat(requestNameBytesMax + 1), "\ud800"]) {
-    assert.throws(() => named(name), JSON.stringify(name));
+  for (const name of ["", "n".repeat(requestNameBytesMax + 1)]) {
+    assert.equal(decodeCommand(named(name)).ok, false);
   }
+  assert.throws(() => named("\ud800"));
   const bytes = named("n");
   stampCommand(bytes, 7);
   assert.ok(decodeCommand(bytes).ok);
@@ -258,11 +260,11 @@ Deno.test("a lifetime is of something", () => {
   assert.equal(decodeCommand(none).ok, false);
 });
 
-Deno.test("encodeCommand() and decodeCommand() hold the bound of the whole command", () => {
+Deno.test("decodeCommand() holds the bound of the whole command", () => {
   const value = new Uint8Array(limits.valueBytesCeiling / 2);
   const put = { kind: "put", key: utf8("k"), value, contentType: "" } as const;
   assert.ok(decodeCommand(encodeCommand({ checks: [], mutations: [put, put] })).ok);
-  assert.throws(() => encodeCommand({ checks: [], mutations: [put, put, put] }));
+  assert.equal(decodeCommand(encodeCommand({ checks: [], mutations: [put, put, put] })).ok, false);
   assert.equal(decodeCommand(new Uint8Array(limits.commandBytesMax + 1)).ok, false);
 });
 
@@ -328,7 +330,7 @@ Deno.test("decodeCommand() counts both branches of a transaction, and bounds wha
   const half = limits.operationsPerLargeCommandMax / 2;
   const full = { checks: [], steps: many(half), elseSteps: many(half) };
   assert.ok(decodeCommand(encodeCommand(full)).ok);
-  assert.throws(() => encodeCommand({ ...full, elseSteps: many(half + 1) }));
+  assert.equal(decodeCommand(encodeCommand({ ...full, elseSteps: many(half + 1) })).ok, false);
   const append = (bytesMax: number) => {
     const step = { kind: "append", key: utf8("k"), value: utf8("v"), bytesMax } as const;
     return decodeCommand(encodeCommand({ checks: [], steps: [step], elseSteps: [] })).ok;

@@ -11,9 +11,10 @@ import {
   stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
+import { reloaded } from "./twins.ts";
 
 class World {
-  readonly state = new KvState(nativeHash());
+  state = new KvState(nativeHash());
   timeMs = 1_000;
 
   apply(command: Command): Outcome {
@@ -124,4 +125,22 @@ Deno.test("an expiry is told to those who watch as a deletion, at the revision o
     batch?.changes.map(({ key, deleted, revision }) => [latin1Text(key), deleted, revision]),
     [["a", true, 3], ["b", true, 3]],
   );
+});
+
+Deno.test("items expire by time and then by key, also from an image of many blocks", () => {
+  const world = new World();
+  const items = Array.from({ length: 1_500 }, (_, at) => ({
+    key: String(at * 7_919 % 1_500).padStart(300, "0"),
+    atMs: 2 ** 32 - 3 + at % 7,
+  }));
+  for (const { key, atMs } of items) world.put(key, { atMs });
+  world.state = reloaded(world.state);
+  items.sort((a, b) => a.atMs - b.atMs || (a.key < b.key ? -1 : 1));
+  world.timeMs = 2 ** 33;
+  while (items.length > 0) {
+    assert.equal(world.state.nextExpiryMs, items[0]?.atMs);
+    world.expire(150);
+    items.splice(0, 150);
+    assert.equal(world.keys, items.map(({ key }) => key).sort().join(" "));
+  }
 });

@@ -1,7 +1,7 @@
 /** The measure of the data and the refusals, compared with a model. */
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../src/base/mod.ts";
+import { limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
@@ -23,7 +23,8 @@ function apply(state: KvState, command: Command): Outcome {
 }
 
 function setQuota(state: KvState, bytes: number): void {
-  apply(state, setQuotasCommand(state, new Map([["0a", bytes + 1], ["0b", bytes]])));
+  const command = setQuotasCommand(state, new Map([["0a", bytes + 1], ["0b", bytes]]));
+  if (command !== null) apply(state, command);
 }
 
 function stateOf(level: number, quotaBytes: number): KvState {
@@ -104,4 +105,36 @@ Deno.test("the quota can be reached exactly, and then leases and records still p
 
 Deno.test("below level 3 there is no quota", () => {
   assert.equal(apply(stateOf(2, 100), FORMS.write([put("a", 500)])).kind, "applied");
+});
+
+for (const level of [3, 4]) {
+  Deno.test(`at level ${level}, the largest cluster settles on its smallest quota`, () => {
+    const state = new KvState(nativeHash());
+    apply(state, raiseLevelCommand([], level));
+    const members = new Map(Array.from(
+      { length: limits.nodesMax },
+      (_, at) => [at.toString(16).padStart(32, "0"), at < 90 ? 5_000 : 4_000 - at],
+    ));
+    /** Each member corrects the records once. Returns how many had to. */
+    const round = (): number =>
+      [...members].filter(([directory, bytes]) => {
+        const present = [...state.quotas].filter(([one]) => members.has(one));
+        const command = setQuotasCommand(state, new Map([...present, [directory, bytes]]));
+        return command !== null && apply(state, command);
+      }).length;
+    assert.deepEqual([round(), round()], [limits.nodesMax, 0]);
+    assert.deepEqual([state.quotaBytes, reloaded(state).quotaBytes], [3_901, 3_901]);
+    for (const directory of [...members.keys()].slice(-10)) members.delete(directory);
+    round();
+    assert.deepEqual([round(), state.quotaBytes, state.quotas.size], [0, 5_000, 90]);
+  });
+}
+
+Deno.test("at level 4, members that announce their quotas at once do not get in each other's way", () => {
+  const state = stateOf(4, 100);
+  const commands = ["0c", "0d"].map((one) =>
+    setQuotasCommand(state, new Map([...state.quotas, [one, 50]])) as Command
+  );
+  assert.deepEqual(commands.map((one) => apply(state, one).kind), ["applied", "applied"]);
+  assert.deepEqual([state.quotas.size, state.quotaBytes], [4, 50]);
 });

@@ -1,7 +1,7 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
 import { limits, type Process } from "../../base/mod.ts";
-import { type MemberQuotas, memberQuotas, QUOTA_LEVEL, setQuotasCommand } from "../../kv/mod.ts";
+import { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "../../kv/mod.ts";
 import { lists } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
@@ -11,27 +11,47 @@ const MIB = 2 ** 20;
 const BASE_BYTES = 128 * MIB;
 /** The items with the space between them, and once more while a received snapshot is loaded. */
 const MEMORY_PER_BYTE = 2.3;
-/** A small node rarely fills its history and its buffers, and must be able to store something. */
+/** A small node rarely fills its buffers, and must be able to store something. */
 const MEMORY_SHARE_MIN = 0.2;
+/** Unless a setting says otherwise, the history takes no more of the memory. */
+const HISTORY_SHARE_MAX = 0.25;
+/** Less than this is part of `BASE_BYTES`. Small steps would add many entries to the log. */
+const UNCOUNTED_STEP_BYTES = 16 * MIB;
+/** Each buffer of items takes up to 4 % of its size on V8's heap, which ends at 4 GiB on any machine. */
+const QUOTA_BYTES_MAX = 64 * 1024 * MIB;
 /** With less data, and less than half of its quota, a node adds no entry to the log for it. */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
 
-/** Undefined if neither a setting nor the system tells it. */
-export function ownQuotaBytes(settings: MemorySettings, process: Process): number | undefined {
+/**
+ * Undefined if neither a setting nor the system tells it. The measure of the quota is the same in all
+ * versions, so other parts of the state (`KvState.uncountedBytes`) lower the quota instead.
+ */
+export function ownQuotaBytes(
+  settings: MemorySettings,
+  process: Process,
+  uncountedBytes = 0,
+): number | undefined {
   if (settings.quotaBytes !== undefined) return settings.quotaBytes;
-  const memoryBytes = settings.memoryBytes ?? process.memoryLimitBytes?.();
+  const memoryBytes = memoryOf(settings, process);
   if (memoryBytes === undefined) return undefined;
-  const freeBytes = memoryBytes - BASE_BYTES -
-    (settings.historyBytes ?? limits.extendedHistoryBytes);
-  const bytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  return Math.ceil(bytes / MIB) * MIB;
+  const historyBytes = settings.historyBytes ??
+    Math.min(limits.extendedHistoryBytes, memoryBytes * HISTORY_SHARE_MAX);
+  const roomBytes = (memoryBytes - BASE_BYTES - historyBytes) / MEMORY_PER_BYTE -
+    Math.floor(uncountedBytes / UNCOUNTED_STEP_BYTES) * UNCOUNTED_STEP_BYTES;
+  const bytes = Math.max(roomBytes, memoryBytes * MEMORY_SHARE_MIN);
+  return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
+}
+
+function memoryOf(settings: MemorySettings, process: Process): number | undefined {
+  return settings.memoryBytes ?? process.memoryLimitBytes?.();
 }
 
 export class OwnQuota {
   readonly #parts: MemberParts;
   #bytes: number | undefined;
+  #historyBytesMax = Infinity;
   #measureAt = 0;
   #updateAt = 0;
 
@@ -39,33 +59,43 @@ export class OwnQuota {
     this.#parts = parts;
   }
 
-  /** It follows the limit of the control group, which can be changed while the node runs. */
   get bytes(): number | undefined {
-    const { storage, ports: { clock, process } } = this.#parts.node;
-    if (clock.now() >= this.#measureAt) {
-      this.#measureAt = clock.now() + MEASURE_MS;
-      this.#bytes = ownQuotaBytes(storage, process);
-    }
+    this.#measure();
     return this.#bytes;
   }
 
   tick(): void {
     const { node: { ports: { clock } }, raft, state, execute } = this.#parts;
+    this.#measure();
+    state().history.defaultBytesMax = this.#historyBytesMax; // a snapshot replaces the state
     if (clock.now() < this.#updateAt || raft.leader === null) return;
     this.#updateAt = clock.now() + RETRY_MS;
     const quotas = this.#corrected();
-    if (quotas === null) return;
+    const command = quotas && setQuotasCommand(state(), quotas);
+    if (command === null) return;
     this.#updateAt = Infinity;
-    void execute(setQuotasCommand(state(), quotas), clock.now() + limits.requestTimeoutMs)
-      .then(() => this.#updateAt = clock.now() + RETRY_MS);
+    void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
+      // Room for records comes back only when somebody deletes one, and each try is a log entry.
+      const isFull = outcome.ok && outcome.value.kind === "recordsFull";
+      this.#updateAt = clock.now() + (isFull ? MEASURE_MS : RETRY_MS);
+    });
   }
 
-  /** With this node's value, and without former members, as after a restore. Null if it is right. */
+  /** The limit of the control group can be changed while the node runs. */
+  #measure(): void {
+    const { node: { storage, ports: { clock, process } }, state } = this.#parts;
+    if (clock.now() < this.#measureAt) return;
+    this.#measureAt = clock.now() + MEASURE_MS;
+    this.#bytes = ownQuotaBytes(storage, process, state().uncountedBytes);
+    this.#historyBytesMax = (memoryOf(storage, process) ?? Infinity) * HISTORY_SHARE_MAX;
+  }
+
+  /** With this node's value, and without former members, as after a restore. Null: not known yet. */
   #corrected(): MemberQuotas | null {
     const { book: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
     if (state().level < QUOTA_LEVEL || !lists(applied, self)) return null;
-    const stored = memberQuotas(state());
+    const stored = state().quotas;
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),
     );
@@ -74,8 +104,6 @@ export class OwnQuota {
     else if (stored.size > 0 || state().usedBytes > Math.min(ANNOUNCED_FROM_BYTES, bytes / 2)) {
       quotas.set(self.directory, bytes);
     }
-    const isRight = quotas.size === stored.size &&
-      [...quotas].every(([directory, one]) => stored.get(directory) === one);
-    return isRight ? null : quotas;
+    return quotas;
   }
 }

@@ -3,7 +3,7 @@
  */
 
 import { err, type Result } from "../../base/mod.ts";
-import { decodeCommand, levelSetBy, type Outcome } from "../../kv/mod.ts";
+import { checkCommand, type Outcome } from "../../kv/mod.ts";
 import type { Forward } from "../../peers/mod.ts";
 import { encodeReplies, type Reply } from "./reply.ts";
 import type { Submission } from "./submission.ts";
@@ -36,11 +36,9 @@ export function forwardedWrites(
 
 /** All nodes must be able to apply an entry, so an unreadable command must not reach the log. */
 function isReadable({ command, settle }: Submission, levelMax: number): boolean {
-  const decoded = decodeCommand(command);
-  const level = levelSetBy(command);
-  if (decoded.ok && level <= levelMax) return true;
-  settle(unreadable(decoded.ok ? `it is of level ${level}` : decoded.error));
-  return false;
+  const problem = checkCommand(command, levelMax);
+  if (problem !== null) settle(unreadable(problem));
+  return problem === null;
 }
 
 function unreadable(reason: string): Result<Outcome, Failure> {

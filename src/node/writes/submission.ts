@@ -33,6 +33,12 @@ export const failures = {
     reason: `too many ${what} are waiting`,
     leader,
   }),
+  invalid: (problem: string, leader: NodeId | null): Failure => ({
+    code: "parameterInvalid",
+    effect: "none",
+    reason: `the cluster cannot store this change: ${problem}`,
+    leader,
+  }),
   timedOut: (leader: NodeId | null): Failure => ({
     code: "timeout",
     effect: "unknown",

@@ -5,7 +5,7 @@
  */
 
 import { type Clock, err, type Histogram, limits, type Result } from "../../base/mod.ts";
-import { type Outcome, stampCommand } from "../../kv/mod.ts";
+import { checkCommand, type Outcome, stampCommand } from "../../kv/mod.ts";
 import type { Forward, ForwardReply, Links } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId, Raft } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
@@ -61,6 +61,9 @@ export class Writes {
   submit(
     { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
   ): Promise<Result<Outcome, Failure>> {
+    // In the log, a command beyond the limits would stop every node that applies it.
+    const problem = checkCommand(command, this.#options.levelMax);
+    if (problem !== null) return Promise.resolve(err(failures.invalid(problem, this.#leader)));
     return new Promise((answer) => {
       const submission: Submission = {
         command,

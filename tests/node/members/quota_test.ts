@@ -1,7 +1,8 @@
 /** The quota of clusters whose members differ in size. */
 
 import assert from "node:assert/strict";
-import { ByteWriter, latin1Text } from "../../../src/base/mod.ts";
+import { ByteWriter, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import type { Command } from "../../../src/kv/mod.ts";
 import { ownQuotaBytes } from "../../../src/node/members/own_quota.ts";
 import { systemProcess } from "../../../src/platform/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
@@ -168,4 +169,54 @@ Deno.test("the quota of a node follows from its settings, or else from its memor
   assert.equal(mibOf(8_192, { memoryBytes: 1_024 * MIB }), 279);
   assert.equal(mibOf(1_024, { historyBytes: 32 * MIB }), 376);
   assert.equal(mibOf(1_024, { quotaBytes: 2_000 * MIB }), 2_000);
+  assert.equal(mibOf(768), 195, "the history takes a quarter");
+  assert.equal(mibOf(1_024 * 1_024), 64 * 1_024, "the heap has no room for more");
+});
+
+Deno.test("remembered requests lower the quota, and the history fits into a small memory", async () => {
+  const cluster = new SimCluster({ nodes: 1 });
+  await cluster.start("n1");
+  await cluster.ready();
+  const setMemory = async (bytes: number): Promise<void> => {
+    cluster.host("n1").process.memoryLimitBytes = () => bytes;
+    await cluster.clock.advance(11_000);
+  };
+  await setMemory(768 * MIB);
+  const node = cluster.node("n1");
+  const run = async (command: Command) =>
+    valueOf(await cluster.wait(node.execute(command, cluster.clock.now() + 5_000)));
+  const key = utf8("k");
+  const value = new Uint8Array(MIB);
+  await run({ checks: [], mutations: [{ kind: "put", key, value, contentType: "" }] });
+  assert.equal(node.metrics().status.ownQuotaBytes, 195 * MIB);
+  for (let count = 0; count < 33; count++) {
+    await run({ request: `r${count}`, checks: [], steps: [{ kind: "get", key }], elseSteps: [] });
+  }
+  await cluster.clock.until(() => node.metrics().status.ownQuotaBytes === 163 * MIB);
+
+  await setMemory(16 * MIB);
+  for (let count = 0; count < 8; count++) {
+    await run({ action: { kind: "set", key, value, lease: 0n, returnsPrevious: false } });
+  }
+  assert.ok(node.state.history.sizeBytes <= 4 * MIB, `${node.state.history.sizeBytes}`);
+});
+
+Deno.test("the quota stays when the level is raised, and then has a record for each member", async () => {
+  const cluster = await started([25_000, 10_000, 20_000]);
+  await fill(cluster);
+  for (const id of cluster.ids) {
+    cluster.levelMax.set(id, 4);
+    await restart(cluster, id);
+    await cluster.ready();
+  }
+  valueOf(await cluster.wait(cluster.node("n1").raiseLevel(4, cluster.clock.now() + 5_000)));
+  assert.equal(await fill(cluster), 10);
+  await restart(cluster, "n2", 30_000);
+  await untilQuota(cluster, 20_000);
+  const names = cluster.node("n1").state.records("setting").map(({ name }) => name);
+  assert.equal(names.filter((name) => name.startsWith("quota/")).length, 3);
+  assert.ok(!names.includes("quota"));
+  valueOf(await cluster.wait(cluster.node("n1").memberOperations.remove("n3", cluster.terms())));
+  cluster.ended("n3");
+  await untilQuota(cluster, 25_000);
 });
