@@ -99,7 +99,8 @@ export class FullDisk {
     const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: this.#options.clock.now(), applied: applied as Index });
-    this.#options.raft.sendCommitted(from, applied as Index);
+    // It asks at every tick, so on a slow link copies of the same entries would pile up.
+    if (!this.#options.links.isBusy(from)) this.#options.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#options.raft.endsAt(from, lastIndex as Index);
   }
 

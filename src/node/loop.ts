@@ -143,6 +143,9 @@ export class Loop implements LoopControl {
     parts.hangs.tick();
     const { copyRefusal } = parts.links;
     if (copyRefusal !== null) return this.#haltDamaged(copyRefusal);
+    const { to, from } = parts.links.takeProgress();
+    for (const peer of to) raft.transferring(peer, "to");
+    for (const peer of from) raft.transferring(peer, "from");
     this.input(() => raft.tick());
     parts.writes.tick();
     this.input(() => members.tick());
@@ -153,7 +156,7 @@ export class Loop implements LoopControl {
       raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.trouble);
-    parts.snapshots.tick();
+    parts.snapshots.tick(to);
     parts.time.tick();
     this.input(() => parts.fullDisk.tick());
     parts.expirer.tick();

@@ -13,6 +13,7 @@ import {
   assert,
   ByteWriter,
   crc32Of,
+  EMPTY,
   err,
   type Hash,
   ok,
@@ -29,6 +30,11 @@ const FRAME_HEADER_BYTES = 9;
  */
 export const PING = 4;
 export const PONG = 5;
+/**
+ * The body of the pongs that the receiver sends more often while it reads a frame piece by piece.
+ * Older versions take them for ordinary pongs.
+ */
+export const PROGRESS = Uint8Array.of(1);
 /**
  * A frame without a body: the last one that its sender sends on this connection. It continues on a
  * new connection, on which it sent a renewal greeting.
@@ -85,6 +91,11 @@ export class FrameReader {
   /** The incomplete frame is so long that reading it takes a while. */
   get inLongFrame(): boolean {
     return this.#expectedBytes > BUFFER_KEPT_BYTES_MAX;
+  }
+
+  /** Whether a part of a frame has arrived. */
+  get hasPart(): boolean {
+    return this.#end > this.#start;
   }
 
   /** A buffer for the next bytes of the stream. Report the number of bytes read to `filled`. */
@@ -157,9 +168,9 @@ export class FrameReader {
   }
 }
 
-/** A frame without a body. */
-export function encodeBare(hash: Hash, kind: number): Uint8Array {
-  const writer = new ByteWriter(FRAME_HEADER_BYTES);
-  writeFrame(writer, hash, kind, () => {});
+/** A frame that is no message. */
+export function encodeBare(hash: Hash, kind: number, body: Uint8Array = EMPTY): Uint8Array {
+  const writer = new ByteWriter(FRAME_HEADER_BYTES + body.length);
+  writeFrame(writer, hash, kind, () => writer.raw(body));
   return writer.finish();
 }

@@ -20,8 +20,8 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 import { type Called, type Predecessors, serveCall } from "./call.ts";
 import { decodeMessage } from "./codec.ts";
-import { encodeBare, MOVED, PING, PONG } from "./frame.ts";
-import { Liveness } from "./liveness.ts";
+import { encodeBare, MOVED, PING, PONG, PROGRESS } from "./frame.ts";
+import { closeWhenIdle, Liveness } from "./liveness.ts";
 import {
   checkGreeting,
   decodeHello,
@@ -70,6 +70,10 @@ type Link = {
   moved: boolean;
   /** Resolves when all messages from this connection are delivered. */
   readonly ended: PromiseWithResolvers<void>;
+  /** See {@link IncomingLinks.reportProgress}. It is set when the handshake is over. */
+  reportProgress?: () => boolean;
+  /** How often progress was reported. */
+  reports: number;
 };
 
 /** A finished handshake. `renewal`: the peer moves an existing link to this connection. */
@@ -103,12 +107,21 @@ export class IncomingLinks {
       return this.refused(connection.remote, refusal);
     }
     this.#halfOpen.set(connection, host);
-    void this.#serve({ connection, key, moved: false, ended: Promise.withResolvers() });
+    void this.#serve({ connection, key, moved: false, reports: 0, ended: Promise.withResolvers() });
   }
 
   /** Whether `peer` has a link to this node. */
   isLive(peer: NodeId): boolean {
     return this.#live.has(peer);
+  }
+
+  /**
+   * The peers from which a frame is arriving, and of which more has arrived since the last call. Each
+   * of them is told so.
+   */
+  reportProgress(): NodeId[] {
+    return [...this.#leaving, ...this.#live].filter(([, link]) => link.reportProgress?.())
+      .map(([peer]) => peer);
   }
 
   /** Closes the link of `peer`. It may connect again and is then checked again. */
@@ -197,7 +210,7 @@ export class IncomingLinks {
     const isMove = renewal && previous !== undefined && !this.#leaving.has(peer);
     if (isMove && !previous.moved) {
       this.#leaving.set(peer, previous);
-      ports.clock.after(limits.linkMoveTimeoutMs, () => previous.connection.close());
+      closeWhenIdle(ports.clock, previous.connection, () => previous.reports);
     } else if (previous !== undefined) {
       previous.connection.close();
       if (!isMove) onDown(peer);
@@ -251,15 +264,26 @@ export class IncomingLinks {
     const { ports, self, onMessage } = this.#options;
     const ends = { from: peer, to: self.id };
     const { received } = this.counters;
-    const pong = encodeBare(ports.hash, PONG);
     let answering = false;
+    const answer = (body?: Uint8Array) => {
+      if (answering) return;
+      answering = true;
+      void stream.write(encodeBare(ports.hash, PONG, body)).then(() => answering = false);
+    };
+    let bytesSeen = stream.bytesRead;
+    link.reportProgress = () => {
+      const isArriving = stream.isInFrame && stream.bytesRead > bytesSeen;
+      bytesSeen = stream.bytesRead;
+      if (!isArriving) return false;
+      link.reports++;
+      answer(PROGRESS);
+      return true;
+    };
     const liveness = new Liveness({
       clock: ports.clock,
       bytesRead: () => stream.bytesRead,
       beat: (heard) => {
-        if (!heard || answering) return;
-        answering = true;
-        void stream.write(pong).then(() => answering = false);
+        if (heard) answer();
       },
       onLost: () => link.connection.close(),
     });

@@ -199,6 +199,20 @@ export class Links {
     return this.#outgoing.get(to)?.send(message) ?? false;
   }
 
+  /**
+   * The peers to which, and from which, long messages have made progress since the last call. Other
+   * messages wait behind these. The peers learn of their progress by this call, so make it often.
+   */
+  takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
+    const to = [...this.#outgoing].filter(([, link]) => link.takeProgress()).map(([peer]) => peer);
+    return { to, from: this.#incoming.reportProgress() };
+  }
+
+  /** Whether earlier messages to `peer` are still being sent. */
+  isBusy(peer: NodeId): boolean {
+    return this.#outgoing.get(peer)?.busy === true;
+  }
+
   /** Whether messages can be sent to `peer`. */
   isUp(peer: NodeId): boolean {
     return this.#outgoing.get(peer)?.up === true;

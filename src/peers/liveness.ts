@@ -6,7 +6,7 @@
  * after the pause it has another interval to read what the peers have sent in the meantime.
  */
 
-import { type Clock, limits, type Timer } from "../base/mod.ts";
+import { type Clock, type Connection, limits, type Timer } from "../base/mod.ts";
 
 const SILENT_INTERVALS_MAX = Math.ceil(limits.linkSilenceMsMax / limits.linkPingIntervalMs);
 
@@ -19,6 +19,18 @@ export type LivenessOptions = {
   /** Called when nothing has arrived for `limits.linkSilenceMsMax`. */
   readonly onLost: () => void;
 };
+
+/**
+ * Closes the old connection of a link that has moved, unless long messages still make progress on it.
+ * `progress` counts the signs of that.
+ */
+export function closeWhenIdle(clock: Clock, connection: Connection, progress: () => number): void {
+  const before = progress();
+  clock.after(limits.linkMoveTimeoutMs, () => {
+    if (progress() === before) connection.close();
+    else closeWhenIdle(clock, connection, progress);
+  });
+}
 
 export class Liveness {
   readonly #options: LivenessOptions;

@@ -31,7 +31,7 @@ import {
 } from "./handshake.ts";
 import type { PeerIdentities } from "./peer_identities.ts";
 import { PONG } from "./frame.ts";
-import { Liveness } from "./liveness.ts";
+import { closeWhenIdle, Liveness } from "./liveness.ts";
 import { type Opened, SendQueue } from "./send_queue.ts";
 import { FrameStream, reasonOf } from "./stream.ts";
 import type { Dialed, Transport } from "./transport.ts";
@@ -76,6 +76,9 @@ export class OutgoingLink {
   #reasonLogged = "";
   #refusal: string | null = null;
   #trouble: string | null = null;
+  /** How often the peer has reported progress, and how many of these reports were taken. */
+  #reports = 0;
+  #reportsTaken = 0;
 
   constructor(options: OutgoingOptions) {
     this.#options = options;
@@ -113,6 +116,13 @@ export class OutgoingLink {
   /** Why the link is down; null while it is up, and before the first attempt has ended. */
   get trouble(): string | null {
     return this.up ? null : this.#trouble;
+  }
+
+  /** Whether the peer has said since the last call that it is reading a long frame. */
+  takeProgress(): boolean {
+    const isNew = this.#reports > this.#reportsTaken;
+    this.#reportsTaken = this.#reports;
+    return isNew;
   }
 
   start(): void {
@@ -307,6 +317,7 @@ export class OutgoingLink {
         const frame = await stream.next();
         if (!frame.ok) return liveness.lost ? "no answer to pings" : frame.error.reason;
         if (frame.value.kind !== PONG) return "unexpected frame";
+        if (frame.value.body.length > 0) this.#reports++;
       }
     } finally {
       liveness.stop();
@@ -347,7 +358,7 @@ export class OutgoingLink {
     ports.log.info("link renewed", { peer });
     // The peer closes the old connection when it has read everything. This is for one that does
     // not.
-    ports.clock.after(limits.linkMoveTimeoutMs, () => from.connection.close());
+    closeWhenIdle(ports.clock, from.connection, () => this.#reports);
   }
 
   /**

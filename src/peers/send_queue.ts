@@ -1,6 +1,8 @@
 /**
  * The messages that wait to be sent to one peer, and the connection on which they are sent. All
- * messages that one loop turn queues are sent in one write.
+ * messages that one loop turn queues are sent in one write. Short messages that somebody waits for,
+ * such as heartbeats, votes and acknowledgements, overtake the others, which a slow link may need
+ * minutes for. Each of the two kinds keeps its order.
  */
 
 import { BoundedQueue, ByteWriter, type Hash, limits } from "../base/mod.ts";
@@ -26,10 +28,8 @@ const WRITE_BYTES = 1024 * 1024;
 export class SendQueue {
   readonly #hash: Hash;
   readonly #onMoved: (from: Opened, to: Opened, isMoved: boolean) => void;
-  readonly #queue = new BoundedQueue<PeerMessage>(
-    { itemsMax: limits.peerQueueFramesMax, weightMax: limits.peerQueueBytesMax },
-    messageBytes,
-  );
+  readonly #urgent = newQueue();
+  readonly #queue = newQueue();
   readonly #writer = new ByteWriter(undefined, WRITE_BYTES);
   #connection: Opened | null = null;
   /** The connection to which the link moves before the next write. */
@@ -71,6 +71,7 @@ export class SendQueue {
   /** The link is down. Discards the waiting messages; `onDown` reports the loss. */
   close(): void {
     this.#connection = null;
+    this.#urgent.drain();
     this.#queue.drain();
   }
 
@@ -78,7 +79,7 @@ export class SendQueue {
   push(message: PeerMessage): boolean {
     if (this.#connection === null) return false;
     const fits = messageBytes(message) <= limits.peerFrameBytesMax;
-    if (!fits || !this.#queue.push(message)) {
+    if (!fits || !(isUrgent(message) ? this.#urgent : this.#queue).push(message)) {
       this.#dropped++;
       return false;
     }
@@ -114,7 +115,7 @@ export class SendQueue {
   async #flush(): Promise<void> {
     while (
       this.#connection !== null &&
-      (this.#queue.length > 0 || this.#isPingDue || this.#next !== null)
+      (this.#urgent.length + this.#queue.length > 0 || this.#isPingDue || this.#next !== null)
     ) {
       if (this.#next === null) await this.#write(this.#connection);
       else await this.#move(this.#connection, this.#next);
@@ -126,8 +127,10 @@ export class SendQueue {
     const writer = this.#writer.reset(); // the write before has finished, so its buffer is free
     if (this.#isPingDue) writer.raw(encodeBare(this.#hash, PING));
     this.#isPingDue = false;
-    while (this.#queue.length > 0 && writer.length < WRITE_BYTES) {
-      encodeMessage(writer, this.#hash, this.#queue.shift() as PeerMessage);
+    for (const queue of [this.#urgent, this.#queue]) {
+      while (queue.length > 0 && writer.length < WRITE_BYTES) {
+        encodeMessage(writer, this.#hash, queue.shift() as PeerMessage);
+      }
     }
     for (const piece of writer.pieces()) {
       const written = await stream.write(piece);
@@ -142,4 +145,16 @@ export class SendQueue {
     if (isMoved) this.#connection = to;
     this.#onMoved(from, to, isMoved);
   }
+}
+
+function newQueue(): BoundedQueue<PeerMessage> {
+  const bounds = { itemsMax: limits.peerQueueFramesMax, weightMax: limits.peerQueueBytesMax };
+  return new BoundedQueue<PeerMessage>(bounds, messageBytes);
+}
+
+/** An append without entries is not, because it refers to the appends before it. */
+function isUrgent(message: PeerMessage): boolean {
+  const { kind } = message;
+  if (kind === "raft") return message.message.kind !== "append";
+  return kind === "snapshotAck" || kind === "statusRequest" || kind === "statusReply";
 }

@@ -42,6 +42,11 @@ export class FrameStream {
     return this.#bytesRead;
   }
 
+  /** Whether a part of a frame has arrived, and the rest is awaited. */
+  get isInFrame(): boolean {
+    return this.#reader.hasPart;
+  }
+
   /** Allows larger frames after the handshake. Bytes that were already read are kept. */
   raiseLimit(frameBytesMax: number): void {
     this.#reader.raiseLimit(frameBytesMax);

@@ -74,6 +74,8 @@ export type Campaign = {
   readonly transfer: boolean;
   readonly granted: Set<NodeId>;
   readonly refused: Set<NodeId>;
+  /** For how long this node has been a candidate without a pause, in this and earlier attempts. */
+  ticks: number;
 };
 
 /** The state that only a leader has. */

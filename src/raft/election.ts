@@ -11,6 +11,7 @@ import type { NodeId, TimeoutNow, VoteReply, VoteRequest } from "./types.ts";
 export function tickElection(core: Core): void {
   core.ticksElapsed++;
   core.ticksQuiet++;
+  if (core.campaign !== null) core.campaign.ticks++;
   if (core.ticksElapsed < core.ticksTimeout || isVoteBeingStored(core)) return;
   campaign(core, { pre: true, transfer: false });
 }
@@ -28,10 +29,13 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   core.resetElectionTimer();
   core.leader = null; // also a learner must not go on naming a leader that it does not hear
   if (!core.mayCampaign) return;
+  const ticks = core.campaign?.ticks ?? 0;
   core.becomeFollower(core.term, null);
   core.role = "candidate";
-  core.ticksTimeout = retryTicks(core);
-  core.campaign = { ...kind, granted: new Set(), refused: new Set() };
+  // The votes take as long as the pre-votes did, and a retry before they arrive would discard them.
+  const roundTripTicks = kind.pre ? 0 : Math.min(ticks, core.options.electionTicks);
+  core.ticksTimeout = retryTicks(core) + roundTripTicks;
+  core.campaign = { ...kind, granted: new Set(), refused: new Set(), ticks };
   if (!kind.pre) core.enterCandidacy();
   const term = kind.pre ? core.term + 1 : core.term;
   for (const { id } of core.membership.voters) {
@@ -76,10 +80,20 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
     core.castVote(from);
     core.ticksElapsed = 0;
   }
+  if (granted && pre && isBetterRival(core, request)) core.becomeFollower(core.term, null);
   // A granted pre-vote has the term of the request, so that the candidate can match them.
   const term = pre && granted ? request.term : core.term;
   const outbox = granted ? core.sendAfterWrite : core.send;
   outbox.push({ kind: "voteReply", from: core.id, to: from, term, pre, granted });
+}
+
+/**
+ * Two nodes whose pre-votes cross would both go on to vote for themselves, and with a long round trip
+ * that is the usual case. So one of them withdraws: the one with the older log, or else the later name.
+ */
+function isBetterRival({ campaign, id, log }: Core, { from, last }: VoteRequest): boolean {
+  if (campaign?.pre !== true) return false;
+  return last.term !== log.last.term || last.index !== log.last.index || from < id;
 }
 
 /** Whether vote requests must be ignored because there is a leader (§4.2.3). */

@@ -77,6 +77,11 @@ export class Progress {
     }
   }
 
+  /** A probe without entries was sent. If it gets no answer, the next heartbeat allows another. */
+  probed(): void {
+    this.#probeSent = true;
+  }
+
   accepted(matched: Index): void {
     if (this.#mode === "snapshot" && matched < this.#next - 1) return; // sent before the snapshot
     this.#matched = Math.max(this.#matched, matched);

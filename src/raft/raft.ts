@@ -265,6 +265,17 @@ export class Raft {
     this.#core.leadership?.progress.get(peer)?.lost();
   }
 
+  /**
+   * A long message to `peer`, or from it, is making progress. Heartbeats and their answers wait behind
+   * it, so this counts in their place. It confirms no read.
+   */
+  transferring(peer: NodeId, direction: "to" | "from"): void {
+    const core = this.#core;
+    const progress = core.leadership?.progress.get(peer);
+    if (progress !== undefined) progress.ticksSilent = 0;
+    else if (direction === "from" && core.leader === peer) core.heardLeader(peer);
+  }
+
   /** The link to `peer` is up, so a waiting probe can be sent. */
   connected(peer: NodeId): void {
     this.#core.leadership?.progress.get(peer)?.heartbeat(this.#core.log.last.index);

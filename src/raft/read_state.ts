@@ -36,6 +36,8 @@ export type ReadState = {
   attempt: number;
   /** The request must be sent again, because the leader or the term has changed, or by timeout. */
   restart: boolean;
+  /** How long the last request took, or was waited for in vain. */
+  lastTicks: number;
   /** On the leader: attempts that are not part of a round yet, by node. */
   arrived: Map<NodeId, number>;
   /** On the leader: requests that wait for the confirmation of their round. */
@@ -53,6 +55,7 @@ export function startReads(random: Random): ReadState {
     // Random, so that attempts differ from those of this node's earlier processes.
     attempt: random.below(2 ** 32) * 2 ** 20,
     restart: false,
+    lastTicks: 0,
     arrived: new Map(),
     asked: new Map(),
     round: 0,

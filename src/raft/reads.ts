@@ -27,9 +27,13 @@ export function joinBatch(core: Core): ReadTicket {
   return core.reads.ticket;
 }
 
-export function tickReads(core: Core): void {
-  const { flight } = core.reads;
-  if (flight && ++flight.ticks >= core.options.electionTicks) core.reads.restart = true;
+/** A repetition discards the answer that is on its way, so slow links get up to four timeouts. */
+export function tickReads({ reads, options: { electionTicks } }: Core): void {
+  if (reads.flight === null || reads.restart) return;
+  const timeoutTicks = Math.min(Math.max(electionTicks, 2 * reads.lastTicks), 4 * electionTicks);
+  if (++reads.flight.ticks < timeoutTicks) return;
+  reads.lastTicks = reads.flight.ticks;
+  reads.restart = true;
 }
 
 /** Sends this node's batch, and as leader starts a round for all batches that have arrived. */
@@ -122,5 +126,6 @@ function release(core: Core, attempt: number, index: number): void {
   const { reads } = core;
   if (reads.flight?.attempt !== attempt) return;
   reads.confirmed.push({ through: reads.flight.through, index });
+  reads.lastTicks = reads.flight.ticks;
   reads.flight = null;
 }

@@ -25,6 +25,9 @@ import {
   type Term,
 } from "./types.ts";
 
+/** Entries of up to this size are sent with a probe, which saves a round trip. */
+const PROBE_BYTES_MAX = 1024;
+
 // --- Leader --------------------------------------------------------------------------------------
 
 /** Becomes leader and appends a no-op, because only an entry of the new term can be committed. */
@@ -116,8 +119,15 @@ function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
     core.send.push({ kind: "install", from, to, term, snapshot });
   }
   if (entries === null || entries.length === 0) return false;
-  sendAppend(core, to, progress, entries);
+  // A probe is repeated at each heartbeat, so copies of a long one would pile up on a slow link.
+  const isLongProbe = progress.mode === "probe" && bytesOf(entries) > PROBE_BYTES_MAX;
+  sendAppend(core, to, progress, isLongProbe ? [] : entries);
+  if (isLongProbe) progress.probed();
   return true;
+}
+
+function bytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
 }
 
 /** As many as a message takes; see `StoredLog.read`. `to` is not below the commit index. */
@@ -149,7 +159,7 @@ function sendAppend(
     entries,
   });
   progress.commitSent = core.commit;
-  progress.sent(entries.length, entries.reduce((sum, entry) => sum + entryBytes(entry), 0));
+  progress.sent(entries.length, bytesOf(entries));
 }
 
 /** Sends the committed entries behind `index`, as many as a message takes, if they are still here. */

@@ -19,14 +19,28 @@ function ids({ heard }: Talker): number[] {
   return heard.map(({ message }) => message.kind === "statusRequest" ? message.id : -1);
 }
 
-Deno.test("Links carry every kind of message in order, both ways, in fragments (P1)", async () => {
+Deno.test("Links carry every kind of message, both ways, in fragments (P1)", async () => {
   const world = new World({ delayMsMax: 5, fragment: true });
   const [n1, n2] = await pair(world);
-  for (const message of EXAMPLES) assert.ok(n1.links.send("n2", message));
   n2.links.send("n1", note(1));
+  for (const message of EXAMPLES) {
+    assert.ok(n1.links.send("n2", message));
+    await world.clock.settle(); // or the urgent ones would go first
+  }
   await world.clock.until(() => n2.heard.length === EXAMPLES.length && n1.heard.length === 1);
   assert.deepEqual(n2.heard, EXAMPLES.map((message) => ({ from: ENDS.from, message })));
   assert.deepEqual(n1.heard, [{ from: "n2", message: note(1) }]);
+});
+
+Deno.test("Links let urgent messages overtake long ones, and keep the order of each kind", async () => {
+  const world = new World({ bytesPerMs: 1_000 });
+  const [n1, n2] = await pair(world);
+  const commands = [new Uint8Array(2 ** 20)];
+  for (const id of [1, 2, 3]) n1.links.send("n2", { kind: "forward", id, deadlineMs: 1, commands });
+  await world.clock.advance(10);
+  for (const id of [4, 5]) n1.links.send("n2", note(id));
+  await world.clock.until(() => n2.heard.length === 5);
+  assert.deepEqual(n2.heard.map(({ message }) => "id" in message && message.id), [1, 4, 5, 2, 3]);
 });
 
 Deno.test("Links send() says no to strangers, and while the link is down", async () => {

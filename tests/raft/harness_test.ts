@@ -42,7 +42,7 @@ Deno.test("runScript() leaves the limits as they were", () => {
 
 Deno.test("runScript() notices two leaders in one term", () => {
   const script = ["cluster nodes=3 timeouts=10,12,14", "campaign n1", "campaign n2"];
-  script.push("deliver", "deliver", "forge n3 n1 voteReply term=1 granted=1");
+  script.push("drop n1 n2", "deliver", "deliver", "forge n3 n1 voteReply term=1 granted=1");
   script.push("forge n3 n2 voteReply term=1 granted=1");
   assert.match(failureOf(script), /term 1 has one leader: n1, not n2/);
 });

@@ -23,6 +23,9 @@ export type Conditions = {
 
 /** A larger write arrives in several parts. */
 const SEGMENT_BYTES = 64 * 1024;
+/** On a slow route, a part is what it carries in this time, but at least a packet. */
+const SEGMENT_MS = 20;
+const PACKET_BYTES = 1_448;
 /** A write waits while more bytes than this are unread. */
 const WINDOW_BYTES = 256 * 1024;
 
@@ -69,6 +72,11 @@ export class Route {
     });
   }
 
+  get segmentBytes(): number {
+    const bytes = Math.floor(this.#conditions.bytesPerMs * SEGMENT_MS);
+    return Math.min(SEGMENT_BYTES, Math.max(PACKET_BYTES, bytes));
+  }
+
   /** The number of bytes that a read returns. */
   fragment(available: number): number {
     return this.#conditions.fragment ? 1 + this.#random.below(available) : available;
@@ -104,8 +112,9 @@ class Pipe {
   write(bytes: Uint8Array): Promise<void> {
     assert(this.#writer === null, "one write at a time");
     if (this.#writeError) return Promise.reject(this.#writeError);
-    for (let at = 0; at < bytes.length; at += SEGMENT_BYTES) {
-      this.#send(bytes.slice(at, at + SEGMENT_BYTES));
+    const { segmentBytes } = this.#route;
+    for (let at = 0; at < bytes.length; at += segmentBytes) {
+      this.#send(bytes.slice(at, at + segmentBytes));
     }
     if (this.#unreadBytes <= WINDOW_BYTES) return Promise.resolve();
     return new Promise((resolve, reject) => this.#writer = { resolve, reject });

@@ -128,9 +128,11 @@ export class SnapshotSender {
     for (const to of [...this.#transfers.keys()]) this.cancel(to);
   }
 
-  tick(): void {
+  /** A follower in `reading` is not late, because its chunk is still arriving. */
+  tick(reading: readonly NodeId[]): void {
     const { clock, timeoutMs } = this.#options;
     for (const [to, transfer] of this.#transfers) {
+      if (reading.includes(to)) transfer.heardAt = clock.now();
       if (clock.now() - transfer.heardAt >= timeoutMs) this.#fail(to);
     }
   }

@@ -308,9 +308,10 @@ export class Snapshots {
     this.#sender.cancel(peer);
   }
 
-  tick(): void {
+  /** `reading`: the peers that are reading a long message of this node. */
+  tick(reading: readonly NodeId[]): void {
     this.#takeEarly();
-    this.#sender.tick();
+    this.#sender.tick(reading);
   }
 
   close(): void {
