@@ -1,7 +1,7 @@
 /** The program `keva`: runs the command line with the real ports. Client threads start here too. */
 
 import manifest from "./deno.json" with { type: "json" };
-import { type Context, reportCrash, run, startsPrograms } from "./src/cli/mod.ts";
+import { type Context, reportCrash, run, runsNode, startsPrograms } from "./src/cli/mod.ts";
 import {
   browserOpener,
   giveUpChildren,
@@ -12,6 +12,7 @@ import {
   isThread,
   launchIfFirstProcess,
   outside,
+  prepareForNode,
   realPorts,
   thisProcess,
   threadsRunning,
@@ -43,6 +44,7 @@ async function runCommand(): Promise<void> {
   Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
   const process = thisProcess();
+  if (runsNode(process.args)) prepareForNode();
   if (!startsPrograms(process.args)) await giveUpChildren();
   const ports = realPorts();
 

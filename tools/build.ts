@@ -8,7 +8,7 @@ import { bundle, BUNDLE_INPUTS, MAIN_MODULE } from "./bundle.ts";
 import { taskFlags } from "./command_line.ts";
 import { libraryOf, writeLauncher } from "./launcher.ts";
 import { FLAGS, PERMISSIONS } from "./npm/deno_options.js";
-import { fingerprint, ROOT } from "./paths.ts";
+import { fingerprint, restrictUmask, ROOT } from "./paths.ts";
 import { describe, fileOf, findRuntime, noRuntimeError, waysToBinary } from "./runtime.ts";
 
 const USAGE = `deno task build [--official-only | --third-party-runtime] [--target TRIPLE]
@@ -60,6 +60,7 @@ export async function buildBinary(options: BuildOptions = {}): Promise<string> {
   const suffix = options.target === undefined ? "" : `-${target}`;
   const output = `${ROOT}/dist/keva${suffix}${isForWindows ? ".exe" : ""}`;
   requirePinnedDeno();
+  restrictUmask();
   const runtime = await findRuntime(options);
   if (runtime.kind === "none" && (options.singleBinary || suffix !== "" || isForWindows)) {
     throw noRuntimeError(runtime, { target, task: "build" });

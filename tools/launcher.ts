@@ -22,8 +22,13 @@ export async function writeLauncher(
   await Deno.writeTextFile(`${library}/package.json`, `{ "type": "module" }\n`);
   // With its own Deno, the launcher survives `npm ci` and can be moved.
   const deno = `${library}/deno`;
-  await Deno.link(Deno.execPath(), deno).catch(() => Deno.copyFile(Deno.execPath(), deno));
-  await Deno.writeTextFile(path, script(flags), { mode: 0o777 });
+  // Deno sets a given mode without regard to the umask.
+  const mode = 0o777 & ~Deno.umask();
+  const copy = async () => Deno.writeFile(deno, await Deno.readFile(Deno.execPath()), { mode });
+  // A link has the mode of the original, which others may be able to change.
+  if ((((await Deno.stat(Deno.execPath())).mode ?? 0) & 0o022) !== 0) await copy();
+  else await Deno.link(Deno.execPath(), deno).catch(copy);
+  await Deno.writeTextFile(path, script(flags), { mode });
 }
 
 /**

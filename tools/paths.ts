@@ -6,6 +6,11 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 /** The root of the project, without a slash at the end. */
 export const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/[/\\]$/, "");
 
+/** Root may run what a build writes, so only its owner may change it, whatever the user's umask is. */
+export function restrictUmask(): void {
+  if (Deno.build.os !== "windows") Deno.umask(Deno.umask() | 0o022);
+}
+
 /** The path relative to the root. Undefined for packages and for files outside of the project. */
 export function fromFileUrl(url: string): string | undefined {
   if (!url.startsWith("file:")) return undefined;

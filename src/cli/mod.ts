@@ -11,4 +11,4 @@
  */
 
 export type { Context, RunningNode, StartOptions } from "./context.ts";
-export { reportCrash, run, startsPrograms } from "./run.ts";
+export { reportCrash, run, runsNode, startsPrograms } from "./run.ts";

@@ -196,6 +196,11 @@ export async function run(given: Context): Promise<number> {
   }
 }
 
+/** Whether the command that the arguments name may run a node in this process. */
+export function runsNode(args: readonly string[]): boolean {
+  return ["serve", "init", "join", "replica"].includes(withCommand(args)[0] ?? "");
+}
+
 /** Whether the command that the arguments name needs the permission to start other programs. */
 export function startsPrograms(args: readonly string[]): boolean {
   const [name = "", ...rest] = withCommand(args);

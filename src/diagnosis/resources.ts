@@ -92,13 +92,14 @@ function diskLow(id: string, status: Status): Found | undefined {
 function memory(id: string, status: Status): Found | undefined {
   const { residentBytes: used, memoryLimitBytes: limit, dataBytes = 0 } = status;
   if (used === undefined || limit === undefined || used < limit * thresholds.memoryShare) return;
+  const wanted = `${Math.ceil(2 * used / 2 ** 20)}M`;
   return {
     kind: "memory",
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
-    cause: `A node keeps all items in memory, now ${bytesText(dataBytes)}. The system ends a ` +
-      "process that exceeds its limit.",
+    cause: `A node keeps all items in memory, now ${bytesText(dataBytes)}. The system ends or ` +
+      "throttles a process that exceeds its limit.",
     fix: "Delete items, or give the machine or container more memory. If systemd sets the limit:",
-    command: `systemctl set-property keva MemoryMax=${Math.ceil(2 * used / 2 ** 20)}M`,
+    command: `systemctl set-property keva MemoryHigh=${wanted} MemoryMax=${wanted}`,
     runOn: id,
   };
 }

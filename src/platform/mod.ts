@@ -44,6 +44,7 @@ export { launchIfFirstProcess } from "./launcher.ts";
 export * from "./log.ts";
 export * from "./network.ts";
 export * from "./outside.ts";
+export * from "./privileges.ts";
 export * from "./process.ts";
 export * from "./random.ts";
 export * from "./secure_network.ts";

@@ -65,9 +65,12 @@ export type ThisProcess = {
   end(code: number): Promise<never>;
 };
 
-/** Takes away this process's permission to start others, in case it is made to run foreign code. */
+/**
+ * Takes away this process's permissions to start others and to load native code or remote modules, in case
+ * it is made to run foreign code. Deno then also closes /proc, /sys and devices.
+ */
 export async function giveUpChildren(): Promise<void> {
-  await Deno.permissions.revoke({ name: "run" });
+  for (const name of ["run", "ffi", "import"] as const) await Deno.permissions.revoke({ name });
 }
 
 /**

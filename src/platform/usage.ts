@@ -4,6 +4,7 @@
 
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../base/mod.ts";
+import { controlGroupLimits } from "./control_group.ts";
 import { returnMemory } from "./free_memory.ts";
 
 export const systemProcess: Process = {
@@ -28,12 +29,14 @@ export function unwrapped(bufferBytes: number, residentBytes: number): number {
   return bufferBytes + 2 ** 32 * Math.max(0, Math.floor((residentBytes - bufferBytes) / 2 ** 32));
 }
 
-/** The runtime reads the files of the control group, because a program needs all permissions for it. */
 function memoryLimitBytes(): number | undefined {
   const isKnown = isGranted({ name: "sys", kind: "systemMemoryInfo" });
   const machine = isKnown ? Deno.systemMemoryInfo().total : 0;
+  // Without all permissions, the runtime still tells the hard limit of the process's own group. Later
+  // versions of Deno than ours want a permission for that.
+  const own = isKnown || Deno.version.deno.startsWith("2.7.") ? process.constrainedMemory() : 0;
   // Without a limit, version 2 gives 0, and version 1 about 2^63.
-  const known = [process.constrainedMemory(), machine]
+  const known = [...controlGroupLimits(), own, machine]
     .filter((bytes) => bytes > 0 && Number.isSafeInteger(bytes));
   return known.length === 0 ? undefined : Math.min(...known);
 }

@@ -16,8 +16,9 @@ const NOBODY = 100_124;
 /** The third-party runtime exists for this platform only. */
 const LINUX_X64 = need("Linux on x64", () => Deno.build.target === "x86_64-unknown-linux-gnu");
 
-/** A command that the test adds to main.ts. It shows how the program runs. */
-const PROBE = `if (Deno.args[0] === "probe") console.log(JSON.stringify({ pid: Deno.pid, \
+/** A command that the test adds to main.ts. It shows how the program has run. */
+const PROBE =
+  `if (Deno.args[0] === "probe") onunload = () => console.log(JSON.stringify({ pid: Deno.pid, \
 args: Deno.args, ffi: Deno.permissions.querySync({ name: "ffi" }).state, stack: Error().stack }));\n`;
 
 type Build = (
@@ -31,8 +32,8 @@ async function withProject(run: (root: string, build: Build) => Promise<void>): 
   const proxy = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const refusing = Array.fromAsync(proxy, (connection) => connection.close());
   const build: Build = async (flags = [], env = {}) => {
-    const { code, stdout, stderr } = await output(Deno.execPath(), {
-      args: ["run", "-A", "tools/build.ts", ...flags],
+    const { code, stdout, stderr } = await output("sh", {
+      args: ["-c", 'umask 0; exec "$0" run -A tools/build.ts "$@"', Deno.execPath(), ...flags],
       cwd: root,
       env: {
         DENORT_BIN: "",
@@ -72,6 +73,8 @@ testWith(
       await Deno.writeTextFile(`${root}/main.ts`, PROBE + Deno.readTextFileSync(`${ROOT}/main.ts`));
       const { code, text } = await build();
       assert.equal(code, 0, text);
+      const writable = ["dist", "-perm", "/022"];
+      assert.equal(await printed("find", { args: writable, cwd: root }), "", "only by its owner");
       assert.match(text, /a launcher .*\n.*DENORT_BIN.*\n.* build --third-party-runtime\n/);
       assert.ok(!names(root).includes("npm-was-called"));
       const keva = `${root}/dist/keva`;

@@ -59,3 +59,15 @@ for (const isSecure of [false, true]) {
     });
   }
 }
+
+clusterTest("a node raises its soft limit on open files to the hard one", {
+  nodes: 1,
+  needs,
+}, async ({ cluster }) => {
+  const node = cluster.node("n1");
+  node.launcher = ["prlimit", "--nofile=300:1000"];
+  await cluster.start();
+  const args = ["--pid", String(node.running.pid), "--nofile", "--output=SOFT", "--noheadings"];
+  assert.equal((await printed("prlimit", { args })).trim(), "1000");
+  assert.ok(Number((await node.status())?.connections?.max) > 300);
+});

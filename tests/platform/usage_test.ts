@@ -73,6 +73,55 @@ testWith("systemProcess takes the memory limit from the control group, or from t
   }
 });
 
+/** Prints the limit as the program sees it, before and after the file of its argument has changed. */
+const CHANGING = `
+import { giveUpChildren } from "${ROOT}/src/platform/process.ts";
+import { prepareForNode } from "${ROOT}/src/platform/privileges.ts";
+import { systemProcess } from "${ROOT}/src/platform/usage.ts";
+prepareForNode();
+await giveUpChildren();
+const before = systemProcess.memoryLimitBytes();
+Deno.writeTextFileSync(Deno.args[0], Deno.readTextFileSync(Deno.args[0]).replace("1000", "2000"));
+console.log(before, systemProcess.memoryLimitBytes(), Deno.permissions.querySync({ name: "ffi" }).state);`;
+
+testWith("the lowest limit counts, also of groups further up, and may change later", [
+  LINUX,
+  OWN_MOUNTS,
+], async () => {
+  const cases = [
+    [2, "system.slice/keva.service/memory.high", "1000"],
+    [2, "system.slice/memory.high", "1000"],
+    [2, "system.slice/memory.max", "1000"],
+    [2, "memory.max", "1000"],
+    [1, "memory/memory.limit_in_bytes", "1000"],
+    [1, "memory/keva/memory.stat", "rss 5\nhierarchical_memory_limit 1000\ntotal_rss 5"],
+  ] as const;
+  for (const [version, file, text] of cases) {
+    const directory = await Deno.makeTempDir({ prefix: "keva-groups-" });
+    try {
+      const { launcher: [command, ...args], setLimit, write } = sampleControlGroup(
+        directory,
+        version,
+      );
+      setLimit("3000");
+      write(file, text);
+      await Deno.writeTextFile(`${directory}/limit.ts`, CHANGING);
+      const script = [`${directory}/limit.ts`, `${directory}/groups/${file}`];
+      const { stdout, stderr } = await new Deno.Command(command as string, {
+        args: [...args, Deno.execPath(), "run", "--no-config", ...PERMISSIONS, ...script],
+        env: { NO_COLOR: "1" },
+      }).output();
+      assert.equal(
+        new TextDecoder().decode(stdout.length > 0 ? stdout : stderr),
+        "1000 2000 prompt\n",
+        file,
+      );
+    } finally {
+      await Deno.remove(directory, { recursive: true });
+    }
+  }
+});
+
 Deno.test("The size of buffers is right beyond 4 GiB", () => {
   const MIB = 2 ** 20;
   for (const mib of [0, 100, 4_000, 4_097, 8_100, 9_000]) {

@@ -17,6 +17,8 @@ export type ControlGroup = {
   readonly launcher: readonly string[];
   /** Only the file changes; the system enforces nothing. */
   setLimit(text: string): void;
+  /** Writes another file, whose path is relative to /sys/fs/cgroup. */
+  write(file: string, text: string): void;
 };
 
 export function sampleControlGroup(directory: string, version: 1 | 2): ControlGroup {
@@ -29,5 +31,6 @@ export function sampleControlGroup(directory: string, version: 1 | 2): ControlGr
   return {
     launcher: ["unshare", "--mount", "sh", "-c", script, directory],
     setLimit: (text) => Deno.writeTextFileSync(path, `${text}\n`),
+    write: (file, text) => Deno.writeTextFileSync(`${directory}/groups/${file}`, `${text}\n`),
   };
 }

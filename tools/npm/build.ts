@@ -5,7 +5,7 @@
 
 import { build, stop } from "esbuild";
 import { bundle, BUNDLE_INPUTS } from "../bundle.ts";
-import { fingerprint, ROOT } from "../paths.ts";
+import { fingerprint, restrictUmask, ROOT } from "../paths.ts";
 
 const OUTPUT = `${ROOT}/dist/npm`;
 const STAMP = `${ROOT}/dist/.npm.stamp`;
@@ -56,6 +56,7 @@ function stamp(): string {
 const isNeeded = Deno.env.get("npm_command") !== "ci" &&
   await Deno.readTextFile(STAMP).catch(() => "") !== stamp();
 if (isNeeded) {
+  restrictUmask();
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await writePrograms();
   await writeLibrary();

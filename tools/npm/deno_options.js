@@ -29,18 +29,12 @@ export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no
   .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${BUFFER_FLAGS}`);
 
 /**
- * The permissions that all commands together need. They cannot be limited to certain files, addresses
- * and variables, because these depend on the configuration. Only a few commands start child
- * processes (`startsPrograms` in src/cli/run.ts); `main.ts` revokes this permission for all others.
+ * Permissions cannot be limited to certain files, addresses and variables, because these depend on the
+ * configuration, and only with all of them does Deno show the limits of the control group. Only a few
+ * commands start child processes (`startsPrograms` in src/cli/run.ts). For all others, `main.ts` begins by
+ * revoking that permission, and those for native code and remote modules.
  */
-export const PERMISSIONS = [
-  "--allow-read",
-  "--allow-write",
-  "--allow-net",
-  "--allow-env",
-  "--allow-sys=hostname,networkInterfaces,osUptime,setPriority,statfs,systemMemoryInfo,uid",
-  "--allow-run",
-];
+export const PERMISSIONS = ["--allow-all"];
 
 /** `deno run` obeys these variables, which users set for other programs. They are removed. */
 export const FOREIGN_VARIABLES = [

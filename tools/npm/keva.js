@@ -11,7 +11,13 @@ import { constants } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { FLAGS, FOREIGN_VARIABLES, FORMER_PREFIX, variablesFor } from "./deno_options.js";
+import {
+  FLAGS,
+  FOREIGN_VARIABLES,
+  FORMER_PREFIX,
+  PERMISSIONS,
+  variablesFor,
+} from "./deno_options.js";
 
 const MAIN = fileURLToPath(new URL("../../dist/npm/cli/main.js", import.meta.url));
 
@@ -69,7 +75,7 @@ function chainToNpx() {
   return "";
 }
 
-const flags = [...FLAGS, "--allow-all"];
+const flags = [...FLAGS, ...PERMISSIONS];
 const env = { ...process.env, ...variablesFor(flags) };
 env.KEVA_LAUNCHER = String(process.pid); // See src/platform/launcher.ts.
 for (const name of [...FOREIGN_VARIABLES, ...Object.keys(variablesFor(flags))]) {

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { buildBinary, checkTarget, TARGETS } from "../build.ts";
 import { bundle, LICENSES } from "../bundle.ts";
 import { taskFlags } from "../command_line.ts";
-import { filesUnder, ROOT } from "../paths.ts";
+import { filesUnder, restrictUmask, ROOT } from "../paths.ts";
 import { findRuntime, noRuntimeError } from "../runtime.ts";
 import { writeArchive } from "./archive.ts";
 import { writeDeb } from "./debian.ts";
@@ -25,6 +25,7 @@ const OUTPUT = `${ROOT}/dist/release`;
 type Request = { readonly target: string | undefined; readonly thirdParty: boolean };
 
 async function release(request: Request): Promise<void> {
+  restrictUmask();
   const platforms = await buildPlatforms(request);
   await Deno.remove(OUTPUT, { recursive: true }).catch(() => {});
   await Deno.mkdir(OUTPUT);

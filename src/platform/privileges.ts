@@ -1,0 +1,36 @@
+/** What a node needs all of Deno's permissions for. The program does it first, and then gives them up. */
+
+import { keepControlGroupOpen } from "./control_group.ts";
+
+/** The C library of each system, and its number for `RLIMIT_NOFILE`. */
+const SYSTEMS: Partial<Record<string, { readonly library: string; readonly resource: number }>> = {
+  linux: { library: "libc.so.6", resource: 7 },
+  darwin: { library: "/usr/lib/libSystem.B.dylib", resource: 8 },
+};
+const LIMIT_CALL = { parameters: ["i32", "buffer"], result: "i32" } as const;
+const OPEN_FILES_MAX = 1n << 20n;
+
+export function prepareForNode(): void {
+  keepControlGroupOpen();
+  // `deno run` does this by itself, but the runtime of a single binary does not.
+  if (Deno.build.standalone) raiseFileLimit();
+}
+
+/** Raises the soft limit on open files to the hard one. */
+function raiseFileLimit(): void {
+  const system = SYSTEMS[Deno.build.os];
+  if (system === undefined) return;
+  try {
+    const libc = Deno.dlopen(system.library, { getrlimit: LIMIT_CALL, setrlimit: LIMIT_CALL });
+    const limit = new BigUint64Array(2);
+    libc.symbols.getrlimit(system.resource, limit);
+    const [soft = 0n, hard = 0n] = limit;
+    // macOS has a further maximum, which the hard limit does not show.
+    for (let files = hard < OPEN_FILES_MAX ? hard : OPEN_FILES_MAX; files > soft; files /= 2n) {
+      if (libc.symbols.setrlimit(system.resource, BigUint64Array.of(files, hard)) === 0) break;
+    }
+    libc.close();
+  } catch {
+    // The node finds out how many files it has, and warns if they are too few.
+  }
+}
