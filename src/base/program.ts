@@ -29,8 +29,12 @@ export type GuardedProgram = {
    * If this process is killed, it is stopped at once. Call this before `start`.
    */
   setDeadline(afterMs: number): void;
-  signal(name: SignalName): void;
-  /** Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs. */
+  /** Returns the ids of the running processes that refuse signals, because they belong to another user. */
+  signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
+  /**
+   * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
+   * processes that refuse signals.
+   */
   stop(): Promise<void>;
 };
 

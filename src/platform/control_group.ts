@@ -1,5 +1,7 @@
 /** The limits on memory of this process's control group on Linux, and of the groups above it. */
 
+import { attempt } from "./attempt.ts";
+
 const ROOT = "/sys/fs/cgroup";
 
 /**
@@ -48,13 +50,4 @@ function textOf(file: Deno.FsFile): string {
   const bytes = new Uint8Array(FILE_BYTES_MAX);
   file.seekSync(0, Deno.SeekMode.Start);
   return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
-}
-
-/** Which of the files exist and can be read depends on the system. */
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

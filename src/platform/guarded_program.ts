@@ -94,8 +94,9 @@ class Program implements GuardedProgram {
     this.#tellGuard(false);
   }
 
-  signal(name: SignalName): void {
-    if (this.#pid !== undefined) void new ProcessFamily(this.#pid).signal(name);
+  async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
+    if (this.#pid === undefined) return [];
+    return (await new ProcessFamily(this.#pid).signal(name)).refusedBy;
   }
 
   stop(): Promise<void> {

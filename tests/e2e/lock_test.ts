@@ -2,14 +2,16 @@
 
 import assert from "node:assert/strict";
 import { KevaClient } from "../../src/mod.ts";
-import { ETCDCTL, program } from "../support/needs.ts";
+import { ETCDCTL, program, ROOT_USER } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 import { BINARY, type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { bytesOf, textOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
 
-const PGREP = program("pgrep (Debian: procps)", "pgrep", "--version");
+const SETPRIV = program("setpriv (Debian: util-linux)", "setpriv", "--version");
+/** Root without the right to signal other users stands in for a user who may run `sudo`. */
+const UNPRIVILEGED = ["--bounding-set=-kill", "--inh-caps=-kill"];
 /** No lease expires and no request fails on a busy machine. */
 const LONG_TIMES = ["--ttl", "600", "--timeout", "120"];
 
@@ -40,6 +42,20 @@ class Scene implements AsyncDisposable {
 
   lock(name: string, script: string, options = LONG_TIMES): RunningProcess {
     return this.start(BINARY, ["lock", name, ...options, "--", "sh", "-c", script]);
+  }
+
+  /** In `script`, `job` runs a loop as another user until the file `done` exists, and prints its pid. */
+  lockAsUser(name: string, script: string, options = LONG_TIMES): RunningProcess {
+    const body = `echo job $$; ${loop(":", "done")}`;
+    const job = `job() { exec setpriv --reuid 100124 sh -c '${body}'; }; `;
+    const args = [BINARY, "lock", name, "-e", this.#endpoints, ...options];
+    Deno.chmodSync(this.#cluster.directory, 0o755);
+    const process = new RunningProcess("setpriv", {
+      args: [...UNPRIVILEGED, ...args, "--", "sh", "-c", job + script],
+      cwd: this.#cluster.directory,
+    });
+    this.#processes.push(process);
+    return process;
   }
 
   async untilQueued(name: string, length: number): Promise<void> {
@@ -115,7 +131,6 @@ clusterTest(
 
 clusterTest("keva lock stops a stubborn command before the next holder begins", {
   nodes: 1,
-  needs: [PGREP],
 }, async ({ cluster }) => {
   await cluster.start();
   await using scene = new Scene(cluster);
@@ -221,4 +236,46 @@ clusterTest("the locks and elections of keva and etcdctl exclude each other", {
   ann.signal("SIGINT");
   await bob.line(/^e\//);
   for (const listener of listeners) await listener.line(/^bob$/);
+});
+
+clusterTest("keva lock keeps the lock for a command that it may not signal, and says so", {
+  nodes: 1,
+  needs: [ROOT_USER, SETPRIV],
+}, async ({ cluster }) => {
+  await cluster.start();
+  await using scene = new Scene(cluster);
+  const times = ["--ttl", "600", "--timeout", "120", "--grace", "0"];
+
+  // The command ends, and leaves a process behind.
+  const parent = scene.lockAsUser("a", `(job) & ${loop(":", "started")}; exit 3`, times);
+  const pid = (await parent.line(/^job /)).slice("job ".length);
+  scene.touch("started");
+  await parent.line(new RegExp(`cannot stop .* another user \\(pid .*${pid}`));
+  const next = scene.lock("a", "test -e done");
+  await scene.untilQueued("a", 2);
+
+  // A signal does not reach the command. Somebody revokes the lease, and the lock is taken again.
+  const revoked = scene.lockAsUser("b", "job", times);
+  await revoked.line(/^job /);
+  revoked.signal("SIGTERM");
+  await revoked.line(/SIGTERM has not reached/);
+  const first = (await scene.client.holder("b"))!;
+  await scene.client.revokeLease(textOf(first.key).slice("b/".length));
+  await revoked.line(/cannot stop .* another holder may run beside it/);
+  await scene.untilQueued("b", 1);
+
+  // Whoever interrupts the wait is told that the command runs, and the key stays.
+  const left = scene.lockAsUser("c", `(job) & ${loop(":", "again")}`, times);
+  await left.line(/^job /);
+  scene.touch("again");
+  await left.line(/cannot stop/);
+  left.signal("SIGINT");
+  await left.line(/the command still runs/);
+  await scene.untilQueued("c", 1);
+
+  scene.touch("done");
+  assert.deepEqual([(await parent.end()).code, (await next.end()).code], [3, 0]);
+  assert.deepEqual([(await revoked.end()).code, (await left.end()).code], [76, 130]);
+  assert.match(revoked.text, /the command could not be stopped/);
+  assert.equal(await scene.client.holder("b"), null);
 });

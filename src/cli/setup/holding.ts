@@ -8,8 +8,16 @@ import {
   printedKey,
   type SignalName,
   SIGNALS,
+  sleep,
+  unlessAborted,
 } from "../../base/mod.ts";
-import { type KevaClient, KevaError, type Listed, type Lock } from "../../client/mod.ts";
+import {
+  type KevaClient,
+  KevaError,
+  type Listed,
+  type Lock,
+  type LockOptions,
+} from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, QuietExit, usageError } from "../error.ts";
 import { anyAborted } from "../io/interruption.ts";
@@ -26,13 +34,16 @@ const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const TTL_SECONDS = 15;
 /** SIGKILL is sent this long before the lease can expire, because timers can be late. */
 const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
+/** How often to look for processes that could not be stopped, and to try to keep the lock for them. */
+const RETRY_MS = 250;
 
 export const HOLDING_HELP = `
 COMMAND gets the variables KEVA_FENCING_TOKEN, a number that is higher for every later holder,
 KEVA_LOCK_KEY and KEVA_LOCK_LEASE. Signals are passed on to it. If the lease cannot be renewed, or
 keva is killed or frozen, COMMAND and its children get SIGTERM and then SIGKILL, before the lease
 expires. If somebody deletes the key or revokes the lease, they are stopped when that is noticed.
-Without COMMAND, the key is printed and kept until Ctrl-C.
+Processes of another user, as under sudo, cannot be stopped; keva says so, and keeps the lock as far
+as it can until they end. Without COMMAND, the key is printed and kept until Ctrl-C.
 
 Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if the key was lost.`;
 
@@ -116,6 +127,8 @@ class Holder {
   #lock: Lock | undefined;
   #isRunning = false;
   #hasWaited = false;
+  /** The processes of the command that run although it was stopped. */
+  #survivors: readonly number[] = [];
 
   constructor(context: Context, options: HolderOptions) {
     this.#context = context;
@@ -131,30 +144,40 @@ class Holder {
       const lock = this.#lock = await this.#acquire(client);
       if (program === undefined) return await this.#holdUntilSignal(lock);
       const exitCode = await this.#runProgram(lock, program);
+      const end = await this.#endProgram(client, program);
+      if (exitCode === null) throw lost(lock, `; the command ${end}`);
       if (exitCode !== 0) throw new QuietExit(exitCode);
     } finally {
       // In this order, so that no process of this holder runs when the next one begins.
       await program?.stop();
-      this.#isRunning = false;
-      await this.#release();
+      if (this.#survivors.length === 0) await this.#release();
       for (const remove of handlers) remove();
     }
   }
 
   #signalled(name: SignalName): void {
-    if (this.#isRunning) return this.#options.program?.signal(name);
+    if (this.#isRunning) return void this.#passOn(name);
     if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
     if (this.#interruption.signal.aborted) this.#context.exit(EXIT_SIGNALLED + SIGNALS[name]);
     this.#interruption.abort(name);
   }
 
+  async #passOn(name: SignalName): Promise<void> {
+    const refusedBy = await this.#options.program?.signal(name) ?? [];
+    if (refusedBy.length === 0 || name === "SIGWINCH") return;
+    this.#warn(`${name} has not reached ${foreign(refusedBy)}`);
+  }
+
+  get #lockOptions(): LockOptions {
+    const { value, ttl, graceMs } = this.#options;
+    return { value, ttlMs: ttl * 1000, noticeMs: graceMs + this.#marginMs };
+  }
+
   async #acquire(client: KevaClient): Promise<Lock> {
-    const { name, value, ttl, wait, graceMs } = this.#options;
+    const { name, wait } = this.#options;
     try {
       return await client.lock(name, {
-        value,
-        ttlMs: ttl * 1000,
-        noticeMs: graceMs + this.#marginMs,
+        ...this.#lockOptions,
         ...wait !== undefined && { waitMs: wait * 1000 },
         signal: this.#interruption.signal,
         onWait: (ahead) => this.#reportWait(ahead),
@@ -185,7 +208,8 @@ class Holder {
     if (!lock.isHeld()) throw lost(lock, "");
   }
 
-  async #runProgram(lock: Lock, program: GuardedProgram): Promise<number> {
+  /** Returns its exit code, or null as soon as the lock is lost. */
+  async #runProgram(lock: Lock, program: GuardedProgram): Promise<number | null> {
     this.#endIfInterrupted();
     if (!lock.isHeld()) throw lost(lock, "; the command was not started");
     const text = fromUtf8(lock.key);
@@ -201,8 +225,60 @@ class Holder {
       started.value.then(resolve);
       anyAborted(lock.signal).then(resolve);
     });
-    if (!lock.isHeld()) throw lost(lock, "; the command was stopped");
-    return await started.value;
+    return lock.isHeld() ? await started.value : null;
+  }
+
+  /** Stops the processes of the command, waits for those that cannot be stopped, and says which it was. */
+  async #endProgram(client: KevaClient, program: GuardedProgram): Promise<string> {
+    const ended = new AbortController();
+    const keeping = this.#keepOthersWaiting(client, ended.signal);
+    try {
+      await program.stop();
+      this.#isRunning = false;
+      this.#survivors = await program.signal("SIGKILL");
+      if (this.#survivors.length === 0) return "was stopped";
+      const { aborted, reason } = (this.#lock as Lock).signal;
+      const danger = aborted ? `; another holder may run beside it, because ${reason.message}` : "";
+      this.#warn(`cannot stop ${foreign(this.#survivors)}; waiting for its end${danger}`);
+      while (this.#survivors.length > 0) {
+        const { aborted, reason } = this.#interruption.signal;
+        if (aborted) {
+          const message = "the command still runs, and the lock is free once its lease expires";
+          throw new CommandError(message, EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+        }
+        await sleep(this.#context.ports.clock, RETRY_MS);
+        this.#survivors = await program.signal("SIGKILL");
+      }
+      return "could not be stopped, and has ended only now";
+    } finally {
+      ended.abort();
+      await keeping;
+    }
+  }
+
+  /** A lock counts as lost before its lease expires, so a renewal may still keep the next holder out. */
+  async #keepOthersWaiting(client: KevaClient, signal: AbortSignal): Promise<void> {
+    await anyAborted((this.#lock as Lock).signal, signal);
+    while (!signal.aborted) {
+      const isKept = await this.#renewOrRetake(client, signal).catch((error) => {
+        if (!(error instanceof KevaError)) throw error;
+      });
+      const pauseMs = isKept ? this.#options.ttl * 1000 / 4 : RETRY_MS;
+      await unlessAborted(sleep(this.#context.ports.clock, pauseMs), signal).catch(() => {});
+    }
+  }
+
+  /** Returns whether the lock is this holder's again. */
+  async #renewOrRetake(client: KevaClient, signal: AbortSignal): Promise<boolean> {
+    const lock = this.#lock as Lock;
+    if (lock.isHeld()) return true;
+    if (await client.get(lock.key, { signal }) !== null) {
+      await client.renewLease(lock.lease, { signal });
+      return true;
+    }
+    if (this.#survivors.length === 0) return false;
+    this.#lock = await client.lock(this.#options.name, { ...this.#lockOptions, signal });
+    return true;
   }
 
   #setDeadline(): void {
@@ -220,12 +296,17 @@ class Holder {
       await this.#lock?.release();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      const reason = printableText(error.message);
-      this.#context.stderr.write(
-        `keva: warning: the key stays until its lease expires: ${reason}\n`,
-      );
+      this.#warn(`the key stays until its lease expires: ${error.message}`);
     }
   }
+
+  #warn(text: string): void {
+    this.#context.stderr.write(`keva: warning: ${printableText(text)}\n`);
+  }
+}
+
+function foreign(pids: readonly number[]): string {
+  return `the part of the command that runs as another user (pid ${pids.join(", ")})`;
 }
 
 function lost({ signal }: Lock, consequence: string): CommandError {

@@ -1,0 +1,8 @@
+/** Undefined if `read` fails. For files of the system, which may be missing or closed to this process. */
+export function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
