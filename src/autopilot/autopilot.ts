@@ -64,6 +64,7 @@ export class Autopilot {
   }
 
   tend(node: Node): void {
+    node.parts.directory.scrub.keep(this.#parts.volume.file);
     this.#tending = new Tending(this.#parts.options, this.#parts.channel, node);
   }
 

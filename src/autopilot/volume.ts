@@ -8,9 +8,9 @@ import {
   discardData,
   mayHaveIdentity,
   readSideFile,
+  SideFile,
   type StorageError,
   syncAncestors,
-  writeSideFile,
 } from "../storage/mod.ts";
 import type { AutopilotOptions } from "./options.ts";
 
@@ -30,13 +30,15 @@ type Memory = {
 const BLANK: Memory = { stage: "settled", hasSeenCluster: false, promise: "" };
 
 export class Volume {
+  readonly file: SideFile;
   readonly #place: AutopilotOptions["ports"] & { readonly path: string };
   #memory: Memory;
   #written: Promise<unknown> = Promise.resolve();
 
   constructor({ ports, directory: path }: AutopilotOptions) {
     this.#place = { ...ports, path };
-    const read = readSideFile(this.#place, "autopilot");
+    this.file = new SideFile(this.#place, "autopilot");
+    const read = this.file.found;
     const memory = read.ok ? read.value && decodeMemory(read.value) : read;
     // A damaged file may have said that there is a cluster.
     this.#memory = memory === undefined
@@ -87,7 +89,7 @@ export class Volume {
       if (!(error instanceof DiskError)) throw error;
       return err(`cannot sync ${error.path}: ${error.reason}`);
     }
-    return described(await writeSideFile(this.#place, "autopilot", bytes));
+    return described(await this.file.store(bytes));
   }
 
   /** Fails if somebody has put data here while the replica waited. It may still be being copied. */

@@ -226,6 +226,8 @@ export interface DiskFile {
   readonly path: string;
   /** Fills `buffer` from `offset`; returns the bytes read, fewer only at the end of the file. */
   readAt(offset: number, buffer: Uint8Array): number;
+  /** The same on another thread, where there are threads. Until it has ended, this handle is not used. */
+  readInBackground?(offset: number, buffer: Uint8Array): Promise<number>;
   /**
    * Writes all of `bytes`, or throws; after a throw any prefix of them may be in the file.
    * A short write of the operating system is continued, never counted as done.
@@ -244,11 +246,16 @@ export interface DiskFile {
    * without it.
    */
   sync(): Promise<void>;
+  /**
+   * False if `path` no longer leads to this file, because it or a directory was deleted, moved or
+   * replaced. Never throws. Absent: no other program can reach the file.
+   */
+  isAtPath?(): boolean;
   close(): void;
 }
 
 /** Held until the process ends or `release` is called. */
-export interface DiskLock {
+export interface DiskLock extends Pick<DiskFile, "isAtPath"> {
   release(): void;
 }
 

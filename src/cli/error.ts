@@ -1,7 +1,7 @@
 /** Failures of commands: exit codes and the text for the user. */
 
 import type { Command } from "@commander-js/extra-typings";
-import { OutputError, printableText } from "../base/mod.ts";
+import { DiskError, OutputError, printableText } from "../base/mod.ts";
 import { KevaError } from "../client/mod.ts";
 
 const KEY_ARGUMENTS = ["key", "prefix"];
@@ -38,6 +38,10 @@ export function explainError(error: unknown, trace: boolean): { text: string; ex
     return { text: `${sentence(error.message)} ${error.next}`.trim(), exitCode: EXIT_FAILED };
   }
   if (error instanceof OutputError) return { text: error.message, exitCode: EXIT_FAILED };
+  if (error instanceof DiskError) {
+    const text = `cannot ${error.operation} ${error.path}: ${error.reason}`;
+    return { text: printableText(text), exitCode: EXIT_FAILED };
+  }
   const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
   const text = trace && error instanceof Error
     ? `internal error: ${error.stack}`

@@ -18,6 +18,7 @@ export function memberFindings(cluster: Topology): Finding[] {
         cluster.leader && (memberChange(member) ?? lagging(member)),
         drained(member),
         dataReplaced(member),
+        fileDamaged(member),
         ...seeds(member),
       ].flatMap((found) => found === undefined ? [] : [{ ...found, nodes: [member.id] }])
     ),
@@ -142,6 +143,32 @@ function dataReplaced({ id, status }: Member): Found | undefined {
     fix: "Keep the node's log, test the machine's memory, and restart the node. See " +
       '"A node has wrong data" in docs/runbooks.md.',
     brief: `The ${text}. It was replaced by that of the leader.`,
+  };
+}
+
+function fileDamaged({ id, status }: Member): Found | undefined {
+  if (status?.damage === undefined) return;
+  const { found, unrepaired, reason, agoMs } = status.damage;
+  if (unrepaired > 0) {
+    return {
+      kind: "fileDamaged",
+      severity: "critical",
+      problem: `${id} has a damaged file, and may be unable to start again`,
+      cause: `${reason}. The node replaces it from its memory, for which it needs free space, ` +
+        "and perhaps a leader.",
+      fix: 'Keep the node running until it logs "damaged file replaced". If that takes long, ' +
+        'save the data with "keva backup".',
+      brief: `${id} is replacing a damaged file; keep it running.`,
+    };
+  }
+  const files = found === 1 ? "a damaged file" : `${found} damaged files, the last`;
+  return {
+    kind: "fileDamaged",
+    severity: "warning",
+    problem: `${id} found ${files} ${spanText(agoMs)} ago`,
+    cause: `${reason}. The node has repaired that. The device may be failing, or another program ` +
+      "changes the data directory.",
+    fix: "Check the device and the kernel's log. A restart of the node clears this finding.",
   };
 }
 

@@ -54,6 +54,7 @@ export type FindingKind =
   | "evenVoters"
   | "seed"
   | "dataReplaced"
+  | "fileDamaged"
   | "memberChange"
   | "drained"
   | "clockSet"

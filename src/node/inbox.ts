@@ -107,7 +107,7 @@ export class Inbox {
   }
 
   onStorageFailure(error: StorageError): void {
-    this.#loop.halt(describeStorageError(error));
+    this.#loop.halt(describeStorageError(error), { isPermanent: error.code === "displaced" });
   }
 
   onDiskFull(error: StorageError): void {

@@ -157,6 +157,7 @@ export class Loop implements LoopControl {
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.trouble);
     parts.snapshots.tick(to);
+    parts.scrubber.tick();
     parts.time.tick();
     this.input(() => parts.fullDisk.tick());
     parts.expirer.tick();
@@ -230,7 +231,7 @@ export class Loop implements LoopControl {
     snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
-    await Promise.all([this.#noted, book.close(), starts.close()]);
+    await Promise.all([this.#noted, this.parts.scrubber.close(), book.close(), starts.close()]);
     await backupsClosed;
     await directory.release();
   }

@@ -18,6 +18,7 @@ import type { Members } from "./members/members.ts";
 import { type NodeOptions, ownLocation } from "./options.ts";
 import type { Reads } from "./reads.ts";
 import { Resources } from "./resources.ts";
+import type { Scrubber } from "./scrubber.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
 import { failures } from "./writes/submission.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./types.ts";
@@ -33,6 +34,7 @@ export type MetricsCollectorOptions = {
   readonly writes: Writes;
   readonly reads: Reads;
   readonly snapshots: Snapshots;
+  readonly scrubber: Scrubber;
   readonly members: Members;
   readonly book: AddressBook;
   readonly level: ClusterLevel;
@@ -173,10 +175,11 @@ export class NodeMetricsCollector {
       this.#options;
     const { book, links, writes, reads } = this.#options;
     const backup = this.#options.backup();
+    const damage = this.#options.scrubber.status;
     const outage = this.#options.outage();
     const { pendingSyncMs } = this.#options.directory.wal.status();
     const { unheard } = raft;
-    const { clock, disk } = node.ports;
+    const { clock } = node.ports;
     const { trouble, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
@@ -199,7 +202,7 @@ export class NodeMetricsCollector {
       items: kv.size,
       digest: kv.digest(),
       uptimeMs: Math.round(clock.now() - this.#startedAt),
-      diskFreeBytes: disk.freeBytes(node.directory),
+      diskFreeBytes: this.#resources.diskFreeBytes,
       diskFull: isDiskFull(),
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
@@ -211,6 +214,7 @@ export class NodeMetricsCollector {
       ...(outage !== null && { outage: { reason: outage.reason, isPlanned: isPlanned(outage) } }),
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
+      ...(damage !== undefined && { damage }),
       ...(trouble !== null && { trouble }),
       ...(seedProblems.length > 0 && { seedProblems }),
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),

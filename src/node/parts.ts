@@ -23,6 +23,7 @@ import { NodeMetricsCollector } from "./metrics_collector.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
 import { Outage } from "./outage.ts";
 import { Reads } from "./reads.ts";
+import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import type { Failure } from "./types.ts";
 import { Writes } from "./writes/writes.ts";
@@ -65,6 +66,7 @@ export class Parts {
   readonly writes: Writes;
   readonly reads = new Reads();
   readonly snapshots: Snapshots;
+  readonly scrubber: Scrubber;
   readonly fullDisk: FullDisk;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
@@ -100,6 +102,7 @@ export class Parts {
           const read = directory.wal.read(from, terms);
           if (read.ok) return read;
           this.snapshots.replaceLog(from, read.error);
+          this.scrubber.suspectLog();
           return err(describeStorageError(read.error));
         },
       },
@@ -188,7 +191,15 @@ export class Parts {
       },
       input: (act) => loop.input(act),
       onFailure: (error) => loop.halt(describeStorageError(error)),
+      onSuspect: () => this.scrubber.suspectSnapshot(),
     });
+    this.scrubber = new Scrubber({
+      clock,
+      log: options.ports.log,
+      directory,
+      needSnapshot: (index) => loop.input(() => this.snapshots.renew(index)),
+    });
+    for (const { file } of [book, this.starts]) directory.scrub.keep(file);
     this.members = new Members({
       node: options,
       era: directory.identity.era,
@@ -233,6 +244,7 @@ export class Parts {
       writes: this.writes,
       reads: this.reads,
       snapshots: this.snapshots,
+      scrubber: this.scrubber,
       members: this.members,
       book,
       level,

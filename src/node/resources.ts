@@ -1,5 +1,6 @@
 /** What a node uses of its machine. Every open web page asks for it, so it is measured rarely. */
 
+import { DiskError } from "../base/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { NodeOptions } from "./options.ts";
 
@@ -14,9 +15,16 @@ export class Resources {
   readonly #node: NodeOptions;
   #measured: Measured = {};
   #measuredAt = -Infinity;
+  #freeBytes = 0;
 
   constructor(node: NodeOptions) {
     this.#node = node;
+  }
+
+  /** The last known figure if the disk does not tell. */
+  get diskFreeBytes(): number {
+    const { directory, ports: { disk } } = this.#node;
+    return this.#freeBytes = unlessDiskFails(() => disk.freeBytes(directory)) ?? this.#freeBytes;
   }
 
   get status(): Measured {
@@ -25,12 +33,22 @@ export class Resources {
     this.#measuredAt = clock.now();
     const { residentBytes, openFiles } = process.usage();
     const memoryLimitBytes = storage.memoryBytes ?? process.memoryLimitBytes?.();
-    const diskSizeBytes = disk.sizeBytes?.(directory);
+    const diskSizeBytes = unlessDiskFails(() => disk.sizeBytes?.(directory));
     return this.#measured = {
       residentBytes,
       ...memoryLimitBytes !== undefined && { memoryLimitBytes },
       ...openFiles !== undefined && { openFiles },
       ...diskSizeBytes !== undefined && { diskSizeBytes },
     };
+  }
+}
+
+/** Storage reports what is wrong with a disk, and a status is wanted most of all then. */
+function unlessDiskFails<T>(measure: () => T): T | undefined {
+  try {
+    return measure();
+  } catch (error) {
+    if (error instanceof DiskError) return undefined;
+    throw error;
   }
 }

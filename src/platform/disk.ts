@@ -80,6 +80,8 @@ class NativeFile implements DiskFile {
    * support. -1: unknown.
    */
   #position = 0;
+  /** An open file keeps its number, so this is rarely asked for again. */
+  #inode: Inode | undefined;
 
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
@@ -98,6 +100,20 @@ class NativeFile implements DiskFile {
       this.#position = offset + filled;
       return filled;
     });
+  }
+
+  async readInBackground(offset: number, buffer: Uint8Array): Promise<number> {
+    guard(this.path, "read", () => this.#moveTo(offset));
+    let filled = 0;
+    while (filled < buffer.length) {
+      const count = await this.#file.read(buffer.subarray(filled)).catch((error) => {
+        throw diskError(this.path, "read", error);
+      });
+      if (count === null || count === 0) break;
+      filled += count;
+    }
+    this.#position = offset + filled;
+    return filled;
   }
 
   writeAt(offset: number, bytes: Uint8Array): void {
@@ -142,6 +158,17 @@ class NativeFile implements DiskFile {
     }
   }
 
+  isAtPath(): boolean {
+    try {
+      const named = Deno.statSync(this.path);
+      return isSameInode(named, this.#inode) ||
+        isSameInode(named, this.#inode = this.#file.statSync());
+    } catch (error) {
+      // Other errors do not show that the file is gone.
+      return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
+    }
+  }
+
   close(): void {
     guard(this.path, "close", () => this.#file.close());
   }
@@ -151,6 +178,12 @@ class NativeFile implements DiskFile {
     if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
     this.#position = -1;
   }
+}
+
+type Inode = Pick<Deno.FileInfo, "dev" | "ino">;
+
+function isSameInode(one: Inode, other: Inode | undefined): boolean {
+  return one.dev === other?.dev && one.ino === other.ino;
 }
 
 function openAny(path: string, mode: OpenMode): DiskFile {
@@ -263,7 +296,9 @@ function lock(path: string): Result<DiskLock, DiskError> {
     return err(new DiskError("busy", path, "lock", "another process holds the lock"));
   }
   let released = false;
+  const opened = new NativeFile(path, file);
   return ok({
+    isAtPath: () => opened.isAtPath(),
     release(): void {
       if (released) return;
       released = true;

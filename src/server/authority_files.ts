@@ -24,7 +24,7 @@ import {
   type Trust,
   trustedCertificates,
 } from "../service/mod.ts";
-import { describeStorageError, readSideFile, writeDurably, writeSideFile } from "../storage/mod.ts";
+import { describeStorageError, SideFile, writeDurably } from "../storage/mod.ts";
 
 type Place = { readonly disk: Disk; readonly hash: Hash; readonly path: string };
 
@@ -33,6 +33,7 @@ const PEM_BYTES_MAX = 1024 * 1024;
 export class AuthorityFiles {
   /** False until the first attempt to write them has ended. */
   wereTried = false;
+  readonly file: SideFile;
   readonly #place: Place;
   readonly #log: Log;
   #written: Stored<Trust> | undefined;
@@ -40,6 +41,7 @@ export class AuthorityFiles {
   #trouble: string | null = null;
 
   constructor(place: Place, log: Log) {
+    this.file = new SideFile(place, "authority");
     this.#place = place;
     this.#log = log;
   }
@@ -52,7 +54,7 @@ export class AuthorityFiles {
           "overwrite it; give the file another name",
       );
     }
-    const bytes = readSideFile(this.#place, "authority");
+    const bytes = this.file.found;
     const copy = bytes.ok && bytes.value !== undefined ? decodeTrust(bytes.value) : undefined;
     return ok(copy?.ok ? copy.value : undefined);
   }
@@ -77,7 +79,7 @@ export class AuthorityFiles {
 
   /** Returns why it has failed, or null. */
   async #write(trust: Stored<Trust>): Promise<string | null> {
-    const copied = await writeSideFile(this.#place, "authority", encodeTrust(trust));
+    const copied = await this.file.store(encodeTrust(trust));
     if (!copied.ok) return describeStorageError(copied.error);
     const pem = trustedCertificates(trust.authority);
     try {

@@ -100,6 +100,10 @@ export class ClusterTls implements AuthorityInUse {
     return ok(tls);
   }
 
+  get file(): AuthorityFiles["file"] {
+    return this.#store.file;
+  }
+
   get credentials(): TlsCredentials {
     return credentialsOf(this.#trust, { files: this.#files, own: this.#own });
   }

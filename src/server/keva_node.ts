@@ -155,6 +155,7 @@ export class KevaNode {
       await node.stop(0);
       return api;
     }
+    if (api.value.clusterTls) node.parts.directory.scrub.keep(api.value.clusterTls.file);
     options.autopilot?.tend(node);
     void halted.promise.then(() => {
       api.value.inProcess.close();

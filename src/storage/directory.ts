@@ -3,13 +3,22 @@
  * changed before all of it is found sound, so a refused start leaves every byte as it was.
  */
 
-import { assert, err, hex, ok, type Result, u32At } from "../base/mod.ts";
+import { assert, type DiskFile, err, hex, ok, type Result, u32At } from "../base/mod.ts";
 import type { Index, Recovered } from "../raft/mod.ts";
 import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts";
+import { explainDisplaced } from "./displaced.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
-import { clusterOf, identityPath, readIdentity, renewIdentity, writeIdentity } from "./identity.ts";
-import { emptyLog, initialise, joiningPath, lockDirectory, makeFolders } from "./initialise.ts";
+import { clusterOf, identityBytes, identityPath, readIdentity, renewIdentity } from "./identity.ts";
+import {
+  emptyLog,
+  FOLDERS,
+  initialise,
+  joiningPath,
+  lockDirectory,
+  makeFolders,
+} from "./initialise.ts";
+import { KeptFile } from "./kept_file.ts";
 import { checkNotHalted } from "./notes.ts";
 import {
   type Decision,
@@ -19,51 +28,67 @@ import {
   segmentSequences,
 } from "./recovery.ts";
 import { makeReserve } from "./reserve.ts";
-import { compareOwner, segmentName, TEMPORARY } from "./segment.ts";
+import { DirectoryScrub } from "./scrub.ts";
+import { compareOwner, recordsSeed, segmentName, TEMPORARY } from "./segment.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
-import { SegmentedWal } from "./wal.ts";
+import { SegmentedWal, type WalOptions } from "./wal.ts";
 import { explain } from "./walk.ts";
 
 /** Locks, checks and recovers the data directory at `path`. Creates it if it does not exist. */
 export async function openDataDirectory(
   options: OpenOptions,
 ): Promise<Result<DataDirectory, StorageError>> {
-  const { disk, path } = options;
+  const { disk, hash, path } = options;
   assert(options.cluster.length === 16, "a cluster id has 16 bytes");
   assert(options.node !== "", "a node has a name");
   const locked = lockDirectory(options);
   if (!locked.ok) return locked;
-  const lock = locked.value;
-  const opened = await openLocked(options);
+  let lock = locked.value;
+  const onDisplaced = (segment: DiskFile) => explainDisplaced({ disk, path, lock }, segment);
+  const opened = await openLocked({ ...options, onDisplaced });
   if (!opened.ok) {
     lock.release();
     return opened;
   }
-  const { wal, identity } = opened.value;
-  let identityWritten: Promise<unknown> = Promise.resolve();
+  const { wal, identity, scrub } = opened.value;
+  const identityFile = new KeptFile(disk, identityPath(path), identityBytes(hash, identity));
+  scrub.keep(identityFile);
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
       wal.level = formatVersion;
       // If this fails, older versions find the first newer frame of the log instead, and the next
       // start tries again.
-      const write = () => writeIdentity(disk, options.hash, path, { ...identity, formatVersion });
-      identityWritten = identityWritten.then(() => attemptAsync(write));
+      void identityFile.write(identityBytes(hash, { ...identity, formatVersion }));
+    },
+    checkPlace() {
+      if (!wal.checkPlace()) return false;
+      attempt(() =>
+        FOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
+      );
+      if (lock.isAtPath?.() !== false) return true;
+      // Without its file, the lock keeps no second process out.
+      lock.release();
+      const again = lockDirectory(options);
+      if (again.ok) lock = again.value;
+      else if (again.error.code === "busy") wal.fail(again.error);
+      return again.ok || again.error.code !== "busy";
     },
     async release() {
-      await identityWritten;
+      await identityFile.idle;
       await wal.close();
       lock.release();
     },
   }));
 }
 
-type Opened = Omit<DataDirectory, "raiseLevel" | "release" | "wal"> & {
+type Opened = Omit<DataDirectory, "raiseLevel" | "checkPlace" | "release" | "wal"> & {
   readonly wal: SegmentedWal;
 };
+type LockedOptions = OpenOptions & Pick<WalOptions, "onDisplaced">;
 
-async function openLocked(options: OpenOptions): Promise<Result<Opened, StorageError>> {
+async function openLocked(options: LockedOptions): Promise<Result<Opened, StorageError>> {
   const judged = judgeDirectory(options);
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
@@ -145,7 +170,7 @@ function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {
 }
 
 async function recover(
-  options: OpenOptions,
+  options: LockedOptions,
   before: Identity,
 ): Promise<Result<Opened, StorageError>> {
   const found = await loadContent(options, before);
@@ -154,11 +179,12 @@ async function recover(
   const identity = { ...before, boot: before.boot + 1 };
   const settled = await attemptAsync(async () => {
     await settle(options, log, identity);
-    return await makeReserve(options.disk, `${options.path}/wal`);
+    const hasReserve = await makeReserve(options.disk, `${options.path}/wal`);
+    return { hasReserve, file: options.disk.open(log.lastFrame.path, "write") };
   });
   if (!settled.ok) return settled;
   report(options, identity, [...log.decisions, ...state.decisions]);
-  return ok(assemble(options, { ...found.value, identity, hasReserve: settled.value }));
+  return ok(assemble(options, { ...found.value, ...settled.value, identity }));
 }
 
 /**
@@ -206,23 +232,35 @@ function report(
 }
 
 function assemble(
-  options: OpenOptions,
+  options: LockedOptions,
   parts: {
     log: FoundLog;
     state: FoundState;
     identity: Identity;
     snapshots: SnapshotFiles;
     hasReserve: boolean;
+    file: DiskFile;
   },
 ): Opened {
-  const { disk, hash, clock, path, settings, events } = options;
-  const { log, state, identity, snapshots, hasReserve } = parts;
+  const { disk, hash, clock, path, settings, events, onDisplaced } = options;
+  const { log, state, identity, snapshots, hasReserve, file } = parts;
   snapshots.startFrom(state.snapshot);
   const level = identity.formatVersion;
   const wal = new SegmentedWal(
-    { disk, hash, clock, path: `${path}/wal`, owner: identity, level, settings, events },
+    {
+      disk,
+      hash,
+      clock,
+      path: `${path}/wal`,
+      owner: identity,
+      level,
+      settings,
+      events,
+      onDisplaced,
+    },
     {
       segments: log.segments,
+      file,
       end: log.end,
       roomEnd: log.fileBytes,
       shape: state.shape,
@@ -242,6 +280,14 @@ function assemble(
     },
     wal,
     snapshots,
+    scrub: new DirectoryScrub({
+      disk,
+      hash,
+      path,
+      seed: recordsSeed(hash, identity.directory),
+      wal,
+      snapshots,
+    }),
     async retire(index: Index) {
       const through = await wal.retire(index);
       return wal.status().state === "failed" ? ok() : await snapshots.retire(through);

@@ -13,6 +13,8 @@ import { HEAD_SEED, segmentName } from "./segment.ts";
 export type Segment = {
   readonly firstSequence: number;
   sizeBytes: number;
+  /** The end of the frames that were begun since the start. Only zeros follow it and `sizeBytes`. */
+  begunBytes?: number;
   /** The largest index among its entries, 0 for none. */
   indexMax: Index;
   /** Where a search may begin, in ascending order. */

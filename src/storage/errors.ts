@@ -20,6 +20,8 @@ export type StorageErrorCode =
   | "corrupt"
   /** A required file does not exist. */
   | "missing"
+  /** The data directory or its log was deleted, moved or replaced while the node ran. */
+  | "displaced"
   /** Written by a newer version of the format. */
   | "version"
   /** No space left on the file system. */
@@ -42,19 +44,22 @@ export type StorageError = {
   readonly remedy: string;
 };
 
-/** Damaged data is never repaired by guessing. The other members have all of it. */
-const RESTORE_FROM_PEERS =
-  "Restore this node from its peers: move the data directory aside and replace the member " +
-  "(docs/runbooks.md, “A node lost its data”).";
+/** A directory that cannot be read does not tell whether it has the only copy of the data. */
+const REPLACE_OR_RECOVER = "Keep what is left of the data directory. If a majority of the nodes " +
+  'runs without this one, replace the member; otherwise "keva recover --salvage" saves what is ' +
+  "sound (docs/runbooks.md, “A node lost its data”).";
 
 const REMEDIES: Record<StorageErrorCode, string> = {
   busy: "Stop the other process, or give this node its own data directory.",
   foreign: "Point this node at its own data directory, or correct the cluster or the identity.",
-  used: "Choose a new data directory, or move this one aside; nothing in it was changed.",
-  joining: 'Repeat "keva join", or delete the data directory.',
+  used:
+    "Choose a new data directory, or stop its node and move this one aside; nothing in it was changed.",
+  joining: 'Repeat "keva join", or choose another data directory.',
   halted: "See docs/runbooks.md, “A node has stopped for good”.",
-  corrupt: RESTORE_FROM_PEERS,
-  missing: RESTORE_FROM_PEERS,
+  corrupt: REPLACE_OR_RECOVER,
+  missing: `If it was moved or is not mounted, put it back. ${REPLACE_OR_RECOVER}`,
+  displaced: "Put the original back before you start the node again, because a copy may lack " +
+    "acknowledged writes. If it is gone, see docs/runbooks.md, “A node lost its data”.",
   version: "Start the version of Keva that wrote this directory, or a newer one.",
   full: "Free space on this file system; what is stored is safe.",
   denied: "Give the user that runs Keva read and write access to the data directory.",
@@ -74,8 +79,12 @@ export function storageError(
 
 /** The error as one line for a log or a terminal. */
 export function describeStorageError(error: StorageError): string {
-  const where = error.offset === undefined ? error.path : `${error.path} at byte ${error.offset}`;
-  return `${where}: ${error.reason}. ${error.remedy}`;
+  return `${describeFault(error)}. ${error.remedy}`;
+}
+
+/** The same without the remedy, for a fault that the node deals with by itself. */
+export function describeFault({ path, offset, reason }: StorageError): string {
+  return `${offset === undefined ? path : `${path} at byte ${offset}`}: ${reason}`;
 }
 
 export function fromDiskError(error: DiskError): StorageError {

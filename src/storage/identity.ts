@@ -76,7 +76,7 @@ export async function renewIdentity(
   }
 }
 
-function identityBytes(hash: Hash, identity: Identity): Uint8Array {
+export function identityBytes(hash: Hash, identity: Identity): Uint8Array {
   const frame = new FrameWriter(hash, identity.formatVersion);
   const payload = frame.begin();
   writeOwner(payload, identity);

@@ -14,13 +14,19 @@
  * - W6 recovery removes nothing but a torn tail and temporary files.
  * - W7 a file gets its final name only when its content is durable.
  * - W8 entries have consecutive indexes, and no truncation reaches the snapshot mark.
+ * - W9 a write is reported as stored only if its segment was still at its path after the sync.
  *
  * May import: base; from raft the types and their encodings (`raft/codec.ts`).
  */
 
 export { BackupReader, type BackupSource } from "./backup.ts";
 export { openDataDirectory } from "./directory.ts";
-export { describeStorageError, type StorageError, type StorageErrorCode } from "./errors.ts";
+export {
+  describeFault,
+  describeStorageError,
+  type StorageError,
+  type StorageErrorCode,
+} from "./errors.ts";
 export { clusterOf, ownerName } from "./identity.ts";
 export {
   inspectDirectory,
@@ -38,7 +44,7 @@ export {
 } from "./joining.ts";
 export { syncAncestors } from "./initialise.ts";
 export { writeDurably } from "./segment.ts";
-export { readSideFile, writeSideFile } from "./side_files.ts";
+export { readSideFile, SideFile } from "./side_files.ts";
 export {
   checkUnused,
   removeUnfinished,

@@ -269,6 +269,8 @@ export function recoverState(
   const path = `${snapshotsPath}/${snapshotName(mark.position)}`;
   if (row.action === "refuse") {
     const { error } = marked;
+    // A snapshot that this process cannot read need not be damaged, and has another remedy.
+    if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
     const reason = explain(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
   }

@@ -14,7 +14,7 @@ import {
   writeSegmentHead,
 } from "./segment.ts";
 
-function reservePath(walPath: string): string {
+export function reservePath(walPath: string): string {
   return `${walPath}/reserve`;
 }
 

@@ -9,12 +9,12 @@
  */
 
 import { ByteWriter, err, type Hash, ok, type Result, u32At } from "../base/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
-import { writeDurably } from "./segment.ts";
+import { attempt, type StorageError, storageError } from "./errors.ts";
+import { KeptFile } from "./kept_file.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
-type SideFile = "members" | "peers" | "authority" | "autopilot";
+type SideFileName = "members" | "peers" | "authority" | "autopilot";
 
 const CHECK_BYTES = 4;
 const FILE_BYTES_MAX = 1024 * 1024;
@@ -22,7 +22,7 @@ const FILE_BYTES_MAX = 1024 * 1024;
 /** Undefined if there is no such file. */
 export function readSideFile(
   { disk, hash, path }: Place,
-  name: SideFile,
+  name: SideFileName,
 ): Result<Uint8Array | undefined, StorageError> {
   const file = `${path}/${name}`;
   const read = attempt(() => disk.read(file, FILE_BYTES_MAX));
@@ -32,12 +32,23 @@ export function readSideFile(
   return isSound ? ok(content) : err(storageError("corrupt", file, "it does not match its check"));
 }
 
-export function writeSideFile(
-  { disk, hash, path }: Place,
-  name: SideFile,
-  content: Uint8Array,
-): Promise<Result<void, StorageError>> {
-  return attemptAsync(() => writeDurably(disk, `${path}/${name}`, sideFileBytes(hash, content)));
+/** A side file for its only writer. A running node replaces it if it is damaged. */
+export class SideFile extends KeptFile {
+  /** What {@link readSideFile} returned when this was created. */
+  readonly found: ReturnType<typeof readSideFile>;
+  readonly #hash: Hash;
+
+  constructor(place: Place, name: SideFileName) {
+    const found = readSideFile(place, name);
+    const bytes = found.ok && found.value ? sideFileBytes(place.hash, found.value) : undefined;
+    super(place.disk, `${place.path}/${name}`, bytes);
+    this.found = found;
+    this.#hash = place.hash;
+  }
+
+  store(content: Uint8Array): Promise<Result<void, StorageError>> {
+    return this.write(sideFileBytes(this.#hash, content));
+  }
 }
 
 export function sideFileBytes(hash: Hash, content: Uint8Array): Uint8Array {

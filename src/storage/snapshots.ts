@@ -23,6 +23,8 @@ export class SnapshotFiles implements SnapshotStore {
   readonly #readers = new Map<string, number>();
   /** Files to remove when their last reader closes. */
   readonly #removeOnClose = new Set<string>();
+  /** The names of files that are known to be damaged or missing. */
+  readonly #damaged = new Set<string>();
 
   constructor(context: Omit<SnapshotContext, "added">) {
     this.#context = { ...context, added: (ref) => this.#added(ref) };
@@ -30,6 +32,20 @@ export class SnapshotFiles implements SnapshotStore {
 
   latest(): SnapshotRef | undefined {
     return this.#latest;
+  }
+
+  isDamaged(position: Position): boolean {
+    return this.#damaged.has(snapshotName(position));
+  }
+
+  /** Holds until the file is written again or removed. */
+  noteDamaged(position: Position): void {
+    this.#damaged.add(snapshotName(position));
+  }
+
+  /** Removes a damaged file that nothing needs. */
+  discard(position: Position): Result<void, StorageError> {
+    return attempt(() => this.#remove(snapshotName(position)));
   }
 
   /** Sets the snapshot that recovery has chosen. */
@@ -99,8 +115,9 @@ export class SnapshotFiles implements SnapshotStore {
   }
 
   #remove(name: string): void {
-    if (this.#readers.has(name)) this.#removeOnClose.add(name);
-    else this.#context.disk.remove(`${this.#context.path}/${name}`);
+    if (this.#readers.has(name)) return void this.#removeOnClose.add(name);
+    this.#context.disk.remove(`${this.#context.path}/${name}`);
+    this.#damaged.delete(name);
   }
 
   #closed(name: string): void {
@@ -113,6 +130,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   #added(ref: SnapshotRef): void {
     this.#removeOnClose.delete(snapshotName(ref.position));
+    this.#damaged.delete(snapshotName(ref.position));
     if (ref.position.index >= (this.#latest?.position.index ?? 0)) this.#latest = ref;
   }
 }

@@ -15,6 +15,7 @@ import type {
   Term,
 } from "../raft/mod.ts";
 import type { StorageError } from "./errors.ts";
+import type { KeptFile } from "./kept_file.ts";
 import type { SnapshotHead } from "./snapshot_file.ts";
 
 export type StorageSettings = {
@@ -85,6 +86,12 @@ export type DataDirectory = {
   forgetRecovered(): void;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
+  readonly scrub: Scrub;
+  /**
+   * Returns false, and calls `onFailure`, if the directory or its log is no longer at its path. The
+   * log checks that after each sync, so this is for an idle node. Restores empty folders and the lock.
+   */
+  checkPlace(): boolean;
   /**
    * Writes files of this level from now on, which older versions refuse. Must be called before
    * anything of this level is appended to the log.
@@ -98,6 +105,31 @@ export type DataDirectory = {
   retire(index: Index): Promise<Result<void, StorageError>>;
   /** Waits for the frame that is being written, closes the files and releases the lock. */
   release(): Promise<void>;
+};
+
+/** Rereads the files of a running node. */
+export interface Scrub {
+  /** Includes a small file from now on. */
+  keep(file: KeptFile): void;
+  /** Reads every file once. */
+  all(pause: Pause): AsyncIterable<Damage>;
+  /** Reads the snapshots from which the node would start, and which it sends. */
+  neededSnapshots(pause: Pause): AsyncIterable<Damage>;
+}
+
+/** Called before each piece of a file is read. After false, the rest of the file is skipped. */
+export type Pause = () => Promise<boolean>;
+
+export type Damage = {
+  readonly fault: StorageError;
+  /** Takes the next step, and returns true if the damage is gone. Otherwise call it again later. */
+  repair(help: RepairHelp): Promise<boolean>;
+};
+
+export type RepairHelp = {
+  readonly pause: Pause;
+  /** Asks for a new snapshot of at least `index`. */
+  needSnapshot(index: Index): void;
 };
 
 /** Called in a later microtask than the `append` or `retry` that caused it. */
@@ -156,6 +188,8 @@ export type WalStatus = {
 export interface SnapshotStore {
   /** The newest snapshot that is durable and verified. The node starts from it and sends it. */
   latest(): SnapshotRef | undefined;
+  /** Whether `scrub` has found this snapshot damaged, and it has not been replaced yet. */
+  isDamaged(position: Position): boolean;
   /** `level`: of the image that the snapshot will contain. */
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
   /** The file stays on disk until the reader is closed, even if the snapshot is retired. */

@@ -21,7 +21,7 @@ import { EntryReader, type Segment } from "./entry_reader.ts";
 import { fromDiskError, type StorageError } from "./errors.ts";
 import { type FramePieces, FrameWriter, partsOf } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
-import { makeReserve, useReserve } from "./reserve.ts";
+import { makeReserve, reservePath, useReserve } from "./reserve.ts";
 import {
   createSegment,
   type NewSegment,
@@ -45,11 +45,15 @@ export type WalOptions = {
   readonly level: number;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
+  /** The open segment is no longer at its path. Returns the error for `onFailure`. */
+  readonly onDisplaced: (segment: DiskFile) => Promise<StorageError>;
 };
 
 /** The state that recovery found. */
 export type WalStart = {
   readonly segments: Segment[];
+  /** The last segment, open for writing. */
+  readonly file: DiskFile;
   readonly end: ChainEnd;
   /** Size of the last segment's file. */
   readonly roomEnd: number;
@@ -70,12 +74,16 @@ export class SegmentedWal implements Wal {
   readonly #zeros = new Uint8Array(limits.walRoomBytes);
   /** Oldest first. Frames are written to the last one. */
   readonly #segments: Segment[];
-  #file: DiskFile | undefined;
+  #file: DiskFile;
+  #isFileClosed = false;
   /** Size of the last segment's file. Frames that end before it change no metadata of the file. */
   #roomEnd: number;
   /** There was no space to preallocate room in the last segment. */
   #roomRefused = false;
   #rollDue: boolean;
+  /** The last segment is damaged, so the next one must begin even if nothing is written. */
+  #isRollWanted = false;
+  #isReserveWanted = false;
   /** The state of the log after all encoded records. */
   #shape: LogShape;
   /** The state of the log after all durable records. */
@@ -97,6 +105,7 @@ export class SegmentedWal implements Wal {
   #bytesWanted: number | undefined;
   #running: Promise<void> | undefined;
   #retiring: Promise<void> = Promise.resolve();
+  #failing: Promise<void> | undefined;
   readonly #count = { frames: 0, bytes: 0, syncs: 0 };
   readonly meters = { syncMs: Histogram.ofLatency(), frameEntries: Histogram.ofBatches() };
   #isProbeDue = false;
@@ -111,6 +120,7 @@ export class SegmentedWal implements Wal {
     this.#frame = new FrameWriter(options.hash, options.level);
     this.#reader = new EntryReader({ ...options, seed: this.#seed });
     this.#segments = start.segments;
+    this.#file = start.file;
     this.#end = start.end;
     this.#roomEnd = start.roomEnd;
     this.#shape = start.shape;
@@ -183,6 +193,57 @@ export class SegmentedWal implements Wal {
     };
   }
 
+  /** Oldest first. */
+  get segments(): readonly Segment[] {
+    return this.#segments;
+  }
+
+  /** Whether a file with this first sequence is a segment of the log, or is about to become one. */
+  owns(sequence: number): boolean {
+    return sequence === this.#end.sequence + 1 ||
+      this.#segments.some(({ firstSequence }) => firstSequence === sequence);
+  }
+
+  /** Whether the file of the reserve must exist and contain only zeros. */
+  get hasReserve(): boolean {
+    return this.#hasReserve && !this.#isReserveWanted;
+  }
+
+  renewReserve(): void {
+    this.#isReserveWanted = true;
+    this.#start();
+  }
+
+  /**
+   * Prepares the deletion of `segment`. Returns the index that a snapshot must cover for it, or
+   * undefined while the log has not yet moved on to the next segment.
+   */
+  leave(segment: Segment): Index | undefined {
+    if (segment !== this.#current) {
+      const older = this.#segments.slice(0, this.#segments.indexOf(segment) + 1);
+      return older.reduce((index, one) => Math.max(index, this.#lastLiveIndex(one)), 0);
+    }
+    this.#isRollWanted = true;
+    this.#start();
+    return undefined;
+  }
+
+  /** Entries after the end of the log were truncated, and no snapshot may ever reach them. */
+  #lastLiveIndex({ indexMax }: Segment): Index {
+    return Math.min(indexMax, this.#shapeStored.lastIndex);
+  }
+
+  /** Returns false, and fails, if the next start would not find what is written to the open segment. */
+  checkPlace(): boolean {
+    if (this.#state === "failed") return false;
+    if (this.#file.isAtPath?.() !== false) return true;
+    this.#state = "failed";
+    const { onDisplaced, events } = this.#options;
+    this.#failing = Promise.resolve(this.#running).then(() => onDisplaced(this.#file))
+      .then((error) => events.onFailure(error));
+    return false;
+  }
+
   /**
    * Deletes the oldest segments if all their entries are covered by `index` and by the durable mark
    * (W5). Returns the lower of the two.
@@ -199,10 +260,13 @@ export class SegmentedWal implements Wal {
     if (this.#state !== "failed") this.#state = "closed";
     await this.#running;
     await this.#retiring;
+    await this.#failing;
     // Without a reserve, the next start needs the preallocated room to store a vote.
-    if (this.#state === "closed" && this.#hasReserve) this.#cutTo(this.#current.sizeBytes);
-    this.#file?.close();
-    this.#file = undefined;
+    const { sizeBytes } = this.#current;
+    const mayCut = this.#state === "closed" && this.#hasReserve && this.#roomEnd > sizeBytes;
+    if (mayCut) this.#cutTo(sizeBytes);
+    if (!this.#isFileClosed) this.#file.close();
+    this.#isFileClosed = true;
   }
 
   #start(): void {
@@ -222,11 +286,13 @@ export class SegmentedWal implements Wal {
       try {
         if (this.#isProbeDue) await this.#probe();
         if (this.#bytesWanted !== undefined) await this.#lookForSpace(this.#bytesWanted);
+        if (this.#isRollWanted && this.#state === "open") await this.#roll();
+        if (this.#isReserveWanted) await this.#renewReserve();
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
         await this.#write(sealed);
         await this.#sync();
-        this.#stored(sealed);
+        if (this.checkPlace()) this.#stored(sealed);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         this.#stop(error);
@@ -236,27 +302,27 @@ export class SegmentedWal implements Wal {
   }
 
   get #hasWork(): boolean {
-    return this.#isProbeDue || this.#bytesWanted !== undefined || this.#queue.length > 0;
+    return this.#isProbeDue || this.#bytesWanted !== undefined || this.#queue.length > 0 ||
+      (this.#isRollWanted && this.#state === "open") || this.#isReserveWanted;
   }
 
   /** Writes a zero into the room after the last frame, because a sync alone may not reach the device. */
   async #probe(): Promise<void> {
     this.#isProbeDue = false;
-    const { disk, clock } = this.#options;
+    const file = this.#file;
     const offset = this.#current.sizeBytes;
     try {
-      const file = this.#file ??= disk.open(this.#segmentPath(this.#current), "write");
       if (!this.#rollDue) {
         const zero = new Uint8Array(1);
         await (file.writeInBackground?.(offset, zero) ?? file.writeAt(offset, zero));
         this.#roomEnd = Math.max(this.#roomEnd, offset + 1);
       }
     } catch (error) {
-      // A lack of space or of file descriptors must not stop a node that has nothing to store.
+      // A lack of space must not stop a node that has nothing to store.
       if (!(error instanceof DiskError)) throw error;
     }
-    await this.#file?.sync();
-    this.#syncedAt = clock.now();
+    await file.sync();
+    this.#syncedAt = this.#options.clock.now();
   }
 
   /** Reports writes without records, which need no frame. Returns false if no others are queued. */
@@ -268,7 +334,6 @@ export class SegmentedWal implements Wal {
 
   async #nextFrame(): Promise<Sealed> {
     await this.#findPlace();
-    this.#file ??= this.#options.disk.open(this.#segmentPath(this.#current), "write");
     const batch = this.#queue.take(this.#frame, this.#shape);
     const sequence = this.#end.sequence + 1;
     const offset = this.#current.sizeBytes;
@@ -283,9 +348,9 @@ export class SegmentedWal implements Wal {
   }
 
   async #write(sealed: Sealed): Promise<void> {
-    assert(this.#file !== undefined, "a segment is open");
     const offset = this.#current.sizeBytes;
     const endOffset = offset + sealed.lengthBytes;
+    this.#current.begunBytes = Math.max(this.#current.begunBytes ?? 0, endOffset);
     try {
       let at = offset;
       for (const part of partsOf(sealed, offset)) {
@@ -328,7 +393,7 @@ export class SegmentedWal implements Wal {
    */
   #cutTo(offset: number): void {
     try {
-      this.#file?.truncate(offset);
+      this.#file.truncate(offset);
       this.#roomEnd = offset;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -341,7 +406,6 @@ export class SegmentedWal implements Wal {
    * second, and a disk that hangs would also stop heartbeats and reads.
    */
   async #sync(): Promise<void> {
-    assert(this.#file !== undefined, "a segment is open");
     const { clock } = this.#options;
     const since = clock.now();
     await this.#file.sync();
@@ -376,8 +440,7 @@ export class SegmentedWal implements Wal {
       const roomBytes = this.#roomEnd - this.#current.sizeBytes;
       if (!this.#hasReserve || roomBytes >= limits.walReserveBytes / 4) return;
       this.#hasReserve = false;
-      if (this.#isCutUnsynced) await this.#sync();
-      return this.#goOnIn(await useReserve(disk, this.#frame, this.#nextSegment));
+      return await this.#roll(useReserve);
     }
     if (this.#rollDue) await this.#roll();
     if (this.#hasReserve || !this.#queue.hasCommands) return;
@@ -398,10 +461,24 @@ export class SegmentedWal implements Wal {
     events.onSpace();
   }
 
-  async #roll(): Promise<void> {
-    const { disk } = this.#options;
-    if (this.#isCutUnsynced) await this.#sync();
-    this.#goOnIn(await createSegment(disk, this.#frame, this.#nextSegment));
+  async #renewReserve(): Promise<void> {
+    const { disk, path } = this.#options;
+    this.#hasReserve = this.#isReserveWanted = false;
+    disk.remove(reservePath(path));
+    this.#hasReserve = await makeReserve(disk, path);
+  }
+
+  /** A new segment in a copy of the directory would be at its path, so the old one is checked. */
+  async #roll(create = createSegment): Promise<void> {
+    try {
+      if (this.#isCutUnsynced) await this.#sync();
+      if (!this.checkPlace()) return;
+      const next = await create(this.#options.disk, this.#frame, this.#nextSegment);
+      if (this.checkPlace()) this.#goOnIn(next);
+      else next.file.close();
+    } finally {
+      this.#isRollWanted = false;
+    }
   }
 
   get #nextSegment(): SegmentPlan {
@@ -414,7 +491,7 @@ export class SegmentedWal implements Wal {
   #goOnIn({ file, sizeBytes, fileBytes, check }: NewSegment): void {
     const sequence = this.#end.sequence + 1;
     this.#cutTo(this.#current.sizeBytes);
-    this.#file?.close();
+    this.#file.close();
     this.#file = file;
     this.#roomEnd = fileBytes;
     this.#roomRefused = false;
@@ -426,9 +503,9 @@ export class SegmentedWal implements Wal {
   async #retireThrough(through: Index): Promise<void> {
     const { disk, path } = this.#options;
     try {
-      while (this.#segments.length > 1 && this.#state !== "failed") {
+      while (this.checkPlace() && this.#segments.length > 1) {
         const oldest = this.#segments[0] as Segment;
-        if (oldest.indexMax > through) return;
+        if (this.#lastLiveIndex(oldest) > through) return;
         disk.remove(this.#segmentPath(oldest));
         this.#segments.shift();
         await disk.syncDirectory(path); // after each one: a crash must not leave a gap
@@ -437,12 +514,12 @@ export class SegmentedWal implements Wal {
       }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#fail(fromDiskError(error));
+      this.fail(fromDiskError(error));
     }
   }
 
   #stop(error: DiskError): void {
-    if (error.code !== "full") return this.#fail(fromDiskError(error));
+    if (error.code !== "full" || this.#state === "failed") return this.fail(fromDiskError(error));
     this.#queue.clear();
     this.#shape = this.#shapeStored.copy();
     this.#isAfterRefusal = true;
@@ -451,8 +528,9 @@ export class SegmentedWal implements Wal {
     this.#options.events.onFull(fromDiskError(error));
   }
 
-  #fail(error: StorageError): void {
-    if (this.#state === "failed") return;
+  /** Ends all writing, and reports `error`. */
+  fail(error: StorageError): void {
+    if (!this.checkPlace()) return; // That is the cause, or the log has failed before.
     this.#state = "failed";
     this.#options.events.onFailure(error);
   }

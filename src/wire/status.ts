@@ -58,6 +58,8 @@ export type NodeStatus = {
   readonly wrongData?: Divergence;
   /** At this index, nodes had different data, and no majority had the same. */
   readonly disputedAt?: number;
+  /** Absent: it has found no damaged file since its start. */
+  readonly damage?: DamageStatus;
   /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
   readonly trouble?: string;
   /** One sentence for each seed that leads to no member, if there are any. */
@@ -121,6 +123,17 @@ export type RequestCounts = {
   readonly errors: number;
   /** All requests, by the buckets of `LATENCY_BOUNDS_MS`, without zeros at the end. */
   readonly durations: readonly number[];
+};
+
+/** Damaged or missing files in the data directory, since the start of the node. */
+export type DamageStatus = {
+  readonly found: number;
+  /** While there are any, the node may be unable to start again. */
+  readonly unrepaired: number;
+  /** The file and its fault: of one that is not repaired, or else of the last one. */
+  readonly reason: string;
+  /** Since the last one was found. */
+  readonly agoMs: number;
 };
 
 export type Divergence = {

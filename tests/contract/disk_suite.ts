@@ -58,6 +58,29 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     again.close();
   });
 
+  test("isAtPath() is false once the name leads to no file or another one", (disk, root) => {
+    const [path, aside] = [`${root}/a`, `${root}/b`];
+    const file = disk.open(path, "create");
+    if (file.isAtPath === undefined) return file.close();
+    assert.equal(file.isAtPath(), true);
+    disk.rename(path, aside);
+    assert.equal(file.isAtPath(), false);
+    disk.open(path, "create").close();
+    assert.equal(file.isAtPath(), false);
+    disk.rename(aside, path);
+    assert.equal(file.isAtPath(), true);
+    file.close();
+  });
+
+  test("readInBackground() reads like readAt()", async (disk, root) => {
+    const file = disk.open(`${root}/a`, "create");
+    file.writeAt(0, Uint8Array.of(1, 2, 3));
+    const buffer = new Uint8Array(4);
+    assert.equal(await (file.readInBackground?.(1, buffer) ?? file.readAt(1, buffer)), 2);
+    assert.deepEqual([...buffer], [2, 3, 0, 0]);
+    file.close();
+  });
+
   test("writeAt() stores all of a large block", (disk, root) => {
     const large = new Uint8Array(3_000_001).map((_, at) => at % 251);
     const file = disk.open(`${root}/a`, "create");

@@ -54,6 +54,8 @@ const LIMITS: readonly (readonly [finding: string, Change, harmless: Change])[] 
   ["warning certificate", certificate(1), certificate(1, true)],
   ["critical certificate", certificate(0), {}],
   ["critical wrongData", { wrongData: { index: 9, agoMs: 0, isReplaced: false } }, {}],
+  ["warning fileDamaged", { damage: { found: 2, unrepaired: 0, reason: "f", agoMs: 0 } }, {}],
+  ["critical fileDamaged", { damage: { found: 2, unrepaired: 1, reason: "f", agoMs: 0 } }, {}],
   ["warning dataReplaced", { wrongData: { index: 9, agoMs: 0, isReplaced: true } }, {}],
   ["critical disputedData", { disputedAt: 1_024 }, {}],
   ["critical outage", { outage: { reason: "why", isPlanned: false } }, {}],

@@ -29,7 +29,7 @@ clusterTest(
     assert.ok(said.startsWith(`keva: ${path} at byte `), said);
     const frameAt = Number(/ at byte (\d+): /.exec(said)?.[1]);
     assert.ok(frameAt <= offset && frameAt > 0, `byte ${offset} was changed`);
-    assert.match(said, /Restore this node from its peers/);
+    assert.match(said, /replace the member; otherwise "keva recover --salvage"/);
     assert.deepEqual(Deno.readFileSync(path), damaged, "the file is unchanged");
 
     await writeMany({ nodes: others, ledger, random: test.random, ...SOME_WRITES });

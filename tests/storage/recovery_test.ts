@@ -75,7 +75,7 @@ Deno.test("openDataDirectory() refuses each flipped bit, with file and offset of
       assert.equal(error.code, "corrupt");
       assert.equal(error.path, SEGMENT);
       assert.equal(error.offset, frame.offset, `bit ${bit} of byte ${at}`);
-      assert.match(error.remedy, /Restore this node from its peers/);
+      assert.match(error.remedy, /replace the member; otherwise "keva recover --salvage"/);
       disk.corrupt(SEGMENT, at, 1 << bit);
       flips++;
     }
@@ -400,7 +400,7 @@ Deno.test("openDataDirectory() refuses to start if nothing replaces an unreadabl
   assert.deepEqual([error.code, error.path, error.offset], ["corrupt", NEWEST, 0]);
   assert.match(
     describeStorageError(error),
-    /at byte 0: the snapshot is damaged.*Restore this node/,
+    /at byte 0: the snapshot is damaged.*keva recover/,
   );
 });
 

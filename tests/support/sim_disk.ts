@@ -256,8 +256,10 @@ export class SimDisk implements Disk {
     if (this.#locks.has(name)) return err(new DiskError("busy", path, "lock", "it is held"));
     if (!this.#nodes.has(name)) this.open(path, "create").close();
     this.#locks.add(name);
+    const inode = this.#nodes.get(name);
     let released = false;
     return ok({
+      isAtPath: () => this.#nodes.get(name) === inode,
       release: () => {
         if (!released) this.#locks.delete(name);
         released = true;
@@ -296,6 +298,7 @@ export class SimDisk implements Disk {
         const { stamp } = use("sync");
         await this.#sync(path, () => inode.makeDurable(stamp), () => inode.forget(stamp));
       },
+      isAtPath: () => this.#nodes.get(normal(path)) === inode,
       close: () => {
         open = false;
       },

@@ -163,6 +163,7 @@ export class SimHost {
       size: () => file.size(),
       truncate: (sizeBytes) => file.truncate(sizeBytes),
       sync: () => this.#gated(file.sync()),
+      isAtPath: () => file.isAtPath?.() ?? true,
       close: () => file.close(),
     };
   }

@@ -221,6 +221,16 @@ function snapshotFamilies({ status, snapshots }: NodeMetrics): Family[] {
       "Snapshots taken in from a leader.",
       snapshots.received,
     ),
+    counter(
+      "keva_files_damaged_total",
+      "Files of the data directory that were found damaged or missing.",
+      status.damage?.found ?? 0,
+    ),
+    gauge(
+      "keva_files_unrepaired",
+      "Those of them that are not replaced yet. Do not stop the node meanwhile.",
+      status.damage?.unrepaired ?? 0,
+    ),
   ];
 }
 

@@ -48,6 +48,7 @@ const statusFields = () => ({
   outage: z.looseObject({ reason: text, isPlanned: z.boolean() }).optional(),
   wrongData: z.looseObject({ index: count, agoMs: ms, isReplaced: z.boolean() }).optional(),
   disputedAt: count.optional(),
+  damage: z.looseObject({ found: count, unrepaired: count, reason: text, agoMs: ms }).optional(),
   trouble: text.optional(),
   seedProblems: z.array(text).optional(),
   fsyncP99Ms: ms.optional(),

@@ -36,7 +36,7 @@ import {
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
 import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
-import { type Identity, readSideFile, writeSideFile } from "../../storage/mod.ts";
+import { type Identity, SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const STORE_RETRY_MS = 1_000;
@@ -52,6 +52,7 @@ export class AddressBook {
   onChange = (): void => {};
   /** The book in the backup, if this process has begun as a restored founder without its own. */
   readonly inherited: StoredBook | null;
+  readonly file: SideFile;
   readonly #node: NodeOptions;
   #newest: Book | null = null;
   /** The empty book that says that this node was removed. */
@@ -72,6 +73,7 @@ export class AddressBook {
     this.self = { id: node.self, directory: hex(identity.directory) };
     this.cluster = hex(identity.cluster);
     this.#keysInFiles = node.keys?.authorised ?? new Map();
+    this.file = new SideFile({ ...node.ports, path: node.directory }, "members");
     this.#load();
     this.follow(state);
     this.inherited = this.#newest === null ? inheritedBook(state, this.cluster) : null;
@@ -262,11 +264,11 @@ export class AddressBook {
 
   /** Writes the newest book to the disk, unless it is there. Call it regularly, as it may fail. */
   store(): void {
-    const { ports, directory: path } = this.#node;
+    const { ports } = this.#node;
     const book = this.#removal ?? this.#newest;
     if (book === null || book.revision === this.#storedRevision) return;
     if (this.#storing !== null || ports.clock.now() < this.#storeAt) return;
-    this.#storing = writeSideFile({ ...ports, path }, "members", encodeBook(book)).then(
+    this.#storing = this.file.store(encodeBook(book)).then(
       (written) => {
         this.#storing = null;
         if (written.ok) return void (this.#storedRevision = book.revision);
@@ -284,8 +286,8 @@ export class AddressBook {
 
   /** A damaged file is ignored, because the snapshot or another node usually has a book too. */
   #load(): void {
-    const { ports, directory: path } = this.#node;
-    const read = readSideFile({ ...ports, path }, "members");
+    const { ports } = this.#node;
+    const read = this.file.found;
     if (!read.ok) {
       return ports.log.warn("file ignored", { path: read.error.path, reason: read.error.reason });
     }

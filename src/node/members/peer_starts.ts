@@ -7,13 +7,13 @@ import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
 import { readFew } from "../../members/mod.ts";
 import type { Start, Starts } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { readSideFile, writeSideFile } from "../../storage/mod.ts";
+import { SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const ID_BYTES = 16;
 
 export class PeerStarts implements Starts {
-  readonly #place: Parameters<typeof readSideFile>[0];
+  readonly file: SideFile;
   /** The one that was set last comes last. */
   readonly #starts: Map<NodeId, Start>;
   #storing: Promise<unknown> = Promise.resolve();
@@ -21,9 +21,9 @@ export class PeerStarts implements Starts {
   #isClosed = false;
 
   constructor({ ports, directory }: NodeOptions) {
-    this.#place = { ...ports, path: directory };
-    const file = readSideFile(this.#place, "peers");
-    this.#starts = new Map(file.ok && file.value !== undefined ? decodeStarts(file.value) : []);
+    this.file = new SideFile({ ...ports, path: directory }, "peers");
+    const { found } = this.file;
+    this.#starts = new Map(found.ok && found.value !== undefined ? decodeStarts(found.value) : []);
   }
 
   get(peer: NodeId): Start | undefined {
@@ -43,7 +43,7 @@ export class PeerStarts implements Starts {
     this.#isQueued = true;
     this.#storing = this.#storing.then(() => {
       this.#isQueued = false;
-      return writeSideFile(this.#place, "peers", encodeStarts(this.#starts));
+      return this.file.store(encodeStarts(this.#starts));
     });
   }
 

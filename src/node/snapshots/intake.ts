@@ -7,7 +7,7 @@ import { type Log, ok } from "../../base/mod.ts";
 import type { Install, NodeId } from "../../raft/mod.ts";
 import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
 import {
-  describeStorageError,
+  describeFault,
   type SnapshotReceiver,
   type SnapshotStore,
   type StorageError,
@@ -124,7 +124,7 @@ export class SnapshotIntake {
   }
 
   #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
-    this.#refuse(from, chunk, describeStorageError(error));
+    this.#refuse(from, chunk, describeFault(error));
     if (error.code === "full") this.#options.onFull(error, chunk.sizeBytes);
   }
 

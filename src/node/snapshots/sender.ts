@@ -6,11 +6,7 @@
 import { type Clock, limits, type Log, type Timer } from "../../base/mod.ts";
 import type { Install, NodeId } from "../../raft/mod.ts";
 import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
-import {
-  describeStorageError,
-  type SnapshotReader,
-  type SnapshotStore,
-} from "../../storage/mod.ts";
+import { describeFault, type SnapshotReader, type SnapshotStore } from "../../storage/mod.ts";
 
 type Transfer = {
   readonly attempt: number;
@@ -33,6 +29,8 @@ export type SnapshotSenderOptions = {
   readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
   /** The follower did not get the snapshot. Raft must find out again what it needs. */
   readonly onFailure: (to: NodeId) => void;
+  /** The file may be damaged. */
+  readonly onSuspect: () => void;
   readonly isVoter: (id: NodeId) => boolean;
   /** A transfer fails if nothing is acknowledged for this long. */
   readonly timeoutMs: number;
@@ -64,12 +62,15 @@ export class SnapshotSender {
   start(install: Install): void {
     const { to, snapshot } = install;
     this.cancel(to);
+    // A new snapshot is on its way, and Raft asks again.
+    if (this.#options.store.isDamaged(snapshot.position)) return this.#options.onFailure(to);
     const reader = this.#options.store.open(snapshot.position);
     if (!reader.ok) {
       this.#options.log.warn("snapshot cannot be sent", {
         to,
-        reason: describeStorageError(reader.error),
+        reason: describeFault(reader.error),
       });
+      this.#options.onSuspect();
       return this.#options.onFailure(to);
     }
     this.#options.log.info("snapshot transfer started", {
@@ -99,6 +100,8 @@ export class SnapshotSender {
     transfer.heardAt = this.#options.clock.now();
     if (ack.refused !== undefined) {
       this.#options.log.warn("snapshot refused", { by: from, reason: ack.refused });
+      // The follower verifies the file when it has all of it.
+      if (transfer.sent === transfer.reader.sizeBytes) this.#options.onSuspect();
       return this.#fail(from);
     }
     if (ack.done) {
@@ -149,7 +152,10 @@ export class SnapshotSender {
       transfer.sent - transfer.acknowledged < WINDOW_BYTES
     ) {
       const bytes = reader.readRaw(transfer.sent, limits.snapshotChunkBytes);
-      if (!bytes.ok || bytes.value.length === 0) return this.#fail(to);
+      if (!bytes.ok || bytes.value.length === 0) {
+        this.#options.onSuspect();
+        return this.#fail(to);
+      }
       const left = this.#options.send(to, {
         kind: "snapshotChunk",
         term: install.term,

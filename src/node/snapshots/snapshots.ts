@@ -8,7 +8,7 @@ import type { Links, SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
 import { type Index, type Install, isVoter, type NodeId, type Raft } from "../../raft/mod.ts";
 import {
   type DataDirectory,
-  describeStorageError,
+  describeFault,
   snapshotFrames,
   type SnapshotReader,
   type StorageError,
@@ -35,6 +35,8 @@ export type SnapshotsOptions = {
   /** Calls `act`, which changes Raft, and schedules a turn. */
   readonly input: (act: () => void) => void;
   readonly onFailure: (error: StorageError) => void;
+  /** The newest snapshot may be damaged. */
+  readonly onSuspect: () => void;
 };
 
 /**
@@ -83,6 +85,7 @@ export class Snapshots {
       store,
       send: (to, chunk) => links.send(to, chunk),
       onFailure: (to) => input(() => raft.lost(to)),
+      onSuspect: options.onSuspect,
       isVoter: (id) => isVoter(raft.membership, id),
       timeoutMs: 5 * node.timing.electionTimeoutMs,
     });
@@ -137,8 +140,20 @@ export class Snapshots {
     const { node, raft } = this.#options;
     if (index <= Math.max(this.#unreadable, raft.status.snapshot.index)) return;
     this.#unreadable = index;
-    const reason = describeStorageError(error);
+    const reason = describeFault(error);
     node.ports.log.warn("log cannot be read; a snapshot replaces it", { index, reason });
+  }
+
+  /**
+   * Takes a snapshot that replaces a damaged file, if `index` is applied. On an idle node it has the
+   * position of the last one, and takes the place of its file.
+   */
+  renew(index: Index): void {
+    const { applier, raft, directory } = this.#options;
+    const isMarkPending = raft.status.snapshot.index > directory.wal.status().mark.index;
+    if (applier.applied >= Math.max(index, 1) && !isMarkPending && this.#mayTake()) {
+      void this.#take();
+    }
   }
 
   get #lacksEntry(): boolean {
@@ -195,9 +210,9 @@ export class Snapshots {
     while (clock.now() < giveUpAt) {
       if (applier.isDiverged) return err("the data of this node is wrong");
       const latest = snapshots.latest();
-      if (latest !== undefined && latest.position.index >= applied) {
+      if (latest && latest.position.index >= applied && !snapshots.isDamaged(latest.position)) {
         const opened = snapshots.open(latest.position);
-        return opened.ok ? opened : err(describeStorageError(opened.error));
+        return opened.ok ? opened : err(describeFault(opened.error));
       }
       if (!this.#mayTake()) await sleep(clock, UP_TO_DATE_POLL_MS);
       else if (!await this.#take()) {

@@ -18,7 +18,7 @@ Deno.test("SnapshotSender limits the rate for a learner, unless it cannot catch 
   const sender: SnapshotSender = new SnapshotSender({
     clock,
     log: { info: () => {} } as unknown as Log,
-    store: { open: () => ok(reader) } as unknown as SnapshotStore,
+    store: { open: () => ok(reader), isDamaged: () => false } as unknown as SnapshotStore,
     send: (to, { term, attempt, offset: from, bytes }) => {
       const offset = from + bytes.length;
       const ack = { term, attempt, position, offset, done: offset === SIZE_BYTES };
@@ -27,6 +27,7 @@ Deno.test("SnapshotSender limits the rate for a learner, unless it cannot catch 
     },
     isVoter: (id) => id === "voter",
     onFailure: assert.fail,
+    onSuspect: assert.fail,
     timeoutMs: 5_000,
   });
   const secondsTo = async (to: string) => {

@@ -135,7 +135,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "segments-retired-too-far",
     story: "Segments are deleted before a durable snapshot covers their entries.",
     ...of("wal.ts", "crash"),
-    find: "        if (oldest.indexMax > through) return;",
-    replace: "        if (oldest.indexMax > through + 5) return;",
+    find: "        if (this.#lastLiveIndex(oldest) > through) return;",
+    replace: "        if (this.#lastLiveIndex(oldest) > through + 5) return;",
   },
 ];

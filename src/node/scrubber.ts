@@ -1,0 +1,147 @@
+/**
+ * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise it would
+ * be found only at the next start, when the sound data in memory is gone.
+ */
+
+import type { Clock, Log } from "../base/mod.ts";
+import type { Index } from "../raft/mod.ts";
+import { type Damage, type DataDirectory, describeFault, type Pause } from "../storage/mod.ts";
+import type { DamageStatus } from "../wire/mod.ts";
+
+export type ScrubberOptions = {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly directory: DataDirectory;
+  readonly needSnapshot: (index: Index) => void;
+};
+
+/** The rest after a step is `share` times as long as the step, and at least `msMin`. */
+type Rest = { readonly share: number; readonly msMin: number };
+
+const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000 };
+const BETWEEN_PIECES: Rest = { share: 10, msMin: 8 };
+/** For files that a repair or a follower waits for. */
+const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0 };
+/** So that a pass also ends on a busy machine. */
+const PIECE_REST_MS_MAX = 100;
+/** How often the place of the directory is checked, and repairs take their next step. */
+const REVIEW_MS = 500;
+
+export class Scrubber {
+  readonly #options: ScrubberOptions;
+  /** By path, so there is at most one for each file. */
+  readonly #unrepaired = new Map<string, Damage>();
+  #found = 0;
+  #last: { readonly text: string; readonly at: number } | undefined;
+  #reviewAt = 0;
+  #passAt: number;
+  readonly #jobs = new Map<"pass" | "snapshots" | "repairs", Promise<void>>();
+  /** Each ends a pause early. */
+  readonly #sleepers = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(options: ScrubberOptions) {
+    this.#options = options;
+    this.#passAt = options.clock.now() + BETWEEN_PASSES.msMin;
+  }
+
+  get status(): DamageStatus | undefined {
+    if (this.#last === undefined) return undefined;
+    const [open] = this.#unrepaired.values();
+    return {
+      found: this.#found,
+      unrepaired: this.#unrepaired.size,
+      reason: open === undefined ? this.#last.text : describeFault(open.fault),
+      agoMs: Math.round(this.#options.clock.now() - this.#last.at),
+    };
+  }
+
+  tick(): void {
+    const { clock, directory } = this.#options;
+    if (clock.now() < this.#reviewAt) return;
+    this.#reviewAt = clock.now() + REVIEW_MS;
+    if (!directory.checkPlace()) return;
+    if (this.#unrepaired.size > 0) this.#run("repairs", () => this.#repair());
+    if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
+  }
+
+  /** A snapshot could not be sent, or has not arrived sound. */
+  suspectSnapshot(): void {
+    const { scrub } = this.#options.directory;
+    this.#run(
+      "snapshots",
+      () => this.#note(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
+    );
+  }
+
+  /** An entry could not be read. */
+  suspectLog(): void {
+    this.#passAt = 0;
+  }
+
+  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const wake of this.#sleepers) wake();
+    await Promise.all(this.#jobs.values());
+  }
+
+  #run(name: "pass" | "snapshots" | "repairs", job: () => Promise<void>): void {
+    if (this.#isClosed || this.#jobs.has(name)) return;
+    this.#jobs.set(name, job().finally(() => this.#jobs.delete(name)));
+  }
+
+  async #pass(): Promise<void> {
+    const { clock, directory } = this.#options;
+    const startedAt = clock.now();
+    await this.#note(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
+    this.#passAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
+  }
+
+  async #note(findings: AsyncIterable<Damage>): Promise<void> {
+    const { clock, log, directory } = this.#options;
+    for await (const damage of findings) {
+      // If the whole directory is gone, the node stops and says that instead.
+      if (this.#isClosed || !directory.checkPlace()) return;
+      if (this.#unrepaired.has(damage.fault.path)) continue;
+      this.#unrepaired.set(damage.fault.path, damage);
+      this.#found++;
+      this.#last = { text: describeFault(damage.fault), at: clock.now() };
+      log.error("file damaged; keep the node running until it is replaced", {
+        reason: this.#last.text,
+      });
+    }
+  }
+
+  async #repair(): Promise<void> {
+    const { log, directory, needSnapshot } = this.#options;
+    for (const [path, damage] of this.#unrepaired) {
+      if (this.#isClosed || !directory.checkPlace()) return;
+      const pause = this.#pauses(BETWEEN_URGENT_PIECES);
+      if (!await damage.repair({ pause, needSnapshot })) continue;
+      this.#unrepaired.delete(path);
+      log.info("damaged file replaced", { path });
+    }
+  }
+
+  #pauses(rest: Rest): Pause {
+    const { clock } = this.#options;
+    let resumedAt = clock.now();
+    return async () => {
+      if (this.#isClosed) return false;
+      const { promise, resolve: wake } = Promise.withResolvers<void>();
+      const delayMs = Math.min(restMs(rest, clock.now() - resumedAt), PIECE_REST_MS_MAX);
+      const timer = clock.after(delayMs, wake);
+      this.#sleepers.add(wake);
+      await promise;
+      this.#sleepers.delete(wake);
+      timer.cancel();
+      resumedAt = clock.now();
+      return !this.#isClosed;
+    };
+  }
+}
+
+function restMs({ share, msMin }: Rest, workedMs: number): number {
+  return Math.max(msMin, share * workedMs);
+}

@@ -1,0 +1,100 @@
+/**
+ * Checks a file of frames while the node runs. It reads small pieces on another thread and keeps none,
+ * so that neither a slow disk nor a large frame delays the event loop.
+ */
+
+import { type DiskFile, EMPTY, type Hash } from "../base/mod.ts";
+import { type StorageError, storageError } from "./errors.ts";
+import { allZero, frameBytes, type FrameHeader, HEADER_BYTES, parseHeader } from "./frame.ts";
+import type { Pause } from "./types.ts";
+
+const PIECE_BYTES = 128 * 1024;
+
+export type Chain = {
+  readonly firstSequence: number;
+  readonly endOffset: number;
+  /** Of the frames after the first one, whose seed is 0. */
+  readonly seed: number;
+  readonly lastKind?: FrameHeader["kind"];
+};
+
+/** Its methods return the first fault, and throw DiskError. */
+export class Rereader {
+  /** A pause has ended the check, so its result means nothing. */
+  isCancelled = false;
+  readonly #file: DiskFile;
+  readonly #hash: Hash;
+  readonly #pause: Pause;
+  readonly #buffer = new Uint8Array(PIECE_BYTES);
+  #piece: Uint8Array = EMPTY;
+  #start = 0;
+
+  constructor(file: DiskFile, { hash, pause }: { hash: Hash; pause: Pause }) {
+    this.#file = file;
+    this.#hash = hash;
+    this.#pause = pause;
+  }
+
+  async frames(chain: Chain): Promise<StorageError | undefined> {
+    const hash = this.#hash;
+    let last: FrameHeader | undefined;
+    for (let offset = 0; offset < chain.endOffset;) {
+      const seed = offset === 0 ? 0 : chain.seed;
+      const isHeaderRead = offset + HEADER_BYTES <= this.#end;
+      if (!isHeaderRead && await this.#load(offset) < HEADER_BYTES) return this.#endsEarly(offset);
+      const header = parseHeader(this.#piece, offset - this.#start, { hash, seed });
+      if (header === undefined) return this.#fault("a header does not match its check", offset);
+      const isNext = last === undefined
+        ? header.sequence === chain.firstSequence
+        : header.sequence === last.sequence + 1 && header.previous === last.check;
+      if (!isNext) return this.#fault("a frame does not continue the one before it", offset);
+      const endOffset = offset + frameBytes(header.lengthBytes);
+      let check = seed;
+      for (let at = offset + HEADER_BYTES; at < endOffset;) {
+        if (at === this.#end && await this.#load(at) === 0) return this.#endsEarly(offset);
+        const part = this.#piece.subarray(at - this.#start, endOffset - this.#start);
+        check = hash.crc32(part, check);
+        at += part.length;
+      }
+      if (check !== header.payloadCheck) {
+        return this.#fault("a payload does not match its check", offset);
+      }
+      [last, offset] = [header, endOffset];
+    }
+    const isComplete = chain.lastKind === undefined || last?.kind === chain.lastKind;
+    return isComplete ? undefined : this.#endsEarly(chain.endOffset);
+  }
+
+  /** Only zeros may follow `from()`, which grows if the file is written meanwhile. */
+  async zeros(from: () => number): Promise<StorageError | undefined> {
+    for (let offset = from(); await this.#load(offset) > 0; offset = Math.max(from(), this.#end)) {
+      if (!allZero(this.#piece, Math.max(0, from() - offset), this.#piece.length)) {
+        return this.#fault("there is data where nothing was written", offset);
+      }
+    }
+    return undefined;
+  }
+
+  get #end(): number {
+    return this.#start + this.#piece.length;
+  }
+
+  /** Returns the number of bytes. */
+  async #load(offset: number): Promise<number> {
+    const [file, buffer] = [this.#file, this.#buffer];
+    this.isCancelled ||= !await this.#pause();
+    const count = this.isCancelled
+      ? 0
+      : await (file.readInBackground?.(offset, buffer) ?? file.readAt(offset, buffer));
+    [this.#start, this.#piece] = [offset, buffer.subarray(0, count)];
+    return count;
+  }
+
+  #endsEarly(offset: number): StorageError {
+    return this.#fault("the file ends early", offset);
+  }
+
+  #fault(reason: string, offset: number): StorageError {
+    return storageError("corrupt", this.#file.path, reason, offset);
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * Finds damage in the files of a running node, and repairs it from the node's memory. Small files are
+ * written again. A segment or a snapshot is deleted once a sound snapshot has made it needless.
+ */
+
+import { type Disk, type DiskFile, type Hash, limits } from "../base/mod.ts";
+import type { Position } from "../raft/mod.ts";
+import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import type { KeptFile } from "./kept_file.ts";
+import { segmentSequences } from "./recovery.ts";
+import { Rereader } from "./reread.ts";
+import { reservePath } from "./reserve.ts";
+import { segmentName } from "./segment.ts";
+import { snapshotName } from "./snapshot_file.ts";
+import type { SnapshotFiles } from "./snapshots.ts";
+import type { Damage, Pause, RepairHelp, Scrub } from "./types.ts";
+import type { Segment, SegmentedWal } from "./wal.ts";
+
+export type ScrubOptions = {
+  readonly disk: Disk;
+  readonly hash: Hash;
+  readonly path: string;
+  /** Of the frames of the log. */
+  readonly seed: number;
+  readonly wal: SegmentedWal;
+  readonly snapshots: SnapshotFiles;
+};
+
+type Check = (reader: Rereader, file: DiskFile) => Promise<StorageError | undefined>;
+
+export class DirectoryScrub implements Scrub {
+  readonly #options: ScrubOptions;
+  readonly #kept = new Set<KeptFile>();
+
+  constructor(options: ScrubOptions) {
+    this.#options = options;
+  }
+
+  keep(file: KeptFile): void {
+    this.#kept.add(file);
+  }
+
+  async *all(pause: Pause): AsyncGenerator<Damage> {
+    for (const file of this.#kept) {
+      const fault = await file.check();
+      if (fault === undefined || !isConclusive(fault)) continue;
+      yield { fault, repair: async () => (await file.rewrite()).ok };
+    }
+    yield* this.#strays();
+    yield* this.#reserve(pause);
+    yield* this.neededSnapshots(pause);
+    const { wal, snapshots } = this.#options;
+    for (const segment of [...wal.segments]) yield* this.#segment(segment, pause);
+    const listed = snapshots.positions();
+    for (const position of listed.ok ? listed.value : []) {
+      if (!this.#isNeeded(position)) yield* this.#snapshot(position, pause);
+    }
+  }
+
+  async *neededSnapshots(pause: Pause): AsyncGenerator<Damage> {
+    const { wal, snapshots } = this.#options;
+    const { mark } = wal.status();
+    const latest = snapshots.latest()?.position ?? mark;
+    if (mark.index > 0) yield* this.#snapshot(mark, pause);
+    if (latest.index !== mark.index) yield* this.#snapshot(latest, pause);
+  }
+
+  /** Segments that somebody has copied into the log would make the next start refuse it. */
+  *#strays(): Generator<Damage> {
+    const { disk, path, wal } = this.#options;
+    const listed = attempt(() => segmentSequences(disk, `${path}/wal`));
+    for (const sequence of listed.ok ? listed.value.filter((one) => !wal.owns(one)) : []) {
+      const file = `${path}/wal/${segmentName(sequence)}`;
+      const moveAside = async () => {
+        if (!wal.owns(sequence) && disk.exists(file)) disk.rename(file, `${file}.stray`);
+        await disk.syncDirectory(`${path}/wal`);
+      };
+      const fault = storageError("foreign", file, "it is no segment of this log");
+      yield { fault, repair: async () => (await attemptAsync(moveAside)).ok };
+    }
+  }
+
+  async *#reserve(pause: Pause): AsyncGenerator<Damage> {
+    const { wal, path } = this.#options;
+    if (!wal.hasReserve) return;
+    const fault = await this.#read(reservePath(`${path}/wal`), pause, async (reader, file) => {
+      const isShort = file.size() < limits.walReserveBytes;
+      return isShort
+        ? storageError("corrupt", file.path, "it is too short")
+        : await reader.zeros(() => 0);
+    });
+    if (!fault || !wal.hasReserve) return;
+    const repair = () => {
+      if (wal.hasReserve) wal.renewReserve();
+      return Promise.resolve(true);
+    };
+    yield { fault, repair };
+  }
+
+  async *#segment(segment: Segment, pause: Pause): AsyncGenerator<Damage> {
+    const { wal, path, seed } = this.#options;
+    const { firstSequence, sizeBytes: endOffset } = segment;
+    const check: Check = async (reader) =>
+      await reader.frames({ firstSequence, endOffset, seed }) ??
+        await reader.zeros(() => Math.max(segment.sizeBytes, segment.begunBytes ?? 0));
+    const fault = await this.#read(`${path}/wal/${segmentName(firstSequence)}`, pause, check);
+    if (!fault || !wal.segments.includes(segment)) return;
+    yield { fault, repair: (help) => this.#dropSegment(segment, help) };
+  }
+
+  async #dropSegment(segment: Segment, help: RepairHelp): Promise<boolean> {
+    const { wal, snapshots } = this.#options;
+    if (!wal.segments.includes(segment)) return true;
+    const needed = wal.leave(segment);
+    if (needed === undefined) return false;
+    const { mark } = wal.status();
+    if (mark.index < needed || snapshots.isDamaged(mark)) {
+      help.needSnapshot(needed);
+      return false;
+    }
+    // Afterwards this snapshot is the only way to start, so it is read first.
+    if (mark.index > 0 && await this.#readSnapshot(mark, help.pause) !== null) return false;
+    await wal.retire(mark.index);
+    if (wal.checkPlace()) await snapshots.retire(mark.index);
+    return !wal.segments.includes(segment);
+  }
+
+  async *#snapshot(position: Position, pause: Pause): AsyncGenerator<Damage> {
+    const fault = await this.#readSnapshot(position, pause);
+    if (!fault) return;
+    const { snapshots } = this.#options;
+    const repair = ({ needSnapshot }: RepairHelp) => {
+      if (!snapshots.isDamaged(position)) return true;
+      if (!this.#isNeeded(position)) snapshots.discard(position);
+      else needSnapshot(position.index);
+      return !snapshots.isDamaged(position);
+    };
+    yield { fault, repair: (help) => Promise.resolve(repair(help)) };
+  }
+
+  async #readSnapshot(position: Position, pause: Pause): Promise<Finding> {
+    const { snapshots, path } = this.#options;
+    const name = `${path}/snapshots/${snapshotName(position)}`;
+    const fault = await this.#read(name, pause, async (reader, file) => {
+      const chain = {
+        firstSequence: 1,
+        endOffset: file.size(),
+        seed: 0,
+        lastKind: "trailer",
+      } as const;
+      const inFrames = await reader.frames(chain);
+      if (inFrames !== undefined) return inFrames;
+      const opened = snapshots.open(position); // This checks its cluster and its position.
+      return opened.ok ? void opened.value.close() : opened.error;
+    });
+    if (fault?.code === "missing" && !this.#isNeeded(position)) return undefined;
+    if (fault) snapshots.noteDamaged(position);
+    return fault;
+  }
+
+  #isNeeded({ index }: Position): boolean {
+    const { wal, snapshots } = this.#options;
+    return index >= wal.status().mark.index && index <= (snapshots.latest()?.position.index ?? 0);
+  }
+
+  async #read(path: string, pause: Pause, check: Check): Promise<Finding> {
+    const { disk, hash } = this.#options;
+    const opened = attempt(() => disk.open(path, "read"));
+    if (!opened.ok) return isConclusive(opened.error) ? opened.error : undefined;
+    const file = opened.value;
+    const reader = new Rereader(file, { hash, pause });
+    const checked = await attemptAsync(() => check(reader, file));
+    // The node may have deleted the file meanwhile, which also truncates a large one.
+    const isVoid = reader.isCancelled || file.isAtPath?.() === false;
+    attempt(() => file.close());
+    const fault = checked.ok ? checked.value : checked.error;
+    if (isVoid) return undefined;
+    return fault === undefined ? null : isConclusive(fault) ? fault : undefined;
+  }
+}
+
+/** Null: the file is sound. Undefined: that could not be found out. */
+type Finding = StorageError | null | undefined;
+
+/** Without a free descriptor no file can be opened, although all may be sound. */
+function isConclusive({ code, reason }: StorageError): boolean {
+  return code !== "io" || !reason.startsWith("open failed");
+}
