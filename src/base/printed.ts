@@ -1,17 +1,19 @@
 /**
- * Keys and values as text for lists, messages and logs.
+ * Keys, values and arguments as text for lists, messages and logs.
  *
- * A printed key can be copied into any Keva command. A plain word is printed as it is, other keys
- * like `$'two words\n'`, which bash and zsh understand too. Keys that are not UTF-8, or have a
- * zero byte, cannot be passed as an argument. They are printed as `"$'…'"`: the shell removes the double quotes, and
- * Keva parses the rest.
+ * A printed key can be pasted into any Keva command, in bash and zsh. A plain word is printed as it is,
+ * other keys like `$'two words\n'`. Some keys cannot be an argument as they are: those that are not UTF-8,
+ * have a zero byte, or look like an option or like this form. They are printed as `"$'…'"`: the shell
+ * removes the double quotes, and Keva parses the rest.
  */
 
 import { fromUtf8, latin1Text, utf8 } from "./bytes.ts";
 import { err, ok, type Result } from "./result.ts";
+import { printableText } from "./text.ts";
 
-/** Characters with a meaning for shells: spaces, quotes, variables, pipes and redirections. */
-const NEEDS_QUOTES = /[\p{C}\p{Z}\\'"$`;&|<>()]|^-/u;
+/** Characters with a meaning for shells, such as quotes, patterns, and `=` for the path of a program in zsh. */
+const NEEDS_QUOTES = /[\p{C}\p{Z}\\'"$`;&|<>(){}[\]*?~!#^]|^=/u;
+const IS_NO_ARGUMENT = /^-|^"?\$'|\0/;
 /** Invisible characters, line breaks, terminal control characters, and the backslash. */
 const NEEDS_ESCAPE = /(?! )[\p{C}\p{Z}\\]/gu;
 const NEEDS_ESCAPE_IN_BINARY = /[^ -~]|\\/g;
@@ -29,11 +31,30 @@ const PARTS = /\\x(?<code>[0-9A-Fa-f]{2})|\\(?<sign>[\\'nrt])|(?<plain>[^\\']+)|
 
 export function printedKey(key: Uint8Array): string {
   const text = fromUtf8(key);
-  if (!text.ok || key.includes(0)) {
+  if (!text.ok || IS_NO_ARGUMENT.test(text.value)) {
     return `"$'${latin1Text(key).replace(NEEDS_ESCAPE_IN_QUOTES, byteEscape)}'"`;
   }
-  if (!NEEDS_QUOTES.test(text.value)) return text.value;
-  return `$'${escaped(key).replaceAll("'", "\\'")}'`;
+  return NEEDS_QUOTES.test(text.value) ? withEscapes(text.value) : text.value;
+}
+
+/** One argument of a command that users paste into a shell. */
+export function shellWord(text: string): string {
+  if (text !== "" && !NEEDS_QUOTES.test(text)) return text;
+  // Plain quotes work in every shell, but would let control characters reach the terminal.
+  return printableText(text) === text ? `'${text.replaceAll("'", "'\\''")}'` : withEscapes(text);
+}
+
+/** The same for a path, which must not look like an option. */
+export function shellPath(path: string): string {
+  return shellWord(path.startsWith("-") ? `./${path}` : path);
+}
+
+function withEscapes(text: string): string {
+  const inner = text.replace(NEEDS_ESCAPE, escape);
+  // Where shells look for `!`, they may take an escaped quote for the end of the word.
+  return `$'${
+    inner.includes("'") ? inner.replaceAll("'", "\\'").replaceAll("!", "\\x21") : inner
+  }'`;
 }
 
 /**

@@ -35,8 +35,3 @@ export function bytesText(bytes: number): string {
   for (; bytes >= 999.5 && unit < BYTE_UNITS.length - 1; unit++) bytes /= 1_024;
   return `${Number(bytes.toPrecision(3))} ${BYTE_UNITS[unit]}`;
 }
-
-/** For commands that users paste into a shell. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}

@@ -13,6 +13,7 @@ import {
   type Refresh,
   type Result,
   type SecureEndpoint,
+  shellWord,
 } from "../base/mod.ts";
 import { fingerprint, type PublicKey, publicKeyLine } from "../keys/mod.ts";
 import type { Replica } from "../node/mod.ts";
@@ -89,7 +90,8 @@ export class KeyRing {
     const nodes = [...new Set(this.#stillTrusted.map(({ node }) => node))];
     if (nodes.length === 0) return ok();
     const reason = `the key of ${listText(nodes)} is not in the files any more, but the cluster ` +
-      `takes it from its address book; revoke it with "keva member remove ${nodes.join(" ")}"`;
+      "takes it from its address book; put it back if that was a mistake, or remove the node " +
+      `for good with "keva member remove ${nodes.map(shellWord).join(" ")}"`;
     this.#options.log.error("key not revoked", { reason });
     return err(refusal("keysInvalid", `${reason}.`));
   }

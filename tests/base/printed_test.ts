@@ -3,11 +3,13 @@ import {
   parseQuotedKey,
   printedKey,
   printedValue,
+  shellPath,
+  shellWord,
   terminalText,
   utf8,
 } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
-import { BASH, testWith } from "../support/needs.ts";
+import { BASH, program, testWith } from "../support/needs.ts";
 
 const bytes = fc.oneof(fc.uint8Array({ minLength: 1 }), fc.string({ unit: "binary" }).map(utf8));
 
@@ -40,7 +42,9 @@ Deno.test("printedKey() quotes what is not one plain word", () => {
     ["it's", "$'it\\'s'"],
     ['say "hi"', `$'say "hi"'`],
     ["C:\\temp", "$'C:\\\\temp'"],
-    ["-k", "$'-k'"],
+    ["-k", `"$'-k'"`],
+    ["$'x'", `"$'\\x24\\x27x\\x27'"`],
+    ["app/{c..c}onfig", "$'app/{c..c}onfig'"],
     ["a;reboot", "$'a;reboot'"],
     ["$(reboot)", "$'$(reboot)'"],
     ["red\x1b[31m", "$'red\\x1b[31m'"],
@@ -53,27 +57,56 @@ Deno.test("printedKey() quotes what is not one plain word", () => {
   }
 });
 
-testWith("a printed key can be pasted into a command", [BASH], async () => {
-  const texts = [
-    "two words",
-    "it's",
-    'a"b',
-    "a\\b\\n",
-    "\ta\r\n",
-    "$HOME `id` $(id)",
-    "a\u202eb",
-    "é \x1b",
-    "a\0b",
-  ];
-  const binary = [0, 0xff, ...utf8("a b\\n\"$HOME`id`!'\n")];
-  const keys = [...texts.map(utf8), Uint8Array.from(binary)];
-  const command = new Deno.Command("bash", {
-    args: ["-c", `printf '%s\\0' ${keys.map(printedKey).join(" ")}`],
+const SIGNS = Array.from({ length: 127 }, (_, at) => String.fromCharCode(at + 1))
+  .filter((sign) => /\W/.test(sign));
+const TEXTS = [
+  ...SIGNS.flatMap((sign) => [sign, `${sign}ls`, `a${sign}b`, `ab${sign}`]),
+  ...["a\\b\\n", "$HOME `id` $(id)", "a\u202eb", "é \x1b", "{a,b}", "{c..c}", "[a]b", "a=~", "!!"],
+  ...["it's !!", "--all", "$'x'", `"$'x'"`, "$'a'b'"],
+];
+
+/** Each reads its input as if it was typed, so that `!` is replaced too. */
+const SHELLS = [
+  { need: BASH, name: "bash", args: ["--norc", "-i"] },
+  {
+    need: program("zsh (Debian: zsh)", "zsh", "--version"),
+    name: "zsh",
+    args: ["-f", "-i", "-o", "extendedglob", "-o", "interactivecomments", "+o", "zle"],
+  },
+];
+
+for (const { need, name, args } of SHELLS) {
+  /** The arguments that a program gets, in a directory in which patterns match. */
+  const pasted = async (words: readonly string[]): Promise<string[]> => {
+    const cwd = await Deno.makeTempDir();
+    try {
+      await Deno.writeTextFile(`${cwd}/ab`, "");
+      const streams = { stdin: "piped", stdout: "null", stderr: "null" } as const;
+      const options = { args, cwd, env: { HOME: cwd }, detached: true, ...streams };
+      const shell = new Deno.Command(name, options).spawn();
+      const lines = words.map((word) => `printf '%s\\0' ${word} >> .out\n`);
+      await new Blob(lines).stream().pipeTo(shell.stdin);
+      await shell.status;
+      return (await Deno.readTextFile(`${cwd}/.out`)).split("\0").slice(0, -1);
+    } finally {
+      await Deno.remove(cwd, { recursive: true });
+    }
+  };
+
+  testWith(`a printed key can be pasted into ${name}`, [need], async () => {
+    const binary = Uint8Array.of(0, 0xff, ...utf8("a b\\n\"$HOME`id`!'\n"));
+    const keys = [...TEXTS.map(utf8), utf8("a\0b"), binary];
+    const words = await pasted(keys.map(printedKey));
+    assert.deepEqual(words.map(keyOf), keys);
+    assert.deepEqual(words.filter((word) => word.startsWith("-")), [], "none is an option");
   });
-  const { stdout } = await command.output();
-  const words = new TextDecoder().decode(stdout).split("\0").slice(0, -1);
-  assert.deepEqual(words.map(keyOf), keys);
-});
+
+  testWith(`an argument in a printed command can be pasted into ${name}`, [need], async () => {
+    const words = ["", ...TEXTS].map(shellWord);
+    assert.doesNotMatch(words.join(""), /\p{C}/u);
+    assert.deepEqual(await pasted([...words, shellPath("-a b")]), ["", ...TEXTS, "./-a b"]);
+  });
+}
 
 Deno.test("parseQuotedKey() leaves other text alone, and refuses what is not clear", () => {
   for (const text of ["", "a", "'a b'", '"a b"', "$'a", "$a'", "a$'b'"]) {

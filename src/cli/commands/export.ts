@@ -1,6 +1,6 @@
 /** `keva export`: writes items as lines of JSON. */
 
-import { DiskError, type DiskFile, printableText, utf8 } from "../../base/mod.ts";
+import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../setup/connect.ts";
 import type { Context } from "../context.ts";
@@ -72,7 +72,7 @@ const FILE_NAME =
 
 function noSuchPrefix(text: string): string {
   return `no key begins with ${printableText(text)}; to write all items to a file of that name, ` +
-    `run keva export --file ${printableText(text)}`;
+    `run keva export --file ${shellPath(text)}`;
 }
 
 interface Sink {
@@ -217,7 +217,7 @@ function openFile(context: Context, path: string): Sink {
   if (DEVICE.test(path)) {
     const name = printableText(path);
     throw usageError(
-      `--file needs a regular file, and ${name} is not one; use keva export > ${name}`,
+      `--file needs a regular file, and ${name} is not one; use keva export > ${shellPath(path)}`,
     );
   }
   try {

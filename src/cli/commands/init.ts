@@ -175,7 +175,8 @@ function stageOf(context: Context, { directory, from }: Wish): "empty" | "begun"
   if (hasConfig && !hasData && checkUnused(place).ok) {
     throw new CommandError(
       `${directory} has lost its data, and a new cluster could run beside the old one; see "A node ` +
-        'lost its data" in docs/runbooks.md, or delete the directory if no other node is left',
+        'lost its data" in docs/runbooks.md, or, if no other node is left, move the directory ' +
+        "aside, and give --from if you have a backup",
     );
   }
   if (!hasConfig && !hasData) return "empty";

@@ -157,8 +157,8 @@ function profileName(
   if (wanted !== undefined) {
     if (!profiles.has(wanted) || replaced.includes(wanted)) return wanted;
     throw new CommandError(
-      `the profile ${wanted} is for another cluster or user; choose another name, or run ` +
-        `"keva profile remove ${wanted}"`,
+      `the profile ${wanted} is for another cluster or user; choose another name, or, if ` +
+        `nobody needs its token any more, run "keva profile remove ${wanted}"`,
     );
   }
   if (replaced[0] !== undefined) return replaced[0];

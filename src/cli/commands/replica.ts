@@ -224,7 +224,7 @@ async function configure(
   const earlier = readTextFile(context, path);
   if (earlier !== undefined && !earlier.startsWith("# Written by keva ")) {
     throw new CommandError(
-      `${path} would be overwritten; give its settings as variables, and delete it`,
+      `${path} would be overwritten; give its settings as variables, and move it aside`,
     );
   }
   if (earlier !== undefined && !earlier.startsWith(HEADER)) {

@@ -40,7 +40,7 @@ export async function printSecret(
     disk.open(probe, "create").close();
     disk.remove(probe);
     const text = await make();
-    consequence = "the secret was made but is lost, so revoke or replace it";
+    consequence = "the secret was made but is lost, so withdraw just this one and make another";
     await writePrivateFile(context, path, text);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

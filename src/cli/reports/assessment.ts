@@ -1,6 +1,6 @@
 /** What `keva status` says about a diagnosis: the problems for which it fails, and its notes. */
 
-import { printableText } from "../../base/mod.ts";
+import { printableText, shellWord } from "../../base/mod.ts";
 import type { ClusterStatus, MemberStatus } from "../../client/mod.ts";
 import {
   type BackupState,
@@ -78,8 +78,12 @@ export class Assessment {
     if (moved !== undefined) return [`${moved.problem}. "keva doctor" says what to do.`];
     return [
       role === "joining"
-        ? `${id} has joined, but does not answer. Start it, or run "keva member remove ${id}".`
-        : `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${id}".`,
+        ? `${id} has joined, but does not answer. Start it, or run "keva member remove ${
+          shellWord(id)
+        }".`
+        : `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${
+          shellWord(id)
+        }".`,
     ];
   }
 }

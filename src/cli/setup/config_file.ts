@@ -177,8 +177,8 @@ function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: 
   const quoted = [`"${path}"`, `'${path}'`].find((name) => disk.exists(name));
   if (quoted === undefined) return;
   throw new CommandError(
-    `${variable}: there is a directory ${quoted} with quotes in its name; move its content to ` +
-      `${path}, or remove it`,
+    `${variable}: there is a directory ${quoted} with quotes in its name, which may have this ` +
+      `node's data; rename it to ${path} if so, and otherwise to something else`,
   );
 }
 

@@ -48,7 +48,7 @@ export async function prepareDevCluster(
   if (options.nodes !== undefined && options.nodes !== nodes) {
     throw new CommandError(
       `${options.data} has the data of ${nodes} nodes, not of ${options.nodes}; leave out --nodes, ` +
-        `remove that directory, or choose another one with --data`,
+        `or choose another directory with --data`,
     );
   }
   const isMoved = options.port !== undefined && options.port !== founders?.[0]?.userPort;

@@ -208,8 +208,8 @@ function valueOf<T>(answer: Result<T, EtcdFailure>): T {
 function checkLeaseCount(count: number): void {
   if (count <= limits.leasesMax) return;
   throw new CommandError(
-    `etcd has ${count} leases, and Keva allows ${limits.leasesMax}; revoke some, or stop the ` +
-      "writers and wait until enough have expired",
+    `etcd has ${count} leases, and Keva allows ${limits.leasesMax}; stop the writers, and ` +
+      "wait until enough have expired",
   );
 }
 

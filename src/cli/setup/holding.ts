@@ -194,7 +194,8 @@ class Holder {
   #reportWait({ key, lease }: Listed): void {
     const { stderr } = this.#context;
     if (lease === undefined) {
-      const advice = "it has no lease, so delete it or choose another name";
+      const advice =
+        "it has no lease, so it is probably other data; choose another name for the lock";
       stderr.write(`keva: waiting behind ${printedKey(key)}; ${advice}\n`);
     } else if (stderr.isTerminal && !this.#hasWaited) {
       stderr.write(`keva: waiting behind ${printedKey(key)}\n`);

@@ -1,13 +1,6 @@
 /** The file with a node's private key. Files that are open to other users are refused. */
 
-import {
-  type Disk,
-  DiskError,
-  type Log,
-  printableText,
-  readableText,
-  utf8,
-} from "../../base/mod.ts";
+import { type Disk, DiskError, type Log, readableText, shellPath, utf8 } from "../../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
 import { writeDurably } from "../../storage/mod.ts";
 import type { Context, Reading } from "../context.ts";
@@ -45,7 +38,7 @@ export async function createKey(
     if (error.code !== "exists") throw new CommandError(`cannot write ${path}: ${error.reason}`);
     throw new CommandError(
       `${path} exists already and is not overwritten; ` +
-        `"keva keygen --check --out ${printableText(directory)}" shows its public key`,
+        `"keva keygen --check --out ${shellPath(directory)}" shows its public key`,
     );
   }
   return { pem, key: ed25519.publicKey(pem) };
@@ -109,7 +102,7 @@ export function assertPrivate({ ports: { disk } }: Reading, path: string, warn?:
   if (!isOwn && !isForGroup) {
     throw new CommandError(
       `${path} belongs to another user; run this command as that user, or give the file to the ` +
-        `node's user: "chown USER ${printableText(path)}"`,
+        `node's user: "chown USER ${shellPath(path)}"`,
     );
   }
   if ((mode & OTHERS_ACCESS) === 0 && (isForGroup || (mode & GROUP_ACCESS) === 0)) return;
@@ -121,7 +114,7 @@ export function assertPrivate({ ports: { disk } }: Reading, path: string, warn?:
   }
   throw new CommandError(
     `${path} has mode ${octal(mode)}, so other users can access it, and nodes refuse it; ` +
-      `if nobody has copied it, run "chmod ${isOwn ? 600 : 640} ${printableText(path)}"`,
+      `if nobody has copied it, run "chmod ${isOwn ? 600 : 640} ${shellPath(path)}"`,
   );
 }
 

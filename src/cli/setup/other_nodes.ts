@@ -1,6 +1,6 @@
 /** Finds another node on this machine, beside which `keva init` would make a second cluster. */
 
-import { hostAndPort } from "../../base/mod.ts";
+import { hostAndPort, shellPath } from "../../base/mod.ts";
 import { USUAL_DATA } from "../../config/mod.ts";
 import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
@@ -47,6 +47,6 @@ export function refuseStoppedNode(context: Context): void {
   });
   if (found === undefined) return;
   throw new CommandError(
-    `${found} has the data of a node; start it with "keva serve -w ${found}", ${REMEDY}`,
+    `${found} has the data of a node; start it with "keva serve -w ${shellPath(found)}", ${REMEDY}`,
   );
 }

@@ -42,7 +42,8 @@ export function updateMeanwhile(context: Context, profile: Profile, options: Upd
     await updating.finally(() => timer.cancel());
     if (!isUntrusted) return;
     context.stderr.write(
-      `keva: if the authority of the profile ${profile.name} was replaced, run "keva profile trust"\n`,
+      `keva: if the authority of the profile ${profile.name} was replaced, run ` +
+        `"keva profile trust FILE --profile ${profile.name}"\n`,
     );
   });
 }

@@ -106,7 +106,8 @@ export class Profiles {
 
   damaged(name: string): string {
     return `the profile ${this.directory}/${fileOf(name)} is damaged or cannot be read; ` +
-      `run "keva profile remove ${name}", and log in again`;
+      "it may have the only copy of a token, so check its owner and mode, or else move it aside " +
+      "and log in again";
   }
 
   /** The path of the copy of the authority, which is written again if it differs. */

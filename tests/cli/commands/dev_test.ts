@@ -123,8 +123,8 @@ Deno.test("dev refuses a number of nodes that differs from its data", async () =
   assert.equal(await second.exit, 1);
   assert.equal(
     second.stderr(),
-    "keva: ./keva-data has the data of 3 nodes, not of 1; leave out --nodes, remove that " +
-      "directory, or choose another one with --data\n",
+    "keva: ./keva-data has the data of 3 nodes, not of 1; leave out --nodes, or choose " +
+      "another directory with --data\n",
   );
 });
 

@@ -240,7 +240,7 @@ laptopTest(
 
     // The nodes adopt the built-in authority.
     site.signer = site.builtIn;
-    assert.match(await laptop.fails(["get", "a"]), /run "keva profile trust"/);
+    assert.match(await laptop.fails(["get", "a"]), /run "keva profile trust FILE --profile \S+"/);
     assert.match(await laptop.fails(["profile", "trust", "ca.pem"]), /not signed by a trusted/);
     laptop.write("ca.pem", site.signer);
     await laptop.ok(["profile", "trust", "ca.pem"]);
@@ -341,7 +341,7 @@ laptopTest("a damaged profile stops only the commands that need it", async (test
     await laptop.ok(["put", "a", "1", "-e", "plain", "--token", plain.adminToken]);
     assert.match(
       await laptop.fails(["get", "a"]),
-      /keva\.json is damaged.*keva profile remove keva/,
+      /keva\.json is damaged.*move it aside/,
     );
     assert.match(await laptop.ok(["profile", "list"]), /keva \* +- +-/);
   }

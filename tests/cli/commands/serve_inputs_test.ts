@@ -73,7 +73,8 @@ Deno.test("serve refuses a directory if the same name in quotes has data", async
   assert.equal(
     await serve({ files, env: { KEVA_WORKING_DIRECTORY: '"/data"' } }),
     'keva: KEVA_WORKING_DIRECTORY: there is a directory "/data" with quotes in its ' +
-      "name; move its content to /data, or remove it\n",
+      "name, which may have this node's data; rename it to /data if so, and otherwise to " +
+      "something else\n",
   );
 });
 

@@ -1,6 +1,6 @@
 /** The processes of the nodes of `keva dev`. */
 
-import { hostAndPort, printableText, sleep } from "../../../base/mod.ts";
+import { hostAndPort, printableText, shellWord, sleep } from "../../../base/mod.ts";
 import { KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Child, Context } from "../../context.ts";
 import { CommandError, EXIT_FAILED } from "../../error.ts";
@@ -102,7 +102,7 @@ export class DevRun {
     if (why.includes(`${node.identity} was removed from`)) void markRemoved(this.#context, node);
     else if (this.#children.size + this.#killed.size === 0) this.#failure = "all nodes have ended";
     else if (!this.#killed.has(node.identity)) {
-      this.#say(`start it again with: keva ${this.#serveArguments(node).join(" ")}`);
+      this.#say(`start it again with: keva ${this.#serveArguments(node).map(shellWord).join(" ")}`);
     }
   }
 
