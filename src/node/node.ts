@@ -74,6 +74,11 @@ export class Node implements Replica {
     return this.parts.raft.leader;
   }
 
+  get reachesLeader(): boolean {
+    const { leader } = this;
+    return leader === this.id || (leader !== null && this.parts.links.isConnected(leader));
+  }
+
   get term(): number {
     return this.parts.raft.term;
   }

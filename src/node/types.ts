@@ -99,6 +99,8 @@ export interface Replica {
   /** The leader that this node knows, and its own term. */
   readonly leader: NodeId | null;
   readonly term: number;
+  /** Whether this node leads, or has links with the leader in both directions. */
+  readonly reachesLeader: boolean;
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
   /** The highest level that each member supports; null while it cannot be reached. */

@@ -128,9 +128,11 @@ export class Authentication {
     if (text === undefined) return err(NO_TOKEN);
     const holder = this.#holders.get(anyTokenId(text, this.#options.hash));
     if (holder === undefined || !isTokenText(text, holder.check, this.#options.hash)) {
-      const { outage } = this.#options.replica;
+      const { outage, reachesLeader } = this.#options.replica;
       if (outage?.code === "joining") return err(readFailure(outage));
-      return err(tokenIdOf(text) === null ? NO_TOKEN : WRONG_TOKEN);
+      if (tokenIdOf(text) === null) return err(NO_TOKEN);
+      const isCurrent = reachesLeader && (outage === null || outage.code === "stopping");
+      return err(isCurrent ? WRONG_TOKEN : TOKEN_IN_DOUBT);
     }
     const identified = ok(holder.caller);
     if (this.#known.size >= limits.knownTokensMax) this.#known.clear();
@@ -172,6 +174,10 @@ const WRONG_TOKEN = refusal(
   "unauthenticated",
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
+);
+export const TOKEN_IN_DOUBT = refusal(
+  "unauthenticated",
+  `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,
 );
 
 function noName(reason: string): ServiceError {

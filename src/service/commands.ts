@@ -41,6 +41,8 @@ export type Executed = {
 const REPLAYED = { replayed: true } as const;
 const NOT_REPLAYED = {};
 const RETRY_MS = 20;
+/** The time in which a leader with a full disk hands over to a node that has space. */
+const HAND_OVER_MS = 500;
 
 export class Commands {
   readonly timeoutMsMax: number;
@@ -132,6 +134,7 @@ export class Commands {
       : await this.refuseLevel(ACTIONS_LEVEL, deadlineAt) ?? sender.refuse();
     if (refused !== null) return err(refused);
     let mayHaveHappened = false;
+    let fullSince: number | undefined;
     while (true) {
       const executed = await this.execute(sender, { action }, this.until(deadlineAt, options));
       if (executed.ok) {
@@ -141,9 +144,12 @@ export class Commands {
         return ok({ revision: outcome.revision, result: outcome.result, ...replayed });
       }
       const { code, effect } = executed.error;
-      const isSafe = code === "leaderChanged" && (effect === "none" || action.kind === "renew");
+      const now = this.#clock.now();
+      const isSafe = code === "diskFull"
+        ? effect === "none" && now < (fullSince ??= now) + HAND_OVER_MS
+        : code === "leaderChanged" && (effect === "none" || action.kind === "renew");
       mayHaveHappened ||= effect === "unknown";
-      if (!isSafe || this.#clock.now() + RETRY_MS >= deadlineAt) {
+      if (!isSafe || now + RETRY_MS >= deadlineAt) {
         return mayHaveHappened ? err({ ...executed.error, effect: "unknown" }) : executed;
       }
       await sleep(this.#clock, RETRY_MS);

@@ -39,6 +39,7 @@ export {
   makeOperatorToken,
   NO_CREDENTIALS,
   type OperatorToken,
+  TOKEN_IN_DOUBT,
 } from "./authentication.ts";
 export { type AuthorityInUse, createAuthority } from "./authority.ts";
 export {

@@ -35,7 +35,7 @@ import { type Answer, readFailure, refusal, type ServiceError } from "./errors.t
 import { type NamedRange, nameOf, SharedBatches } from "./shared_batches.ts";
 import { checkKeys } from "./validation.ts";
 import type { Waker } from "./waker.ts";
-import { isSame, type Watchable, watchableBy } from "./watchable.ts";
+import { isSame, isSameIn, type Watchable, watchableBy } from "./watchable.ts";
 
 export type RangeWatchesOptions = {
   readonly replica: Replica;
@@ -70,6 +70,8 @@ type Watch<W> = NamedRange & {
   readonly prefix: Uint8Array;
   /** Changes up to this revision are not for it, or have been returned. */
   cursor: Revision;
+  /** The revision of its last change, or the one before its first. */
+  told: Revision;
   /** If it was ended by a change of the rules: the revision at which that happened. */
   resumesAt: Revision;
   /** The stream's tick at which it gets a progress, unless changes come before. */
@@ -82,6 +84,8 @@ const TICK_MS = 1_000;
 /** In the work of a turn, a watch counts as so many changes. */
 const WATCH_WORK = 32;
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
+/** Programs do not expect a progress without asking, so a watch gets none for fewer revisions. */
+const UNTOLD_REVISIONS_MAX = 16;
 /** Lower than every history begins, so it leads to `compacted`. */
 const LOST = -1;
 
@@ -160,6 +164,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       name: nameOf(range),
       prefix: own.keys instanceof Uint8Array ? own.keys : commonPrefix(range),
       cursor: isCompacted ? LOST : own.from === 0 ? known : own.from - 1,
+      told: own.from === 0 ? known : own.from - 1,
       resumesAt: 0,
       progressAt: this.#nextProgressAt(own),
       stopListening: null,
@@ -203,6 +208,21 @@ export class WatchStream<W extends RangeWatchRequest> {
     return ok(events);
   }
 
+  /**
+   * To be sent before the stream is ended. A quiet watch would otherwise resume at an old revision,
+   * which a node that has restarted no longer has. A node with wrong data says nothing.
+   */
+  lastProgress(): StreamEvent<W>[] {
+    const { waker, replica: { state, outage } } = this.#options;
+    if ((outage !== null && outage.code !== "stopping") || this.#followRules() !== null) return [];
+    waker.look();
+    return this.#watches.values().flatMap((watch): StreamEvent<W>[] => {
+      const revision = watch.stopListening === null ? watch.cursor : state.applied;
+      const isBehind = revision - watch.told > UNTOLD_REVISIONS_MAX;
+      return isBehind ? [{ kind: "progress", watch: watch.own, revision }] : [];
+    }).toArray();
+  }
+
   /** Resolves when `take` may have more. */
   async wait(): Promise<void> {
     const { clock, replica } = this.#options;
@@ -236,11 +256,11 @@ export class WatchStream<W extends RangeWatchRequest> {
         `${limits.rangeWatchesMax}.`;
       return refusal("overloaded", detail);
     }
-    if (this.#visible.includes === null || this.#visible.overlaps(range)) return null;
+    if (this.#visible.includes === null || this.#visible.partsOf(range).length > 0) return null;
     return access.refuseRange(caller, "watch", range) ?? access.refuseRange(caller, "read", range);
   }
 
-  /** If the caller may see other keys than before, its watches end, so that it reads all again. */
+  /** A watch in which the caller may see other keys than before ends, so that it reads all again. */
   #followRules(): ServiceError | null {
     const { version } = this.#options.access;
     if (version === this.#version) return null;
@@ -248,6 +268,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (!visible.ok) return visible.error;
     if (!isSame(this.#visible, visible.value)) {
       for (const watch of this.#watches.values()) {
+        if (isSameIn(watch.range, this.#visible, visible.value)) continue;
         [watch.cursor, watch.resumesAt] = [LOST, this.#options.replica.state.applied];
         this.#makeDue(watch);
       }
@@ -280,6 +301,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       const wanted = own.wants ? changes.filter(own.wants) : changes;
       if (wanted.length > 0) {
         events.push({ kind: "changes", watch: own, revision: batch.upTo, changes: wanted });
+        watch.told = (wanted.at(-1) as Change).revision;
         watch.progressAt = this.#nextProgressAt(own);
         this.#quiet.delete(watch);
       }

@@ -12,6 +12,7 @@ import {
   ok,
   problemOf,
   type Result,
+  sleep,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import { ACTIONS_LEVEL, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
@@ -86,6 +87,11 @@ export type ServiceOptions =
     readonly access?: Access | undefined;
   };
 
+/** etcd's Go client makes 100 attempts, so together they outlast an election. */
+const LEADER_WAIT_MS = 250;
+const LEADER_POLL_MS = 20;
+const CUT_OFF = refusal("noLeader", "This node reaches no leader; use another one.");
+
 export class Service {
   readonly valueBytesMax: number;
   readonly requestTimeoutMsMax: number;
@@ -135,6 +141,20 @@ export class Service {
   /** Whether this node serves no clients although it runs. `outages` tells about changes. */
   get isOut(): boolean {
     return this.#replica.outage !== null;
+  }
+
+  get reachesLeader(): boolean {
+    return this.#replica.reachesLeader;
+  }
+
+  /** Waits a moment for a link with the leader. Returns why the caller should ask another node, or null. */
+  async awaitLeader(): Promise<ServiceError | null> {
+    const giveUpAt = this.#clock.now() + LEADER_WAIT_MS;
+    while (!this.isOut && !this.reachesLeader) {
+      if (this.#clock.now() >= giveUpAt) return CUT_OFF;
+      await sleep(this.#clock, LEADER_POLL_MS);
+    }
+    return this.#outage();
   }
 
   get outages(): ChangeNotifier {

@@ -284,6 +284,7 @@ Deno.test("Service repeats a refusal, and refuses idempotency keys that do not f
 const UNCHECKED = [
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
   ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
+  ...["reachesLeader", "awaitLeader"],
   "logIn", // the secret of an invitation stands for a permission
 ];
 

@@ -45,6 +45,10 @@ export class FakeReplica implements Replica {
   readonly term = 3;
   clusterTimeMs = 0;
 
+  get reachesLeader(): boolean {
+    return this.leader !== null;
+  }
+
   /** Stores an item without a command. */
   store(key: string, value: Uint8Array, contentType = ""): number {
     this.change({ kind: "put", key: latin1(key), value, contentType });
@@ -94,16 +98,16 @@ export class FakeReplica implements Replica {
   drain(): Promise<Result<readonly string[], string>> {
     if (this.drainAnswer.ok) {
       const reason = "this node was drained";
-      this.#setOutage({ code: "stopping", effect: "none", reason, leader: null });
+      this.setOutage({ code: "stopping", effect: "none", reason, leader: null });
     }
     return Promise.resolve(this.drainAnswer);
   }
 
   endDrain(): Promise<void> {
-    return Promise.resolve(this.#setOutage(null));
+    return Promise.resolve(this.setOutage(null));
   }
 
-  #setOutage(outage: Failure | null): void {
+  setOutage(outage: Failure | null): void {
     this.outage = outage;
     this.outages.notify(outage === null ? 0 : 1);
   }

@@ -1,9 +1,10 @@
 /** What clients of etcd ask about the cluster, and how they log in. */
 
 import { err, ok } from "../../base/mod.ts";
-import { NO_CREDENTIALS } from "../../service/mod.ts";
+import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
 import type { Answering } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
+import { isOfGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
@@ -96,11 +97,13 @@ export const defragment: Answering<Nothing, typeof messages.HEADED> = (_request,
 export const authenticate: Answering<
   typeof messages.AUTHENTICATE_REQUEST,
   typeof messages.AUTHENTICATE_RESPONSE
-> = ({ password }, { service }) => {
+> = ({ password }, { service, request }) => {
   const caller = service.identify({ authorization: `Bearer ${password}` });
   if (caller.ok && caller.value.name !== null) {
     return ok({ header: headerOf(service), token: password });
   }
   if (!caller.ok && caller.error.code !== "unauthenticated") return caller;
-  return err(service.needsCredentials ? errors.authenticationFailed : errors.authenticationOff);
+  if (!service.needsCredentials) return err(errors.authenticationOff);
+  const isInDoubt = !caller.ok && caller.error === TOKEN_IN_DOUBT && isOfGoClient(request);
+  return err(isInDoubt ? TOKEN_IN_DOUBT : errors.authenticationFailed);
 };

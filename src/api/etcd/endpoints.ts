@@ -7,7 +7,8 @@ import { jsonResponse } from "../http/response.ts";
 import { type Endpoint, textParameter } from "../http/route.ts";
 import type { Schema } from "../protobuf/schema.ts";
 import * as cluster from "./cluster.ts";
-import { etcdError } from "./errors.ts";
+import { translatorFor } from "./errors.ts";
+import { reading, writing } from "./failover.ts";
 import { jsonStream, jsonUnary } from "./gateway.ts";
 import * as kv from "./kv.ts";
 import * as lease from "./lease.ts";
@@ -21,7 +22,11 @@ type Method<In, Out> = Pick<Endpoint, "permission"> & {
   readonly output: Out;
 };
 
-const COMMON = { authorization: cluster.authorization, translate: etcdError, wrapsValues: true };
+const COMMON = {
+  authorization: cluster.authorization,
+  translator: translatorFor,
+  wrapsValues: true,
+};
 
 const methods: Endpoint[] = [];
 const gateway: Endpoint[] = [];
@@ -61,28 +66,28 @@ const PUBLIC = { permission: "public" } as const;
 
 add(
   { ...READ, paths: ["KV/Range", "kv/range"], input: m.RANGE_REQUEST, output: m.RANGE_RESPONSE },
-  kv.range,
+  reading(kv.range, ({ serializable }) => serializable),
 );
 add(
   { ...WRITE, paths: ["KV/Put", "kv/put"], input: m.PUT_REQUEST, output: m.PUT_RESPONSE },
-  kv.put,
+  writing(kv.put),
 );
 add({
   ...WRITE,
   paths: ["KV/DeleteRange", "kv/deleterange"],
   input: m.DELETE_REQUEST,
   output: m.DELETE_RESPONSE,
-}, kv.deleteRange);
+}, writing(kv.deleteRange));
 add(
   { ...WRITE, paths: ["KV/Txn", "kv/txn"], input: m.TXN_REQUEST, output: m.TXN_RESPONSE },
-  kv.txn,
+  writing(kv.txn, kv.isStale),
 );
 add({
   ...WRITE,
   paths: ["KV/Compact", "kv/compaction"],
   input: m.COMPACTION_REQUEST,
   output: m.HEADED,
-}, kv.compact);
+}, writing(kv.compact));
 addStream({
   permission: "watch",
   paths: ["Watch/Watch", "watch"],
@@ -94,13 +99,13 @@ add({
   paths: ["Lease/LeaseGrant", "lease/grant"],
   input: m.GRANT_REQUEST,
   output: m.LEASE_RESPONSE,
-}, lease.grant);
+}, writing(lease.grant));
 add({
   ...WRITE,
   paths: ["Lease/LeaseRevoke", "lease/revoke", "kv/lease/revoke"],
   input: m.LEASE_ID,
   output: m.HEADED,
-}, lease.revoke);
+}, writing(lease.revoke));
 addStream({
   ...WRITE,
   paths: ["Lease/LeaseKeepAlive", "lease/keepalive"],
@@ -112,13 +117,13 @@ add({
   paths: ["Lease/LeaseTimeToLive", "lease/timetolive", "kv/lease/timetolive"],
   input: m.TIME_TO_LIVE_REQUEST,
   output: m.TIME_TO_LIVE_RESPONSE,
-}, lease.timeToLive);
+}, reading(lease.timeToLive));
 add({
   ...READ,
   paths: ["Lease/LeaseLeases", "lease/leases", "kv/lease/leases"],
   input: {},
   output: m.LEASES_RESPONSE,
-}, lease.list);
+}, reading(lease.list));
 add({
   ...PUBLIC,
   paths: ["Cluster/MemberList", "cluster/member/list"],

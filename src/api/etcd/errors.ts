@@ -1,10 +1,23 @@
-/** Errors with the codes and texts of etcd, which its clients compare. */
+/**
+ * Errors with the codes and texts of etcd, which its clients compare. They also decide by them what
+ * they send again:
+ *
+ * | client      | repeats                | after                                                 |
+ * | ----------- | ---------------------- | ----------------------------------------------------- |
+ * | Go          | any call               | codes 1 and 4, an invalid token, and `SEND_AGAIN`     |
+ * |             | reads, grants, revokes | code 14                                               |
+ * |             | a watch                | codes 13 and 14, unless the text is "no leader"       |
+ * | npm's etcd3 | any call               | codes 1, 2, 4, 8, 10, 13 and 14, and an invalid token |
+ */
 
-import { NO_CREDENTIALS } from "../../service/mod.ts";
+import { latin1Text } from "../../base/mod.ts";
+import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
-import type { CallError } from "../grpc/method.ts";
+import type { CallError, Translate } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
-import { type ErrorCode, refusal } from "../http/errors.ts";
+import { type ErrorCode, explain, refusal } from "../http/errors.ts";
+import { isOfGoClient, SEND_AGAIN } from "../http/go_client.ts";
+import type { Request } from "../http/request.ts";
 import { TOO_MANY } from "../protobuf/schema.ts";
 
 type Status = readonly [grpcCode: number, text: string];
@@ -17,6 +30,7 @@ const RESOURCE_EXHAUSTED = 8;
 const FAILED_PRECONDITION = 9;
 const OUT_OF_RANGE = 11;
 const UNAVAILABLE = 14;
+const DATA_LOSS = 15;
 const UNAUTHENTICATED = 16;
 
 const TOO_MANY_REQUESTS: Status = [RESOURCE_EXHAUSTED, "too many requests"];
@@ -90,6 +104,35 @@ export function etcdError(error: CallError): EtcdError {
   const status = STATUSES[code];
   if (status !== undefined) return withStatus(error, status);
   return { ...error, grpcCode: CODES[code] ?? grpcStatus(error).code, message: `keva: ${detail}` };
+}
+
+/** Whether the caller wants the error "no leader" from a node that has none. */
+export function needsLeader(request: Request): boolean {
+  return (request.header("hasleader") ?? request.header("grpc-metadata-hasleader")) === "true";
+}
+
+/**
+ * The errors of a gRPC call. They differ from etcd's where those would make this client repeat a write
+ * that may have happened, or give up a call that another node can serve.
+ */
+export function translatorFor(request: Request): Translate {
+  if (!request.isHttp2) return etcdError;
+  const isGo = isOfGoClient(request);
+  const path = latin1Text(request.target);
+  // The Go client needs a leader for all renewals, and would give some of them up after one election.
+  const wantsNoLeader = needsLeader(request) && !path.endsWith("/LeaseKeepAlive");
+  const repeatsWrite = isGo
+    ? path.endsWith("/LeaseGrant")
+    : request.header("user-agent")?.includes("grpc-node") === true;
+  return (original) => {
+    const error = etcdError(original);
+    // The Go client takes the error that its callers see from the text, so they notice no difference.
+    if (error.effect === "unknown") return repeatsWrite ? { ...error, grpcCode: DATA_LOSS } : error;
+    const isOfThisNode = error.code === "noLeader"
+      ? !wantsNoLeader
+      : explain(error).status === 503 || error.detail === TOKEN_IN_DOUBT.detail;
+    return isGo && isOfThisNode ? { ...error, grpcCode: UNAVAILABLE, message: SEND_AGAIN } : error;
+  };
 }
 
 function invalid(text: string): EtcdError {

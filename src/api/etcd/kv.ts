@@ -3,7 +3,7 @@
 import { err, ok } from "../../base/mod.ts";
 import type { Listed, ManyItems, ReadResult, Service, WantedOperation } from "../../service/mod.ts";
 import type { Answering, Call, Reply } from "../grpc/method.ts";
-import type { Encodable, LongList } from "../protobuf/schema.ts";
+import type { Decoded, Encodable, LongList } from "../protobuf/schema.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
 import {
@@ -49,12 +49,14 @@ export const deleteRange: Answering<
 export const txn: Answering<typeof messages.TXN_REQUEST, typeof messages.TXN_RESPONSE> = (
   request,
   call,
-) => {
-  const operations = request.success.concat(request.failure);
-  const isStale = operations.length > 0 &&
+) => run(txnOperation(request), { call, isStale: isStale(request) }, txnResponse);
+
+/** Whether a transaction asks no other node. */
+export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUEST>): boolean {
+  const operations = success.concat(failure);
+  return operations.length > 0 &&
     operations.every(({ request_range }) => request_range?.serializable);
-  return run(txnOperation(request), { call, isStale }, txnResponse);
-};
+}
 
 export const compact: Answering<typeof messages.COMPACTION_REQUEST, typeof messages.HEADED> =
   async (

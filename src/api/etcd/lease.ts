@@ -1,14 +1,19 @@
 /** etcd's service Lease. Its times are whole seconds. */
 
 import { err, limits, ok } from "../../base/mod.ts";
+import type { RequestOptions } from "../../service/mod.ts";
 import type { Answering, Conversing } from "../grpc/method.ts";
+import { isOfGoClient } from "../http/go_client.ts";
 import { errors } from "./errors.ts";
+import { withLeader } from "./failover.ts";
 import type * as messages from "./messages.ts";
 import { headerOf, listOf } from "./responses.ts";
 
 /** etcd grants no shorter lease. */
 const SECONDS_MIN = 2;
 const MISSING = -1;
+/** A busy cluster may need so long for a renewal, however short its lease is. */
+const RENEWAL_MS_MIN = 1_000;
 
 export const grant: Answering<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
   async (
@@ -34,20 +39,31 @@ export const revoke: Answering<typeof messages.LEASE_ID, typeof messages.HEADED>
 /** All renewals that have arrived go into one command. A lease that has ended gets no `TTL`. */
 export const keepAlive: Conversing<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
   input,
-  { service, caller },
-) =>
-  ok({
+  { service, caller, request },
+) => {
+  const isGo = isOfGoClient(request);
+  let options: RequestOptions = {};
+  return ok({
     async next() {
       const requests = await input.next();
       if (!requests.ok || requests.value === null) return requests;
       const ids = requests.value.map(({ ID }) => ID);
-      const renewed = await service.leases.renew(caller, ids);
+      const renew = () => service.leases.renew(caller, ids, options);
+      const renewed = await (isGo ? withLeader({ service }, renew) : renew());
       if (!renewed.ok) return renewed;
+      options = inTimeFor(renewed.value.leases, options);
       const header = headerOf(service, renewed.value.revision);
       const ttls = new Map(renewed.value.leases.map(({ id, ttlMs }) => [id, seconds(ttlMs)]));
       return ok(ids.map((ID) => ({ header, ID, TTL: ttls.get(ID) })));
     },
   });
+};
+
+/** A renewal that hangs must fail while there is time to renew the shortest lease on another node. */
+function inTimeFor(leases: readonly { ttlMs: number }[], options: RequestOptions): RequestOptions {
+  const timeoutMs = Math.max(RENEWAL_MS_MIN, Math.min(...leases.map(({ ttlMs }) => ttlMs / 4)));
+  return timeoutMs < (options.timeoutMs ?? limits.requestTimeoutMs) ? { timeoutMs } : options;
+}
 
 export const timeToLive: Answering<
   typeof messages.TIME_TO_LIVE_REQUEST,

@@ -9,9 +9,10 @@ import type {
   WatchStream,
 } from "../../service/mod.ts";
 import type { Conversing, MessageStream, Reply } from "../grpc/method.ts";
+import { isOfGoClient } from "../http/go_client.ts";
 import { preEncoded } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
-import { etcdError } from "./errors.ts";
+import { etcdError, needsLeader } from "./errors.ts";
 import { EVENT, type WATCH_CREATE, type WATCH_REQUEST, type WATCH_RESPONSE } from "./messages.ts";
 import { keysOf, natural } from "./operations.ts";
 import { headerOf, keyValueOf, listOf } from "./responses.ts";
@@ -43,13 +44,18 @@ export const watch: Conversing<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = as
   input,
   { service, caller, request },
 ) => {
-  const needsLeader = (request.header("hasleader") ?? request.header("grpc-metadata-hasleader")) ===
-    "true";
-  const opened = await service.rangeWatches.open<Watch>(caller, { needsLeader });
-  return opened.ok ? ok(new Conversation(service, opened.value, input)) : opened;
+  const hasLastMessages = isOfGoClient(request);
+  const opened = await service.rangeWatches.open<Watch>(caller, {
+    needsLeader: needsLeader(request),
+  });
+  return opened.ok
+    ? ok(new Conversation(service, opened.value, { input, hasLastMessages }))
+    : opened;
 };
 
 class Conversation implements MessageStream<Response> {
+  /** The Go client resumes from the last progress that it has got, so it gets one at the end. */
+  readonly hasLastMessages: boolean;
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
   readonly #input: MessageStream<Request>;
@@ -59,9 +65,15 @@ class Conversation implements MessageStream<Response> {
   /** Further requests are read when these were answered, so a client that does not read must wait. */
   #arrived: Reply<readonly Request[] | null> | null = null;
   #isEnded = false;
+  readonly #last: Response[] = [];
   #wasBusy = false;
 
-  constructor(service: Service, stream: WatchStream<Watch>, input: MessageStream<Request>) {
+  constructor(
+    service: Service,
+    stream: WatchStream<Watch>,
+    { input, hasLastMessages }: { input: MessageStream<Request>; hasLastMessages: boolean },
+  ) {
+    this.hasLastMessages = hasLastMessages;
     this.#service = service;
     this.#stream = stream;
     this.#input = input;
@@ -84,10 +96,12 @@ class Conversation implements MessageStream<Response> {
       if (responses.length > 0) return ok(responses);
       await this.#stream.wait();
     }
-    return ok(null);
+    return ok(this.#last.length > 0 ? this.#last.splice(0) : null);
   }
 
   end(): void {
+    const events = this.hasLastMessages ? this.#stream.lastProgress() : [];
+    for (const event of events) this.#report(event, this.#last);
     this.#isEnded = true;
     this.#stream.end();
   }

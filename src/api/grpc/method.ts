@@ -15,7 +15,6 @@ export type Call = {
   readonly caller: Caller;
   /** With the deadline of the client. */
   readonly options: RequestOptions;
-  /** Its headers may be read until the first `await`. */
   readonly request: Request;
 };
 
@@ -28,14 +27,18 @@ export interface MessageStream<T> {
   next(): Promise<Reply<readonly T[] | null>>;
   /** Called when the client or the node ends the call. May be called repeatedly. */
   end?(): void;
+  /** After `end`, `next` returns at once, and its messages are still sent. */
+  readonly hasLastMessages?: boolean;
 }
 
 type Method<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
   readonly output: Out;
   /** For a protocol with errors of its own. It gets all of them, also those of the transport. */
-  readonly translate?: (error: CallError) => CallError;
+  readonly translator?: (request: Request) => Translate;
 };
+
+export type Translate = (error: CallError) => CallError;
 
 type Batch<Out> = Reply<readonly Encodable<Out>[] | null>;
 
@@ -73,15 +76,16 @@ export function unary<const In extends Schema, const Out extends Schema>(
   run: Answering<In, Out>,
 ): Endpoint {
   return endpointOf(method, async (call) => {
-    const input = messageIn(method.input, call.request.body);
+    const { request } = call;
+    const input = messageIn(method.input, request.body);
     const reply = input.ok ? await run(input.value, call) : input;
-    if (!reply.ok) return failure(method, reply.error);
+    if (!reply.ok) return failure(method, request, reply.error);
     const body = framed(method.output, [reply.value]);
     if (body instanceof Uint8Array) {
       return { status: 200, headers: HEADERS, body, trailers: success };
     }
     const long = await longMessage(body[0] as typeof body[number]).catch(interrupted);
-    if (!long.ok) return failure(method, long.error);
+    if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
     // Without long lists it refers to all of its values.
     const heldBytes = Math.min(
@@ -99,11 +103,13 @@ export function streaming<const In extends Schema, const Out extends Schema>(
   open: (input: Decoded<In>, call: Call) => MessageStream<Encodable<Out>>,
 ): Endpoint {
   return endpointOf(method, async (call) => {
-    const input = messageIn(method.input, call.request.body);
-    if (!input.ok) return failure(method, input.error);
+    const { request } = call;
+    const input = messageIn(method.input, request.body);
+    if (!input.ok) return failure(method, request, input.error);
     const messages = open(input.value, call);
     const first = await messages.next();
-    return first.ok ? streamOf(method, messages, first) : failure(method, first.error);
+    if (!first.ok) return failure(method, request, first.error);
+    return streamOf(method.output, messages, { first, translate: method.translator?.(request) });
   });
 }
 
@@ -113,10 +119,14 @@ export function duplex<const In extends Schema, const Out extends Schema>(
   open: Conversing<In, Out>,
 ): Endpoint {
   const endpoint = endpointOf(method, async (call) => {
-    const { request: { input }, service } = call;
-    if (input === undefined) return failure(method, refusal("badTarget", "A method has no query."));
+    const { request, request: { input }, service } = call;
+    if (input === undefined) {
+      return failure(method, request, refusal("badTarget", "A method has no query."));
+    }
     const opened = await open({ next: messagesIn(method.input, input, service.pause) }, call);
-    return opened.ok ? streamOf(method, opened.value, null) : failure(method, opened.error);
+    if (!opened.ok) return failure(method, request, opened.error);
+    const translate = method.translator?.(request);
+    return streamOf(method.output, opened.value, { first: null, translate });
   });
   return { ...endpoint, isDuplex: true };
 }
@@ -128,9 +138,9 @@ export function unimplemented(path: string, message: string): Endpoint {
 }
 
 function streamOf<Out extends Schema>(
-  method: Method<unknown, Out>,
+  output: Out,
   messages: MessageStream<Encodable<Out>>,
-  first: Batch<Out> | null,
+  { first, translate }: { first: Batch<Out> | null; translate: Translate | undefined },
 ): Response {
   let error: CallError | null = null;
   let long: AsyncGenerator<Uint8Array, void> | null = null;
@@ -140,7 +150,7 @@ function streamOf<Out extends Schema>(
     const piece = long && (await long.next()).value;
     if (piece) return error === null ? piece : Promise.reject(CUT_OFF);
     long = null;
-    if (error !== null) return null;
+    if (error !== null && !messages.hasLastMessages) return null;
     const reply = first ?? await new Promise<Batch<Out>>((resolve, reject) => {
       interrupt = () => resolve(ok(null));
       messages.next().then(resolve, reject);
@@ -148,7 +158,7 @@ function streamOf<Out extends Schema>(
     first = null;
     if (!reply.ok) error = reply.error;
     if (!reply.ok || reply.value === null) return null;
-    const bytes = framed(method.output, reply.value);
+    const bytes = framed(output, reply.value);
     if (bytes instanceof Uint8Array) return bytes;
     long = (async function* () {
       for (const encoding of bytes) {
@@ -161,10 +171,10 @@ function streamOf<Out extends Schema>(
   };
   const end = (): void => {
     error ??= STOPPED;
-    interrupt();
+    if (!messages.hasLastMessages) interrupt();
     messages.end?.();
   };
-  const trailers = () => error === null ? SUCCESS : statusFields(method, error);
+  const trailers = () => error === null ? SUCCESS : statusFields(error, translate);
   return { status: 200, headers: HEADERS, body: null, stream: { next, end }, trailers };
 }
 
@@ -178,11 +188,11 @@ function endpointOf(
       return problemResponse(refusal("contentTypeInvalid", detail));
     }
     const options = optionsOf(request);
-    if (!options.ok) return failure(method, options.error);
+    if (!options.ok) return failure(method, request, options.error);
     return respond({ service, caller, options: options.value, request });
   };
   const { path, permission, authorization, wrapsValues } = method;
-  const problem = (error: HttpError) => failure(method, error);
+  const problem = (error: HttpError, request: Request) => failure(method, request, error);
   return { method: "POST", path, permission, authorization, wrapsValues, handle, problem };
 }
 
@@ -209,14 +219,14 @@ function optionsOf(request: Request): Reply<RequestOptions> {
 }
 
 /** Without a message, the status is in the headers. Only then may a client retry by itself. */
-function failure(method: Method<unknown, unknown>, error: CallError): Response {
-  const headers = { ...HEADERS, ...statusFields(method, error) };
+function failure(method: Method<unknown, unknown>, request: Request, error: CallError): Response {
+  const headers = { ...HEADERS, ...statusFields(error, method.translator?.(request)) };
   return { status: 200, countedStatus: explain(error).status, headers, body: null };
 }
 
 function statusFields(
-  { translate }: Method<unknown, unknown>,
   original: CallError,
+  translate: Translate | undefined,
 ): Record<string, string> {
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);

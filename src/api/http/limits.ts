@@ -34,10 +34,12 @@ export type HeadLimits = {
   readonly hosts?: Hosts;
 };
 
-/** The paths whose requests are not read like the others; see `Endpoint`. */
+/** The paths whose requests are not treated like the others; see `Endpoint`. */
 export type SpecialPaths = {
   readonly duplex: ReadonlySet<string>;
   readonly wrappingValues: ReadonlySet<string>;
+  /** The methods of gRPC that may write. */
+  readonly writingMethods: ReadonlySet<string>;
 };
 
 export type RequestLimits = HeadLimits & {

@@ -53,7 +53,7 @@ export type Route = {
   /** Besides those that every route can report. */
   readonly errors: readonly ErrorCode[];
   /** How it reports an error. Absent: as a problem document (RFC 9457). */
-  readonly problem?: (error: HttpError) => Response;
+  readonly problem?: (error: HttpError, request: Request) => Response;
 };
 
 /** What the router needs of a route. Protocols with a description of their own have only this. */

@@ -80,13 +80,13 @@ export class Router {
     if ("status" in found) return found;
     const { route } = found;
     const caller = this.#callerOf(request, route);
-    return caller.ok ? null : problemOf(route, caller.error);
+    return caller.ok ? null : problemOf(route, request, caller.error);
   }
 
   /** An error in the form of the request's route. */
   problem(request: Request, error: HttpError): Response {
     const found = this.#match(request);
-    return "status" in found ? problemResponse(error) : problemOf(found.route, error);
+    return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
   }
 
   handle(request: Request): Response | Promise<Response> {
@@ -95,18 +95,18 @@ export class Router {
     const { route } = found;
     const { service, counters } = this.#options;
     const caller = this.#callerOf(request, route);
-    if (!caller.ok) return problemOf(route, caller.error);
+    if (!caller.ok) return problemOf(route, request, caller.error);
     const foreign = refuseForeignPage(request);
-    if (foreign !== null) return problemOf(route, foreign);
+    if (foreign !== null) return problemOf(route, request, foreign);
     const target = found.target ?? found.parseTarget(request.target);
-    if (!target.ok) return problemOf(route, target.error);
+    if (!target.ok) return problemOf(route, request, target.error);
     try {
       const answer = route.handle(request, service, caller.value, target.value, counters);
       return answer instanceof Promise
-        ? answer.catch((error) => this.#mistake(route, error))
+        ? answer.catch((error) => this.#mistake(route, request, error))
         : answer;
     } catch (error) {
-      return this.#mistake(route, error);
+      return this.#mistake(route, request, error);
     }
   }
 
@@ -144,14 +144,14 @@ export class Router {
     if (withKey !== undefined) return entry;
     // Without a key this is fast, and an invalid query is refused before the body is read.
     const target = entry.parseTarget(request.target);
-    return target.ok ? { ...entry, target } : problemOf(entry.route, target.error);
+    return target.ok ? { ...entry, target } : problemOf(entry.route, request, target.error);
   }
 
-  #mistake(route: Endpoint, error: unknown): Response {
+  #mistake(route: Endpoint, request: Request, error: unknown): Response {
     const reason = error instanceof Error ? error.message : String(error);
     this.#options.log.error("request failed", { method: route.method, path: route.path, reason });
     if (error instanceof AssertionError) throw error;
-    return problemOf(route, {
+    return problemOf(route, request, {
       code: "internal",
       effect: mayChange(route) ? "unknown" : "none",
       detail: "The log of the node has the reason.",
@@ -175,8 +175,8 @@ function mayChange({ method, permission, isChange }: Endpoint): boolean {
     (permission === "admin" && method !== "GET");
 }
 
-function problemOf(route: Endpoint, error: HttpError): Response {
-  return route.problem?.(error) ?? problemResponse(error);
+function problemOf(route: Endpoint, request: Request, error: HttpError): Response {
+  return route.problem?.(error, request) ?? problemResponse(error);
 }
 
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {

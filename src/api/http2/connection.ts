@@ -9,6 +9,7 @@
 
 import { type Connection, limits } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
+import { isOfGoClient } from "../http/go_client.ts";
 import type { Response } from "../http/response.ts";
 import { type Frame, FrameReader } from "./frame_reader.ts";
 import {
@@ -27,7 +28,7 @@ import { HpackDecoder } from "./hpack.ts";
 import type { Field } from "./hpack_tables.ts";
 import { Http2Request } from "./request.ts";
 import { Sender } from "./sender.ts";
-import { Stream, type StreamOwner } from "./stream.ts";
+import { NOT_HANDLED, Stream, type StreamOwner } from "./stream.ts";
 import { Turns } from "./turns.ts";
 import { Uploads } from "./uploads.ts";
 
@@ -72,7 +73,10 @@ export class Http2Connection implements StreamOwner {
   #idleSince: number;
   /** When the client was last heard, or asked whether it is there. */
   #heardAt = 0;
-  #closeAt: number;
+  /** When the first GOAWAY is due, and when it was sent. */
+  #drainAt = Infinity;
+  #drainedAt = Infinity;
+  #closeAt = Infinity;
   #pausing: Promise<void> | undefined;
 
   constructor(connection: Connection, context: ServerContext, { first, refused }: Http2Start) {
@@ -86,11 +90,14 @@ export class Http2Connection implements StreamOwner {
     this.handlers = new Turns(limits.pipelinedRequestsMax, (stream) => void stream.handle());
     this.uploads = new Uploads(context);
     this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
-    this.#closeAt = refused === null ? Infinity : clock.now() + limits.lingerTimeoutMs;
+    if (refused === null) return;
+    this.#drainAt = clock.now() + limits.lingerTimeoutMs / 2;
+    this.#closeAt = clock.now() + limits.lingerTimeoutMs;
   }
 
+  /** Until the client has answered the ping after a GOAWAY, a request may be on its way. */
   get idle(): boolean {
-    return this.#streams.size === 0 && this.sender.flushing === null;
+    return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
   }
 
   /** Serves until the connection ends. The caller closes it. */
@@ -112,6 +119,7 @@ export class Http2Connection implements StreamOwner {
     for (const stream of this.#streams.values()) stream.endResponse();
     if (this.#phase !== "open") return;
     this.#phase = "announced";
+    this.#drainedAt = this.context.clock.now();
     // Requests that are on their way arrive before the answer to the ping, and are still served.
     this.sender.frames.begin({ type: FrameType.goAway }).u32(STREAM_ID_MAX).u32(Code.none).end()
       .frame({ type: FrameType.ping }, new Uint8Array(8));
@@ -130,7 +138,9 @@ export class Http2Connection implements StreamOwner {
       const reason = `a frame or header block took more than ${limits.headerTimeoutMs} ms`;
       return this.#abort(Code.enhanceYourCalm, reason);
     }
-    if (nowMs - this.#idleSince >= limits.idleTimeoutMs) return this.#finish();
+    if (nowMs >= this.#drainAt || nowMs - this.#idleSince >= limits.idleTimeoutMs) this.drain();
+    const isSilent = nowMs - this.#drainedAt >= limits.lingerTimeoutMs;
+    if (isSilent && this.#streams.size === 0) return this.#finish();
     for (const stream of this.#streams.values()) stream.expire(nowMs);
     this.uploads.review(nowMs);
     this.#probe(nowMs);
@@ -161,9 +171,9 @@ export class Http2Connection implements StreamOwner {
    */
   resetLargestResponse(): void {
     for (const stream of this.#streams.values()) {
-      if (this.handlers.isWaiting(stream)) stream.reset(Code.refusedStream);
+      if (this.handlers.isWaiting(stream)) stream.turnAway();
     }
-    this.#streams.values().reduce((a, b) => a.countedBytes >= b.countedBytes ? a : b).reset(
+    this.#streams.values().reduce((a, b) => a.countedBytes >= b.countedBytes ? a : b).giveUp(
       Code.enhanceYourCalm,
     );
   }
@@ -246,18 +256,24 @@ export class Http2Connection implements StreamOwner {
     if (!fields.ok) throw new ConnectionError(Code.compression, fields.error);
     if (id <= this.#highestStream) return this.#takeTrailers(frame, fields.value);
     this.#highestStream = id;
+    const { requests, http2, draining, clock } = this.context;
+    const request = new Http2Request(fields.value, requests, this.#connection);
     if (this.#phase === "finishing" || !this.#hasPlace()) {
       this.#countControlFrame();
+      if (isOfGoClient(request)) return this.sender.head(id, NOT_HANDLED, true);
       return void this.sender.frames.reset(id, Code.refusedStream);
     }
-    const { requests, http2, draining } = this.context;
-    const stream = new Stream(id, new Http2Request(fields.value, requests, this.#connection), this);
+    const stream = new Stream(id, request, this);
     this.#streams.set(id, stream);
     http2.streams.add(1);
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
-    if (this.#phase === "open" && (draining || this.#refused !== null)) this.drain();
+    if (this.#phase !== "open" || (!draining && this.#refused === null)) return;
+    // The Go client connects again at once, and fails a write that meets a GOAWAY twice. So it gets
+    // one only from `expire`, which is soon enough to let a load balancer choose another node.
+    if (isOfGoClient(request)) this.#drainAt = clock.now();
+    else this.drain();
   }
 
   /**

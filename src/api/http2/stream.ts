@@ -7,13 +7,15 @@
  * - whenever the stream waits for the client, there is a deadline, which `expire` checks. A duplex
  *   stream, whose handler reads the request while it answers, may wait for requests without one;
  * - a malformed request reaches no handler. Its response says why, and ends with PROTOCOL_ERROR in
- *   place of END_STREAM (RFC 9113, section 8.1.1).
+ *   place of END_STREAM (RFC 9113, section 8.1.1);
+ * - a gRPC write that was handled is never reset, because clients would send it again.
  */
 
 import { AssertionError, EMPTY, latin1Bytes, NetworkError, withoutRest } from "../../base/mod.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
+import { isOfGoClient, SEND_AGAIN } from "../http/go_client.ts";
 import { CHUNKED } from "../http/request.ts";
 import { discard, type Response, type ResponseStream } from "../http/response.ts";
 import { isKeyTarget } from "../http/target.ts";
@@ -44,6 +46,24 @@ const CONTINUE: Response = { status: 100, headers: {}, body: null };
 const LONG_BYTES = 64 * 1024;
 const WRONG_LENGTH = malformed("The body differs from Content-Length.");
 const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
+
+/** For etcd's Go client, which repeats a write neither after 503 nor after a second REFUSED_STREAM. */
+export const NOT_HANDLED: Response = {
+  status: 200,
+  headers: {
+    "content-type": "application/grpc",
+    "grpc-status": "14",
+    "grpc-message": SEND_AGAIN,
+    "keva-effect": "none",
+  },
+  body: null,
+};
+/** DATA_LOSS, which no client repeats. Unlike a response, trailers need no window. */
+const RESPONSE_LOST = {
+  "grpc-status": "15",
+  "grpc-message": "keva: The response was given up. The write may have happened.",
+  "keva-effect": "unknown",
+};
 
 export class Stream implements Source {
   readonly id: number;
@@ -122,7 +142,7 @@ export class Stream implements Source {
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) return this.reset(Code.flowControl);
     if (this.#input !== null) {
-      if (this.#input.add(payload) !== null) this.reset(Code.enhanceYourCalm);
+      if (this.#input.add(payload) !== null) this.giveUp(Code.enhanceYourCalm);
       else if (isLast) this.#input.end();
       return;
     }
@@ -217,8 +237,7 @@ export class Stream implements Source {
     this.#noteProgress(nowMs);
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
     counters.timeouts.add(1);
-    // Clients of etcd resume their watches after an internal error, but not after a cancellation.
-    if (this.#phase !== "body") return this.reset(this.isDuplex ? Code.internal : Code.cancel);
+    if (this.#phase !== "body") return this.giveUp(Code.cancel);
     const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
     this.#fail(refusal("requestTimeout", detail));
   }
@@ -232,6 +251,28 @@ export class Stream implements Source {
     if (this.#receivedBytes > this.#silentBytes) {
       [this.#silentSince, this.#silentBytes] = [nowMs, this.#receivedBytes];
     }
+  }
+
+  /** Ends a stream whose handler has not begun. */
+  turnAway(): void {
+    if (!isOfGoClient(this.#request)) return this.reset(Code.refusedStream);
+    this.#owner.sender.head(this.id, NOT_HANDLED, true);
+    this.close();
+  }
+
+  /**
+   * Ends a response that is not complete, usually with `code`. Clients of etcd decide by the code: they
+   * resume a watch after INTERNAL_ERROR, and repeat any call after CANCEL. Some repeat after every code.
+   */
+  giveUp(code: number): void {
+    if (this.#phase === "closed") return;
+    const { context: { requests }, sender } = this.#owner;
+    if (this.isDuplex) return this.reset(Code.internal);
+    if (!requests.paths?.writingMethods.has(this.#request.header(":path") ?? "")) {
+      return this.reset(isOfGoClient(this.#request) ? Code.cancel : code);
+    }
+    sender.trailers(this.id, RESPONSE_LOST);
+    this.close();
   }
 
   reset(code: number): void {
@@ -278,6 +319,7 @@ export class Stream implements Source {
   }
 
   #respond(response: Response): void {
+    if (response.status === 503 && isOfGoClient(this.#request)) response = NOT_HANDLED;
     const { body, longBody, stream, trailers } = response;
     if (this.#phase === "closed") return discard(response);
     this.#phase = "responding";
@@ -320,7 +362,7 @@ export class Stream implements Source {
       if (!(error instanceof NetworkError)) {
         this.#owner.context.log.error("response failed", { reason: String(error) });
       }
-      this.reset(Code.internal);
+      this.giveUp(Code.internal);
     }
   }
 

@@ -54,7 +54,11 @@ export async function servePageProxy(options: PageProxyOptions): Promise<PagePro
     limits: httpLimits(limits.valueBytesCeiling, {}),
     hosts: [],
     dated: true,
-    paths: { duplex: new Set<string>(), wrappingValues: new Set<string>() },
+    paths: {
+      duplex: new Set<string>(),
+      wrappingValues: new Set<string>(),
+      writingMethods: new Set<string>(),
+    },
   };
   const server = await serveConnections(settings, {
     ...options,

@@ -24,6 +24,9 @@ export const endpoints: readonly Endpoint[] = [
 export const specialPaths: SpecialPaths = {
   duplex: pathsWith("isDuplex"),
   wrappingValues: pathsWith("wrapsValues"),
+  writingMethods: new Set(
+    methods.filter(({ permission }) => permission === "write").map(({ path }) => path),
+  ),
 };
 
 function pathsWith(property: "isDuplex" | "wrapsValues"): Set<string> {

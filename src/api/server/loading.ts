@@ -45,5 +45,5 @@ function problem(request: Request, error: HttpError): Response {
   const endpoint = endpoints.find(({ path }) =>
     path.endsWith(REST) ? wanted.startsWith(path.slice(0, -REST.length)) : wanted === path
   );
-  return endpoint?.problem?.(error) ?? problemResponse(error);
+  return endpoint?.problem?.(error, request) ?? problemResponse(error);
 }

@@ -283,6 +283,7 @@ class Connections {
   /** Idle connections stay open while others are busy, because they may still send a request. */
   #closeIdle(): void {
     const all = [...this.#serving];
+    this.endStreams(); // some may have begun HTTP/2 only now
     this.#setBusy(all.some((connection) => !connection.idle));
     if (this.#busyThreads.value === 0) all.forEach((connection) => connection.close());
     if (this.size === 0) this.#whenEmpty?.();

@@ -205,7 +205,7 @@ accessTest(
 );
 
 accessTest(
-  "watches leave out hidden items, and end when the rules change",
+  "watches leave out hidden items, and end when the rules for their keys change",
   async ({ ann, root }, harness) => {
     const call = ann.open("Watch/Watch")
       .send({ create_request: { ...ALL, prev_kv: true } }, { create_request: { key: SECRET } });
@@ -213,6 +213,8 @@ accessTest(
       "",
       "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
     ]);
+    const unaffected = ann.open("Watch/Watch").send({ create_request: APP });
+    await unaffected.take();
     await root.call("KV/DeleteRange", ALL);
     const events = (await call.take()).flatMap(({ events }) => events);
     assert.deepEqual(events.map(({ prev_kv }) => text(prev_kv.key)), ["app/own"]);
@@ -223,6 +225,9 @@ accessTest(
       true,
       harness.replica.state.applied,
     ]);
+    assert.deepEqual((await unaffected.take()).map(({ canceled }) => canceled), [false]);
+    await administer(harness, "POST /v1/policy", { rule: "p, ann, app/z, consume, deny" });
+    assert.deepEqual((await unaffected.take(2_000)).map(({ canceled }) => canceled), [true]);
     await administer(harness, "DELETE /v1/tokens?name=ann");
     await call.take(2_000);
     assert.equal(call.status, "16 etcdserver: invalid auth token");
