@@ -13,7 +13,6 @@ export type TlsFailure = Sentences & {
 const HANDSHAKE_ALERT =
   /fatal alert: (HandshakeFailure|\w*Certificate\w*|UnknownCA|AccessDenied|ProtocolVersion|NoApplicationProtocol)/;
 
-/** Deno describes the failure in the message, Node in the code of the cause. */
 const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentences][] = [
   [/UnknownIssuer|UNABLE_TO_VERIFY_LEAF|UNABLE_TO_GET_ISSUER|SELF_SIGNED_CERT/, (where) => ({
     message: `the certificate of ${where} is not signed by a trusted authority`,
@@ -55,11 +54,19 @@ const CONNECTING = /client error \(Connect\)/;
  */
 const NO_HTTP = /invalid HTTP version parsed|HPE_INVALID_CONSTANT/;
 
+/**
+ * All that `fetch` says about a failure. Deno 2.7 says it in the message, Deno 2.9 in the message of
+ * the cause, and Node in the code of the cause.
+ */
+export function reportOf(failure: TypeError): string {
+  const { cause } = failure as { cause?: { code?: unknown; message?: unknown } };
+  return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
+}
+
 /** Null if the failure has nothing to do with TLS. */
 export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | null {
   if (!(failure instanceof TypeError)) return null;
-  const { cause } = failure as { cause?: { code?: unknown } };
-  const text = `${failure.message} ${cause?.code ?? ""}`;
+  const text = reportOf(failure);
   const where = textOf(endpoint);
   if (endpoint.scheme === "http") {
     if (!NO_HTTP.test(text)) return null;

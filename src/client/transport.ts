@@ -13,7 +13,7 @@ import { errorOf, FIND_OUT, KevaError } from "./error.ts";
 import { mayBeKept, noteAnswer, noteRefusal } from "./kept_connections.ts";
 import type { Nodes } from "./nodes.ts";
 import { checkSendable } from "./sendable.ts";
-import { tlsFailure, tlsHint } from "./tls_failure.ts";
+import { reportOf, tlsFailure, tlsHint } from "./tls_failure.ts";
 
 /** The standard function `fetch`. */
 export type Fetch = typeof fetch;
@@ -370,12 +370,12 @@ function mayTryNext(failure: KevaError, request: Request): boolean {
 
 /**
  * Whether the connection failed, so that nothing was sent: `certain`, or `last` if the runtime may
- * have tried another connection before. Deno reports this in the message, Node in the code of the
- * cause. Browsers do not report it, so the effect of a failed write is always unknown there.
+ * have tried another connection before. Browsers do not report it, so the effect of a failed write is
+ * always unknown there.
  */
 function refusalOf(error: unknown): "certain" | "last" | null {
   if (!(error instanceof TypeError)) return null;
-  if (/client error \(Connect\)/.test(error.message)) return "last";
+  if (/client error \(Connect\)/.test(reportOf(error))) return "last";
   const { cause } = error as { cause?: { code?: unknown; message?: unknown } };
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;
