@@ -249,6 +249,8 @@ export const limits = {
   halfOpenLinksMax: 64,
   halfOpenLinksPerAddressMax: 8,
   dialTimeoutMs: 2_000,
+  /** Addresses at which the last handshake has stalled. More: all are forgotten. */
+  stalledAddressesMax: 1_024,
   handshakeTimeoutMs: 3_000,
   handshakeBytesMax: 4 * KIB,
   /** A link that has not answered pings for this long is closed; TCP alone notices much later. */
@@ -310,6 +312,11 @@ export const limits = {
   halfOpenClientsMax: 512,
   halfOpenClientsPerAddressMax: 256,
   clientHandshakeTimeoutMs: 5_000,
+  /** The certificates that a client sends, and the signatures that are checked. More: ignored. */
+  clientChainCertificatesMax: 32,
+  clientChainSignaturesMax: 32,
+  /** Chains that only the runtime can check. More: the oldest cannot resume their sessions. */
+  clientChainsRememberedMax: 4_096,
   headerTimeoutMs: 10_000,
   bodyTimeoutMs: 30_000,
   idleTimeoutMs: 75_000,

@@ -18,8 +18,14 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
+import { createHash } from "node:crypto";
 import { isIP } from "node:net";
-import { type CertificateRequest, latin1Text, type PublicKeyBytes } from "../base/mod.ts";
+import {
+  bytesEqual,
+  type CertificateRequest,
+  latin1Text,
+  type PublicKeyBytes,
+} from "../base/mod.ts";
 
 const ED25519 = { name: "Ed25519" };
 /** Keys do not expire. To revoke one, remove it from the list of authorised keys. */
@@ -48,6 +54,13 @@ export async function certificateOf(key: PublicKeyBytes, signer: CryptoKey): Pro
     extensions: [new BasicConstraintsExtension(false, undefined, true)],
   });
   return certificate.toString("pem");
+}
+
+/** Whether this certificate, as DER, is one for `key`. */
+export function certifiesKey(der: Uint8Array, key: PublicKeyBytes): boolean {
+  const { algorithm, rawData } = new X509Certificate(der.slice()).publicKey;
+  return algorithm.name === ED25519.name &&
+    bytesEqual(new Uint8Array(rawData).subarray(-key.length), key);
 }
 
 /**
@@ -117,6 +130,73 @@ function hasWideName(der: Uint8Array): boolean {
   });
 }
 
+/** What `client_chain.ts` needs to know of a certificate. */
+export type ChainLink = {
+  readonly parsed: X509Certificate;
+  /** SHA-256, in hexadecimal. */
+  readonly fingerprint: string;
+  readonly subject: string;
+  readonly issuer: string;
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+  readonly isAuthority: boolean;
+  /** How many authorities may follow it in a chain. */
+  readonly pathLengthMax: number;
+  readonly constrainsNames: boolean;
+  /** It is of version 3, allows this purpose, and has no critical extension that is unknown. */
+  readonly isForClients: boolean;
+  /** "unknown" if the issuer's key is too long for Web Crypto. */
+  isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
+};
+
+const NAME_CONSTRAINTS = "2.5.29.30";
+/** Key usage, other names, basic and name constraints, lists of revocations, and purposes. */
+const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
+const RSA_BITS = { min: 2_048, max: 4_096 };
+
+/** From PEM or DER. Undefined if it is damaged. */
+export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undefined {
+  try {
+    const parsed = new X509Certificate(certificate.slice());
+    const { subject, issuer, notBefore, notAfter, extensions } = parsed;
+    const der = new Uint8Array(parsed.rawData);
+    const constraints = parsed.getExtension(BasicConstraintsExtension);
+    const purposes = parsed.getExtension(ExtendedKeyUsageExtension)?.usages;
+    return {
+      parsed,
+      fingerprint: createHash("sha256").update(der).digest("hex"),
+      subject,
+      issuer,
+      notBefore,
+      notAfter,
+      isAuthority: constraints?.ca ?? false,
+      pathLengthMax: constraints?.pathLength ?? Infinity,
+      constrainsNames: extensions.some(({ type }) => type === NAME_CONSTRAINTS),
+      isForClients: isVersion3(der) && (purposes?.includes(ExtendedKeyUsage.clientAuth) ?? true) &&
+        extensions.every(({ critical, type }) => !critical || KNOWN_EXTENSION.test(type)),
+      isSignedBy: (signer) => isSignedBy(parsed, signer.parsed).catch(() => false),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/** The version is the first field inside of two sequences. */
+function isVersion3(der: Uint8Array): boolean {
+  const content = (element: Uint8Array): Uint8Array =>
+    element.subarray(2 + Math.max(0, (element[1] ?? 0) - 0x80));
+  return content(content(der)).subarray(0, 5).toHex() === "a003020102";
+}
+
+async function isSignedBy(
+  signed: X509Certificate,
+  { publicKey }: X509Certificate,
+): Promise<boolean | "unknown"> {
+  const { modulusLength: bits = RSA_BITS.min } = publicKey.algorithm as { modulusLength?: number };
+  if (bits < RSA_BITS.min || hasWeakSignature(signed)) return false;
+  return bits > RSA_BITS.max ? "unknown" : await signed.verify({ publicKey, signatureOnly: true });
+}
+
 /** `type` is "dns" or "ip". */
 export type HostName = { readonly type: string; readonly value: string };
 
@@ -139,7 +219,7 @@ const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
 /** Throws if the certificate is damaged. */
 export function factsOf(pem: string): CertificateFacts {
   const certificate = new X509Certificate(pem);
-  const { subject, issuer, notBefore, notAfter, signatureAlgorithm } = certificate;
+  const { subject, issuer, notBefore, notAfter } = certificate;
   const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
   // Without these extensions, every use is allowed.
   const purposes = certificate.getExtension(ExtendedKeyUsageExtension)?.usages;
@@ -153,6 +233,10 @@ export function factsOf(pem: string): CertificateFacts {
     isAuthority: certificate.getExtension(BasicConstraintsExtension)?.ca ?? false,
     isForServers: purposes?.includes(ExtendedKeyUsage.serverAuth) ?? true,
     maySign: usages === undefined || (usages & KeyUsageFlags.digitalSignature) !== 0,
-    hasWeakSignature: WEAK_SIGNATURE.test(JSON.stringify(signatureAlgorithm)),
+    hasWeakSignature: hasWeakSignature(certificate),
   };
+}
+
+function hasWeakSignature({ signatureAlgorithm }: X509Certificate): boolean {
+  return WEAK_SIGNATURE.test(JSON.stringify(signatureAlgorithm));
 }

@@ -12,7 +12,8 @@ import {
   NetworkError,
 } from "../base/mod.ts";
 import { addressesOf, dialEach, targetsOf } from "./addresses.ts";
-import { remoteOf, SocketConnection } from "./socket_connection.ts";
+import { SocketConnection } from "./socket_connection.ts";
+import { guardSocket, remoteOf } from "./sockets.ts";
 
 /** Error code and description for each error of the runtime. */
 const FAILURES: Readonly<Record<string, [code: NetworkError["code"], says: string]>> = {
@@ -62,6 +63,7 @@ async function listen(
   // Loaded on demand. Otherwise a bundle would load it in every process.
   const { createServer } = await import("node:net");
   const server = createServer({ allowHalfOpen: true }, (socket) => {
+    guardSocket(socket);
     accept(new SocketConnection(socket, remoteOf(socket)));
   });
   return await listenOn(server, address);
@@ -126,12 +128,7 @@ export class TcpConnection implements Connection {
     this.#tcp = tcp;
     this.#reworded = reworded;
     this.remote = { host: tcp.remoteAddr.hostname, port: tcp.remoteAddr.port };
-    try {
-      // Messages are already batched by the caller, so the system must not delay them.
-      if ("setNoDelay" in tcp) tcp.setNoDelay(true);
-    } catch {
-      // The other side has already reset the connection. The first read reports it.
-    }
+    if ("setNoDelay" in tcp) sendAtOnce(tcp);
   }
 
   get local(): Address {
@@ -162,6 +159,15 @@ export class TcpConnection implements Connection {
 
   close(): void {
     closeQuietly(this.#tcp);
+  }
+}
+
+/** Messages are already batched by the caller, so the system must not delay them. */
+export function sendAtOnce(tcp: Deno.TcpConn): void {
+  try {
+    tcp.setNoDelay(true);
+  } catch {
+    // The other side has already reset the connection. The first read reports it.
   }
 }
 

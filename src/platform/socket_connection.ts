@@ -1,13 +1,14 @@
 /**
- * A Connection on a socket of `node:net` or `node:tls`, which pushes what arrives.
+ * A Connection on a socket of `node:net` or `node:tls`, which pushes what arrives. The socket must be
+ * guarded (`sockets.ts`).
  */
 
 import type { Socket } from "node:net";
-import { setImmediate } from "node:timers";
 import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../base/mod.ts";
 import { socketClosed } from "./free_memory.ts";
 import { connectionOpened, depart } from "./departures.ts";
+import { resumeReading, stopReading } from "./sockets.ts";
 
 const BROKEN = "the other side broke the connection";
 /** Past this, what has arrived and nobody has read stops the other side. */
@@ -52,7 +53,6 @@ export class SocketConnection implements Connection {
     this.fingerprint = fingerprint;
     const { encrypted, alpnProtocol } = socket as Partial<TLSSocket>;
     this.alpn = encrypted && (alpnProtocol || "");
-    letGoWhenDestroyed(socket);
     socket.setNoDelay(true);
     socket.on("data", (bytes: Uint8Array) => this.#arrived(bytes));
     socket.on("end", () => this.#end());
@@ -98,6 +98,8 @@ export class SocketConnection implements Connection {
       // Of a socket that this side has destroyed it says that all is well.
       depart(() => {
         if (this.#socket.destroyed) return; // its close settles this
+        // The buffer was freed meanwhile. Writing it would throw where nobody catches it.
+        if (bytes.length === 0) return this.close();
         this.#socket.write(bytes, (error) => {
           if (error) this.#failure ??= BROKEN;
           settle();
@@ -142,7 +144,7 @@ export class SocketConnection implements Connection {
     }
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
       this.#paused = true;
-      this.#socket.pause();
+      stopReading(this.#socket);
     }
     reader?.resolve(this.#take(reader.buffer));
   }
@@ -158,15 +160,16 @@ export class SocketConnection implements Connection {
       else this.#unread[0] = next.subarray(part.length);
     }
     this.#unreadBytes -= filled;
-    if (this.#paused && this.#unreadBytes < UNREAD_BYTES_MAX) {
+    if (this.#paused && this.#unreadBytes < UNREAD_BYTES_MAX && !this.#ended) {
       this.#paused = false;
-      this.#socket.resume();
+      resumeReading(this.#socket);
     }
     return filled;
   }
 
   #end(): void {
     this.#ended = true;
+    stopReading(this.#socket); // the other side can go on sending after the end of TLS
     this.#reader?.resolve(null);
     this.#reader = undefined;
   }
@@ -184,27 +187,6 @@ export class SocketConnection implements Connection {
  */
 function giveBack({ buffer, length }: Uint8Array): void {
   if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
-}
-
-/**
- * This runtime never frees a socket that is destroyed while it reads, so stop reading first. The
- * runtime destroys it by itself when the other side resets the connection. If `waits` returns true,
- * it is destroyed a turn later.
- */
-export function letGoWhenDestroyed(socket: Socket, waits?: () => boolean): void {
-  const { destroy } = socket;
-  const value: Socket["destroy"] = (error) => {
-    socket.pause();
-    if (waits?.() !== true) return destroy.call(socket, error);
-    setImmediate(() => destroy.call(socket, error));
-    return socket;
-  };
-  // If it were assigned, V8 would keep each closed socket in memory until a full collection.
-  Object.defineProperty(socket, "destroy", { value });
-}
-
-export function remoteOf(socket: Socket): Address {
-  return { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 };
 }
 
 function broken(reason: string): NetworkError {

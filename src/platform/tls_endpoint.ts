@@ -1,8 +1,8 @@
 /**
  * TLS with pinned keys, without authorities. Each side proves its key:
  *
- * - The listening side by its certificate. The dialing side trusts only the certificate of the
- *   expected key. Public authorities are switched off in `main.ts`.
+ * - The listening side by its certificate. The dialing side checks that it has the expected key,
+ *   because a program that embeds a node also trusts the public authorities.
  * - The dialing side by a signature inside the encrypted connection. It covers both keys and a
  *   random number from the listening side. So it cannot be repeated, and a node cannot forward it
  *   to another one to pass as the dialing node.
@@ -18,6 +18,7 @@ import {
   bytesEqual,
   concat,
   type Connection,
+  hostAndPort,
   limits,
   NetworkError,
   type PublicKeyBytes,
@@ -27,11 +28,12 @@ import {
   utf8,
 } from "../base/mod.ts";
 import { dialEach } from "./addresses.ts";
-import { certificateOf, signerOf, throwawaySigner } from "./certificate.ts";
+import { certificateOf, certifiesKey, signerOf, throwawaySigner } from "./certificate.ts";
 import { ed25519, signWith, verifyWith } from "./ed25519.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
-import { dialTcp, mapErrors, TcpConnection } from "./network.ts";
+import { dialTcp, mapErrors, sendAtOnce, TcpConnection } from "./network.ts";
 import { SocketConnection } from "./socket_connection.ts";
+import { guardSocket } from "./sockets.ts";
 import { listenTls, type TlsContext, type TlsServer } from "./tls_server.ts";
 
 const NONCE_BYTES = 32;
@@ -53,6 +55,8 @@ export class TlsEndpoint implements SecureEndpoint {
   #own: OwnKey;
   readonly #listening = new Set<{ readonly server: TlsServer; readonly verifier: KeyVerifier }>();
   readonly #anchorSigner = throwawaySigner();
+  /** The addresses that have accepted the last connection, and have not finished its handshake. */
+  readonly #stalled = new Set<string>();
 
   constructor(privateKeyPem: string) {
     this.#own = ownKeyOf(privateKeyPem);
@@ -98,8 +102,11 @@ export class TlsEndpoint implements SecureEndpoint {
     { key, anchor }: { readonly key: PublicKeyBytes; readonly anchor: string },
   ): Promise<Connection> {
     return mapErrors(address, async () => {
+      const where = hostAndPort(address.host, address.port);
+      if (this.#stalled.has(where)) await probeTls(address, timeoutMs);
+      this.#stalled.delete(where);
       const tcp = await dialTcp(address, timeoutMs);
-      tcp.setNoDelay(true); // not possible on the TLS connection
+      sendAtOnce(tcp); // not possible on the TLS connection
       const tls = await Deno.startTls(tcp, {
         hostname: address.host,
         caCerts: [anchor], // without any, the runtime would end the process
@@ -107,6 +114,11 @@ export class TlsEndpoint implements SecureEndpoint {
       });
       const connection = new TcpConnection(tls);
       await within(timeoutMs, connection, async () => {
+        await tls.handshake().catch((error) => {
+          if (error instanceof Deno.errors.Interrupted) this.#noteStalled(where);
+          throw error;
+        });
+        if (!certifiesKey(certificateShownOn(tls), key)) throw new Deno.errors.InvalidData();
         const nonce = await readExactly(connection, NONCE_BYTES);
         const { privateKeyPem, key: own } = this.#own;
         const message = proofMessage(nonce, key, own);
@@ -115,6 +127,41 @@ export class TlsEndpoint implements SecureEndpoint {
       return connection;
     });
   }
+
+  #noteStalled(where: string): void {
+    if (this.#stalled.size >= limits.stalledAddressesMax) this.#stalled.clear();
+    this.#stalled.add(where);
+  }
+}
+
+/**
+ * Rejects unless a handshake is finished in time. The runtime cannot close a connection of
+ * `Deno.startTls` during its handshake, so each attempt to reach a frozen node would keep a file
+ * descriptor. This connection can be closed. It proves nothing, and nothing is sent on it.
+ */
+async function probeTls({ host, port }: Address, timeoutMs: number): Promise<void> {
+  const { connect } = await import("node:tls");
+  const socket = connect({ host, port, rejectUnauthorized: false });
+  guardSocket(socket);
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const late = () => reject(new NetworkError("timeout", `no answer within ${timeoutMs} ms`));
+  const timer = setTimeout(late, timeoutMs);
+  // After any other failure, the real attempt finds out what is wrong.
+  socket.on("secureConnect", resolve).on("close", () => resolve());
+  await promise.finally(() => {
+    clearTimeout(timer);
+    socket.destroy();
+  });
+}
+
+/** As DER. The runtime has no public function for this. */
+function certificateShownOn(tls: Deno.TlsConn): Uint8Array {
+  type Keyed<T> = Readonly<Record<symbol, T>>;
+  const runtime = Deno as unknown as Keyed<{ getPeerCertificate: symbol }> & { internal: symbol };
+  const method = runtime[runtime.internal]?.getPeerCertificate as symbol;
+  const shown = (tls as unknown as Keyed<() => { raw: Uint8Array } | null>)[method]?.();
+  if (shown) return shown.raw;
+  throw new NetworkError("other", `Deno ${Deno.version.deno} does not show its certificate`);
 }
 
 type OwnKey = {
@@ -161,15 +208,10 @@ class KeyVerifier {
   /** TLS is established. The other side must now prove its key. */
   async encrypted(socket: TLSSocket, remote: Address): Promise<void> {
     const connection = new SocketConnection(socket, remote);
-    try {
-      const key = await this.#proven(connection);
-      if (key !== null && this.handshakes.remove(remote)) {
-        return this.#options.accept(connection, key);
-      }
-    } catch {
-      // It has closed the connection, or was too slow.
-    }
-    socket.destroy();
+    // It fails if the other side closes the connection, or is too slow.
+    const key = await this.#proven(connection).catch(() => null);
+    if (key !== null && this.handshakes.remove(socket)) this.#options.accept(connection, key);
+    else socket.destroy();
   }
 
   /** The trusted key that the other side has proven, or null. */

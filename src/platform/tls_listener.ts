@@ -4,20 +4,21 @@
  * because the client expects to be identified by it.
  */
 
-import { createHash, X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import {
   type Address,
+  type Connection,
   limits,
   type ListenAddress,
   type TlsCredentials,
   type TlsListener,
   type TlsListenOptions,
 } from "../base/mod.ts";
-import { commonNames } from "./certificate.ts";
+import { type ChainLink, chainLinkOf, commonNames } from "./certificate.ts";
+import { Authorities, type Verified } from "./client_chain.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { SocketConnection } from "./socket_connection.ts";
-import { certificateBlocks, certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
+import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
 import { listenTls, type TlsContext } from "./tls_server.ts";
 
 const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificate, or too slow";
@@ -37,36 +38,36 @@ export async function listenForClients(
     unproven: UNFINISHED,
     refused,
   });
-  let current = credentials;
-  let issued = issuedOf(credentials);
-  /** With the fingerprint of a listed certificate, or null for one of `clientAuthorities`. */
-  const certified = new Map<SocketConnection, string | null>();
-  const refuse = (socket: TLSSocket, remote: Address, reason: string): void => {
-    socket.on("error", () => {});
-    socket.destroy();
-    refused(remote, reason);
-  };
-  const encrypted = (socket: TLSSocket, remote: Address): void => {
-    if (!handshakes.remove(remote)) return void socket.destroy();
-    const shown = isAsked ? certificateOf(socket) : undefined;
-    // Without a client certificate, the runtime also sets `authorized`.
-    if (shown === undefined ? isAsked && clientsCertified : !socket.authorized) {
-      return refuse(socket, remote, UNTRUSTED);
+  let trust = trustOf(credentials);
+  const certified = new Map<SocketConnection, Verified>();
+  const encrypted = async (socket: TLSSocket, remote: Address): Promise<void> => {
+    const refuse = (reason: string): void => {
+      socket.destroy();
+      if (handshakes.remove(socket)) refused(remote, reason);
+    };
+    const admit = (connection: SocketConnection): void =>
+      handshakes.remove(socket) ? accept(connection) : connection.close();
+    const [shown, ...others] = isAsked ? certificatesOf(socket) : [];
+    if (shown === undefined) {
+      if (isAsked && clientsCertified) return refuse(UNTRUSTED);
+      return admit(new SocketConnection(socket, remote));
     }
-    const fingerprint = shown && createHash("sha256").update(shown).digest("hex");
-    const isListed = fingerprint !== undefined && issued.fingerprints.has(fingerprint);
-    if (shown !== undefined && !isListed && !isOfOthers(socket, current, issued)) {
-      return refuse(socket, remote, UNLISTED);
-    }
+    const own = socket.authorized ? chainLinkOf(shown) : undefined;
+    if (own === undefined) return refuse(UNTRUSTED);
+    const isListed = trust.fingerprints.has(own.fingerprint);
     const connection = new SocketConnection(socket, remote, {
-      certified: shown && nameIn(shown),
-      fingerprint: isListed ? fingerprint : undefined,
+      certified: nameIn(shown),
+      fingerprint: isListed ? own.fingerprint : undefined,
     });
-    if (shown !== undefined) {
-      certified.set(connection, isListed ? fingerprint : null);
-      socket.once("close", () => certified.delete(connection));
-    }
-    accept(connection);
+    const isResumed = socket.isSessionReused();
+    const verified = await verify(trust, own, others.flatMap((one) => chainLinkOf(one) ?? []));
+    if (verified === null || !isFullyChecked(own, verified, isResumed)) return refuse(UNTRUSTED);
+    // The authorities may have changed meanwhile.
+    if (!isTrusted(trust, connection, verified)) return refuse(UNLISTED);
+    if (socket.destroyed) return; // it is reported as an unfinished handshake
+    certified.set(connection, verified);
+    socket.once("close", () => certified.delete(connection));
+    admit(connection);
   };
   const server = await listenTls(address, {
     context: contextOf(credentials),
@@ -80,60 +81,64 @@ export async function listenForClients(
     // Browsers notice dead connections by pings. With HTTP/1.1, six watches would block all requests.
     browserProtocols: ["h2", "http/1.1"],
     handshakes,
-    encrypted,
+    encrypted: (socket, remote) => void encrypted(socket, remote),
   });
   return {
     address: server.address,
     use: (next) => {
       server.use(contextOf(next));
-      // It is unknown which of them has signed which certificate, so all these connections are
-      // closed. Clients that are still trusted connect again.
-      const isAnyWithdrawn = isWithdrawn(current.clientAuthorities, next.clientAuthorities);
-      [current, issued] = [next, issuedOf(next, issued)];
-      for (const [connection, listed] of certified) {
-        if (listed === null ? isAnyWithdrawn : !issued.fingerprints.has(listed)) connection.close();
+      trust = trustOf(next, trust);
+      for (const [connection, verified] of certified) {
+        if (!isTrusted(trust, connection, verified)) connection.close();
       }
     },
     close: () => server.close(),
   };
 }
 
-type Issued = {
-  /** Also the former ones, because a handshake goes on with the authorities of its beginning. */
-  readonly issuers: ReadonlySet<string>;
+/** `issued` are the authorities of which only the certificates in `fingerprints` count. */
+type Trust = {
+  readonly issued: Authorities;
   readonly fingerprints: ReadonlySet<string>;
+  readonly others: Authorities;
 };
 
-function issuedOf({ issued }: TlsCredentials, before?: Issued): Issued {
-  const authorities = certificateBlocks(issued?.authorities ?? "");
-  const names = authorities.map((pem) => new X509Certificate(pem).subject);
+function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust): Trust {
   return {
-    issuers: new Set([...before?.issuers ?? [], ...names]),
+    issued: new Authorities(issued?.authorities, before?.issued),
     fingerprints: new Set(issued?.fingerprints),
+    others: new Authorities(clientAuthorities, before?.others),
   };
 }
 
-/**
- * Whether a verified certificate is one of `clientAuthorities`. The runtime does not say which authority
- * it has found, but a chain that ends at one of `issuers` must name it.
- */
-function isOfOthers(socket: TLSSocket, credentials: TlsCredentials, { issuers }: Issued): boolean {
-  if (issuers.size === 0) return true;
-  if (credentials.clientAuthorities === undefined) return false;
-  const chain = new Set<DetailedPeerCertificate>();
-  try {
-    let one = socket.getPeerCertificate(true);
-    for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
-    return ![...chain].some(({ raw }) => issuers.has(new X509Certificate(raw).issuer));
-  } catch {
-    return false; // the client has sent a damaged certificate besides its own
-  }
+/** `issued` come first, so that a revoked certificate stays so if its authority is in both. */
+async function verify(
+  { issued, others }: Trust,
+  own: ChainLink,
+  intermediates: readonly ChainLink[],
+): Promise<Verified | null> {
+  return await issued.verify(own, intermediates) ?? await others.verify(own, intermediates);
 }
 
-/** Whether an authority was removed. */
-function isWithdrawn(before = "", now = ""): boolean {
-  const left = certificateBlocks(now);
-  return certificateBlocks(before).some((one) => !left.includes(one));
+function isTrusted(trust: Trust, { fingerprint }: Connection, { authority }: Verified): boolean {
+  return trust.issued.has(authority)
+    ? fingerprint !== undefined && trust.fingerprints.has(fingerprint)
+    : trust.others.has(authority);
+}
+
+/** The chains that only the runtime can check, and that have passed a full handshake. Newest last. */
+const passed = new Set<string>();
+
+/** The runtime checks nothing when a session is resumed, so its verdict is remembered. */
+function isFullyChecked(own: ChainLink, verified: Verified, isResumed: boolean): boolean {
+  if (verified.isComplete) return true;
+  const chain = own.fingerprint + verified.authority;
+  if (!passed.delete(chain) && isResumed) return false;
+  passed.add(chain);
+  if (passed.size > limits.clientChainsRememberedMax) {
+    passed.delete(passed.keys().next().value as string);
+  }
+  return true;
 }
 
 function contextOf(credentials: TlsCredentials): TlsContext {
@@ -142,8 +147,16 @@ function contextOf(credentials: TlsCredentials): TlsContext {
   return { cert: certificatesOnly(certificate), key: privateKeyOnly(privateKey), ...ca && { ca } };
 }
 
-function certificateOf(socket: TLSSocket): Uint8Array | undefined {
-  return socket.getPeerCertificate()?.raw;
+/** What the client has sent, as DER: first its own certificate. */
+function certificatesOf(socket: TLSSocket): Uint8Array[] {
+  const chain = new Set<DetailedPeerCertificate>();
+  try {
+    let one = socket.getPeerCertificate(true);
+    for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
+  } catch {
+    chain.add(socket.getPeerCertificate(false) as DetailedPeerCertificate); // another is damaged
+  }
+  return [...chain].slice(0, limits.clientChainCertificatesMax).map(({ raw }) => raw);
 }
 
 /** Empty if there is not exactly one name. */

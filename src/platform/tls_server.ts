@@ -3,14 +3,13 @@
  * `Deno.listenTls` stay open if they never finish their handshake.
  */
 
-import type { Socket } from "node:net";
 import type { TlsOptions, TLSSocket } from "node:tls";
 import type { Address, ListenAddress } from "../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isOfBrowser, peekAtHello } from "./client_hello.ts";
 import { socketClosed } from "./free_memory.ts";
 import { listenOn } from "./network.ts";
-import { letGoWhenDestroyed, remoteOf } from "./socket_connection.ts";
+import { guardSocket, remoteOf } from "./sockets.ts";
 
 export type TlsContext = {
   readonly cert: string;
@@ -46,26 +45,25 @@ export async function listenTls(
   // Loaded on demand. Otherwise a bundle would load them in every process.
   const [net, tls] = [await import("node:net"), await import("node:tls")];
   const serverWith = (more: TlsOptions) =>
-    tls.createServer(
-      { ...context, ...settings, ...more, ...VERSION },
-      (socket) => encrypted(socket, remoteOf(socket)),
-    ).on("tlsClientError", () => {}); // the "close" event follows
+    tls.createServer({ ...context, ...settings, ...more, ...VERSION }, (socket) => {
+      guardSocket(socket);
+      encrypted(socket, remoteOf(socket));
+    }).on("tlsClientError", () => {}); // the "close" event follows
   const usual = serverWith({});
   const forBrowsers = browserProtocols && serverWith({ ALPNProtocols: [...browserProtocols] });
-  const front = forBrowsers === undefined ? usual : net.createServer((socket) => {
+  const front = net.createServer((socket) => {
     // After a peek, the runtime may close the socket of a failed handshake before it has sent the
     // alert that tells the client why.
     let hasPeeked = false;
-    letGoWhenDestroyed(socket, () => hasPeeked);
+    guardSocket(socket, () => hasPeeked);
+    // Here, because one whose handshake fails keeps memory too, and never becomes a connection.
+    socket.on("close", () => socketClosed("tls"));
+    if (!handshakes.add(socket)) return;
+    if (forBrowsers === undefined) return void usual.emit("connection", socket);
     peekAtHello(socket, (hello) => {
       hasPeeked = true;
       (isOfBrowser(hello) ? forBrowsers : usual).emit("connection", socket);
     });
-  });
-  front.on("connection", (socket: Socket) => {
-    // Here, because one whose handshake fails keeps memory too, and never becomes a connection.
-    socket.on("close", () => socketClosed("tls"));
-    handshakes.add(socket);
   });
   const listener = await listenOn(front, address);
   return {

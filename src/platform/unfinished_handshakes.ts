@@ -5,7 +5,7 @@
 
 import type { Socket } from "node:net";
 import { type Address, AddressLimit, type AddressLimitOptions } from "../base/mod.ts";
-import { remoteOf } from "./socket_connection.ts";
+import { remoteOf, tcpUnder } from "./sockets.ts";
 
 export type UnfinishedHandshakesOptions = AddressLimitOptions & {
   readonly timeoutMs: number;
@@ -14,11 +14,12 @@ export type UnfinishedHandshakesOptions = AddressLimitOptions & {
   readonly refused: (remote: Address, reason: string) => void;
 };
 
-type Handshake = { readonly socket: Socket; readonly deadline: number };
+type Handshake = { readonly remote: Address; readonly deadline: ReturnType<typeof setTimeout> };
 
 export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
-  readonly #handshakes = new Map<string, Handshake>();
+  /** By TCP socket, because several connections can have the same remote address. */
+  readonly #handshakes = new Map<Socket, Handshake>();
   readonly #limit: AddressLimit;
 
   constructor(options: UnfinishedHandshakesOptions) {
@@ -26,39 +27,37 @@ export class UnfinishedHandshakes {
     this.#limit = new AddressLimit(options);
   }
 
-  /** Adds a connection, or closes it if there are too many. */
-  add(socket: Socket): void {
+  /** Adds a connection. If there are too many, closes it and returns false. */
+  add(socket: Socket): boolean {
     const { timeoutMs, refused, unproven } = this.#options;
     const remote = remoteOf(socket);
-    socket.on("error", () => {}); // the "close" event follows
     const reached = this.#limit.enter(remote.host);
     if (reached !== null) {
       socket.destroy();
       const from = reached === "address" ? " from one address" : "";
-      return refused(remote, `too many unfinished handshakes${from}`);
+      refused(remote, `too many unfinished handshakes${from}`);
+      return false;
     }
     const deadline = setTimeout(() => socket.destroy(), timeoutMs);
-    this.#handshakes.set(nameOf(remote), { socket, deadline });
+    this.#handshakes.set(socket, { remote, deadline });
     socket.on("close", () => {
-      if (this.remove(remote)) refused(remote, unproven);
+      if (this.remove(socket)) refused(remote, unproven);
     });
+    return true;
   }
 
-  /** Removes a connection. Returns false if it was not here. */
-  remove(remote: Address): boolean {
-    const handshake = this.#handshakes.get(nameOf(remote));
+  /** Removes the connection of a TCP or TLS socket. Returns false if it was not here. */
+  remove(socket: Socket): boolean {
+    const tcp = tcpUnder(socket) ?? socket;
+    const handshake = this.#handshakes.get(tcp);
     if (handshake === undefined) return false;
     clearTimeout(handshake.deadline);
-    this.#limit.leave(remote.host);
-    return this.#handshakes.delete(nameOf(remote));
+    this.#limit.leave(handshake.remote.host);
+    return this.#handshakes.delete(tcp);
   }
 
   /** Closes all of these connections. */
   close(): void {
-    for (const { socket } of this.#handshakes.values()) socket.destroy();
+    for (const socket of this.#handshakes.keys()) socket.destroy();
   }
-}
-
-function nameOf({ host, port }: Address): string {
-  return `${host} ${port}`;
 }

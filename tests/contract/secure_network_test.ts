@@ -21,7 +21,9 @@ import { ed25519, secureNetwork } from "../../src/platform/mod.ts";
 import { certificateOf, signerOf } from "../../src/platform/certificate.ts";
 import { signWith } from "../../src/platform/ed25519.ts";
 import { proofMessage } from "../../src/platform/tls_endpoint.ts";
+import { Authority } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
+import { until } from "../support/wait.ts";
 import { networkSuite } from "./network_suite.ts";
 
 type Holder = {
@@ -218,6 +220,62 @@ Deno.test("secureNetwork does not take a certificate of another signer for that 
   await assert.rejects(b.endpoint.dial(address, 5_000, a.key), { code: "denied" });
   await served;
   impostor.close();
+});
+
+Deno.test("secureNetwork takes no certificate of a public authority for that of the key", async () => {
+  const authority = await Authority.make("CN=public");
+  const { certificate: cert, privateKey: key } = await authority.issue({ subject: "CN=anybody" });
+  const impostor = Deno.listenTls({ hostname: LOCAL.host, port: 0, cert, key });
+  const served = impostor.accept().then(async (tls) => {
+    await tls.write(new Uint8Array(32)).catch(() => {});
+    return await tls.read(new Uint8Array(96)).catch(() => null).finally(() => tls.close());
+  });
+  const trusted = await Deno.makeTempFile();
+  await Deno.writeTextFile(trusted, authority.certificate);
+  const address = JSON.stringify({ ...LOCAL, port: impostor.addr.port });
+  const program = `import { secureNetwork } from "${
+    import.meta.resolve("../../src/platform/mod.ts")
+  }";
+    await secureNetwork.as(${
+    JSON.stringify(b.pem)
+  }).dial(${address}, 60_000, Uint8Array.of(${a.key}))
+      .then(() => console.log("connected"), ({ code }) => console.log(code));`;
+  const args = ["eval", "--no-check", "--cert", trusted, program];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
+  await Deno.remove(trusted);
+  impostor.close();
+  assert.equal(new TextDecoder().decode(stdout).trim(), "denied");
+  assert.equal(await served, null);
+});
+
+Deno.test("secureNetwork leaves few connections at a frozen node, and finds it when it is back", async () => {
+  const frozen = Deno.listen({ hostname: LOCAL.host, port: 0 });
+  const address = { ...LOCAL, port: frozen.addr.port };
+  const accepted: Deno.Conn[] = [];
+  let closed = 0;
+  const accepting = (async () => {
+    for await (const one of frozen) {
+      accepted.push(one);
+      one.readable.pipeTo(new WritableStream()).then(() => closed++, () => closed++);
+    }
+  })();
+  while (accepted.length < 6) {
+    await assert.rejects(b.endpoint.dial(address, 100, a.key), { code: "timeout" });
+  }
+  await until("all connections but one to be closed", () => closed >= accepted.length - 1, 20_000);
+  frozen.close();
+  await accepting;
+  try {
+    accepted[0]?.close();
+  } catch {
+    // This runtime has closed it.
+  }
+  const greeted = Promise.withResolvers<Connection>();
+  const options = { trusted: [b.key], accept: greeted.resolve, refused: () => {} };
+  const listener = await a.endpoint.listen(address, options);
+  (await b.endpoint.dial(address, 60_000, a.key)).close();
+  (await greeted.promise).close();
+  listener.close();
 });
 
 doorTest("speaks nothing older than TLS 1.3", async (door) => {

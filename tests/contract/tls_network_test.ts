@@ -1,10 +1,12 @@
 /** The contract tests of TLS for clients, and the attacks that the listener must withstand. */
 
+import "reflect-metadata"; // before @peculiar/x509
 import assert from "node:assert/strict";
 import { createHash, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import * as nodeTls from "node:tls";
+import { Extension } from "@peculiar/x509";
 import {
   type Address,
   type Connection,
@@ -16,6 +18,7 @@ import {
 } from "../../src/base/mod.ts";
 import { tlsNetwork } from "../../src/platform/mod.ts";
 import { SocketConnection } from "../../src/platform/socket_connection.ts";
+import { guardSocket } from "../../src/platform/sockets.ts";
 import { mapErrors, TcpConnection } from "../../src/platform/network.ts";
 import {
   asVersion1,
@@ -67,6 +70,7 @@ function dialByNode(
     key: pair?.privateKey,
   });
   return new Promise((resolve, reject) => {
+    guardSocket(socket);
     socket.on("error", reject);
     socket.on("secureConnect", () => resolve(new SocketConnection(socket, { host, port })));
   });
@@ -148,6 +152,19 @@ class Door {
     return found;
   }
 
+  /** Whether a request is let in. Unlike `dial`, `client` resumes its sessions if the server can. */
+  async serves(client: Deno.HttpClient): Promise<boolean> {
+    const [accepted, refused] = [this.accepted.length, this.refused.length];
+    const url = `https://127.0.0.1:${this.address.port}/`;
+    const asking = fetch(url, { client }).catch(() => {});
+    await this.until(() => this.refused.length > refused || this.accepted.length > accepted);
+    const far = this.accepted[accepted];
+    await far?.read(new Uint8Array(1_000));
+    await far?.write(utf8("HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n"));
+    await asking;
+    return far !== undefined;
+  }
+
   close(): void {
     this.listener.close();
     for (const connection of this.accepted) connection.close();
@@ -156,6 +173,11 @@ class Door {
   get address(): Address {
     return this.listener.address;
   }
+}
+
+function resumingClient(pair?: Pair): Deno.HttpClient {
+  const own = pair && { cert: pair.certificate, key: pair.privateKey };
+  return Deno.createHttpClient({ caCerts: [ours.certificate], ...own });
 }
 
 type Kind = "anonymous" | "optional" | "required";
@@ -202,9 +224,46 @@ for (const kind of ["optional", "required"] as const) {
   ];
   for (const [says, make] of BAD) {
     doorTest(kind, `turns away a certificate ${says}`, async (door) => {
-      await door.turnsAway(dial(door.address, await make()));
+      const pair = await make();
+      await door.turnsAway(dial(door.address, pair));
+      using client = resumingClient(pair);
+      for (const attempt of [1, 2, 3]) assert.ok(!await door.serves(client), `try ${attempt}`);
     });
   }
+
+  doorTest(kind, "resumes a session only while its authority is trusted", async (door) => {
+    using client = resumingClient(web);
+    assert.ok(await door.serves(client) && await door.serves(client));
+    assert.deepEqual(door.accepted.map(({ certified }) => certified), ["web", "web"]);
+    door.listener.use({ ...server, clientAuthorities: theirs.certificate });
+    assert.ok(!await door.serves(client));
+  });
+
+  doorTest(
+    kind,
+    "takes no session of another listener of the process for its own",
+    async (door) => {
+      const other = await Door.open({ ...server, clientAuthorities: theirs.certificate }, false);
+      using stranger = resumingClient(await theirs.issue({ subject: "CN=admin" }));
+      using nobody = resumingClient();
+      assert.ok(await other.serves(stranger) && await other.serves(nobody));
+      other.close();
+      assert.ok(!await door.serves(stranger));
+      assert.equal(await door.serves(nobody), kind === "optional");
+    },
+  );
+
+  doorTest(kind, "keeps to name constraints, also in resumed sessions", async (door) => {
+    // Permits the DNS name "a".
+    const only = new Extension("2.5.29.30", true, Uint8Array.fromHex("3007a0053003820161"));
+    const delegate = await ours.delegate("CN=branch", { extensions: [only] });
+    for (const value of ["a", "b"]) {
+      const pair = await delegate.issue({ subject: "CN=web", names: [{ type: "dns", value }] });
+      const certificate = pair.certificate + delegate.certificate;
+      using client = resumingClient({ ...pair, certificate });
+      for (const _ of [1, 2, 3]) assert.equal(await door.serves(client), value === "a");
+    }
+  });
 
   doorTest(kind, "turns away a certificate of version 1", async (door) => {
     const pair = await ours.issue({ subject: "CN=admin" });

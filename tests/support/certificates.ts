@@ -28,6 +28,8 @@ export type Wish = {
   /** Days from now until it becomes valid. */
   readonly fromDays?: number;
   readonly isAuthority?: boolean;
+  /** How many authorities may follow this one in a chain. */
+  readonly pathLength?: number;
   readonly extensions?: readonly Extension[];
   /** Of its signature. */
   readonly hash?: string;
@@ -65,12 +67,12 @@ export class Authority implements Pair {
   }
 
   /** Creates an intermediate authority that is signed by this one. */
-  async delegate(subject: string): Promise<Authority> {
+  async delegate(subject: string, wish: Partial<Wish> = {}): Promise<Authority> {
     const keys = await newKeys();
     const signed = { issuer: this.#name, signer: this.#signer, serial: ++this.#serial };
     return new Authority(
       subject,
-      await make({ subject, isAuthority: true }, keys, signed),
+      await make({ ...wish, subject, isAuthority: true }, keys, signed),
       keys.privateKey,
     );
   }
@@ -148,7 +150,9 @@ async function make(
   { issuer, signer, serial }: { issuer: string; signer: CryptoKey; serial: number },
 ): Promise<Pair> {
   const now = Date.now();
-  const extensions: Extension[] = [new BasicConstraintsExtension(isAuthority, undefined, true)];
+  const extensions: Extension[] = [
+    new BasicConstraintsExtension(isAuthority, wish.pathLength, true),
+  ];
   if (names !== undefined) extensions.push(new SubjectAlternativeNameExtension([...names]));
   const certificate = await X509CertificateGenerator.create({
     serialNumber: serial.toString(16).padStart(2, "0"),
