@@ -49,6 +49,11 @@ class ImageReader<T extends ImageTarget> {
     this.#data = data;
   }
 
+  /** Blocks may have been left out, so that an item can lack its lease, and an expiry time its item. */
+  hasGaps = false;
+  /** The number of items by the header. */
+  size: number | null = null;
+
   /** Loads the next block. */
   block(bytes: Uint8Array): Result<void, string> {
     return decode(bytes, (reader) => {
@@ -90,7 +95,7 @@ class ImageReader<T extends ImageTarget> {
     reader.tag([FORMAT], "image format");
     const applied = reader.u64();
     this.#data.restoreCounters(applied, reader.u64());
-    this.#itemsLeft = reader.u64();
+    this.#itemsLeft = this.size = reader.u64();
   }
 
   #readItems(reader: ByteReader, hasCounts: boolean): void {
@@ -107,6 +112,7 @@ class ImageReader<T extends ImageTarget> {
       const plain = { contentType, revision, value: reader.bytes() };
       const item = hasCounts ? readCounts(reader, plain) : plain as Item;
       if (item.lease !== undefined && this.#data.leases.get(item.lease) === undefined) {
+        if (this.hasGaps) continue;
         throw new DecodeError("an item whose lease is missing");
       }
       this.#data.put(key, item);
@@ -139,7 +145,7 @@ class ImageReader<T extends ImageTarget> {
     for (let read = 0; read < count; read++) {
       const key = reader.bytes();
       const expiresMs = reader.u64();
-      if (expiresMs === 0 || !this.#data.restoreExpiry(key, expiresMs)) {
+      if (expiresMs === 0 || !(this.#data.restoreExpiry(key, expiresMs) || this.hasGaps)) {
         throw new DecodeError("an expiry time that is repeated or has no item");
       }
     }
@@ -171,6 +177,22 @@ export class ImageLoader {
   constructor(hash: Hash) {
     this.#hash = hash;
     this.#reader = new ImageReader(new ReplicatedData(hash));
+  }
+
+  /** The state from the blocks that are left of a damaged image. Undefined if its header is lost. */
+  static async salvage(
+    blocks: Iterable<Uint8Array>,
+    { hash, pause }: ReadOptions,
+  ): Promise<{ readonly state: KvState; readonly itemsLost: number } | undefined> {
+    const data = new ReplicatedData(hash);
+    const reader = new ImageReader(data);
+    reader.hasGaps = true;
+    for (const block of blocks) {
+      reader.block(block);
+      await pause(block.length);
+    }
+    if (reader.size === null) return undefined;
+    return { state: new KvState(hash, data), itemsLost: reader.size - data.size };
   }
 
   /** Loads the next block. */

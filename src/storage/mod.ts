@@ -53,5 +53,5 @@ export {
 } from "./restore.ts";
 export { readNote, removeNote, writeNote } from "./notes.ts";
 export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
-export { openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
+export { isDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";

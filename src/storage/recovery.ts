@@ -25,7 +25,7 @@ import { type Owner, recordsSeed, segmentName, segmentSequence } from "./segment
 import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
-import type { Loader, LoadStep } from "./types.ts";
+import type { Loader, LoadStep, SnapshotStore } from "./types.ts";
 import type { Segment } from "./wal.ts";
 import { type ChainEnd, explain, type SegmentWalk, walkSegment } from "./walk.ts";
 
@@ -76,7 +76,10 @@ export async function loadContent(
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
-function snapshotsOf({ path, disk, hash, clock }: DirectoryPlace, owner: Owner): SnapshotFiles {
+export function snapshotsOf(
+  { path, disk, hash, clock }: DirectoryPlace,
+  owner: Owner,
+): SnapshotFiles {
   return new SnapshotFiles({
     disk,
     hash,
@@ -294,9 +297,9 @@ function checkMarked(mark: SnapshotRef, snapshots: SnapshotFiles): Marked {
   return { state: checked.error.code === "missing" ? "missing" : "damaged", error: checked.error };
 }
 
-function checkSnapshot(
+export function checkSnapshot(
   position: Position,
-  snapshots: SnapshotFiles,
+  snapshots: SnapshotStore,
 ): Result<SnapshotRef, StorageError> {
   const reader = snapshots.open(position);
   if (!reader.ok) return reader;

@@ -129,13 +129,13 @@ export class DirectoryScrub implements Scrub {
     const fault = await this.#readSnapshot(position, pause);
     if (!fault) return;
     const { snapshots } = this.#options;
-    const repair = ({ needSnapshot }: RepairHelp) => {
+    const repair = async ({ needSnapshot }: RepairHelp) => {
       if (!snapshots.isDamaged(position)) return true;
-      if (!this.#isNeeded(position)) snapshots.discard(position);
+      if (!this.#isNeeded(position)) await snapshots.discard(position);
       else needSnapshot(position.index);
       return !snapshots.isDamaged(position);
     };
-    yield { fault, repair: (help) => Promise.resolve(repair(help)) };
+    yield { fault, repair };
   }
 
   async #readSnapshot(position: Position, pause: Pause): Promise<Finding> {

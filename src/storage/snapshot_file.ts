@@ -268,7 +268,7 @@ export class SnapshotDecoder {
   }
 }
 
-function decodeHead(payload: Uint8Array, level: number): Result<SnapshotPart, string> {
+export function decodeHead(payload: Uint8Array, level: number): Result<SnapshotPart, string> {
   return decode(payload, (reader) => {
     const cluster = reader.raw(ID_BYTES).slice();
     return { kind: "head", head: { cluster, ref: readSnapshotRef(reader), level } };

@@ -44,8 +44,11 @@ export class SnapshotFiles implements SnapshotStore {
   }
 
   /** Removes a damaged file that nothing needs. */
-  discard(position: Position): Result<void, StorageError> {
-    return attempt(() => this.#remove(snapshotName(position)));
+  discard(position: Position): Promise<Result<void, StorageError>> {
+    return attemptAsync(() => {
+      this.#remove(snapshotName(position));
+      return this.#context.disk.syncDirectory(this.#context.path);
+    });
   }
 
   /** Sets the snapshot that recovery has chosen. */

@@ -6,6 +6,7 @@ import { attempt, type StorageError, storageError } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { readNote } from "./notes.ts";
 import { type DirectoryPlace, recoverContent } from "./recovery.ts";
+import { type Salvage, salvageDirectory } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type StoppedDirectory = {
@@ -14,12 +15,23 @@ export type StoppedDirectory = {
   readonly snapshots: SnapshotStore;
   /** Why its node has stopped for good; undefined if it has not. */
   readonly halted: string | undefined;
+  /** Its state differed from that of a majority, and was not replaced yet. */
+  readonly isDiverged: boolean;
+  /** Only if the directory is damaged. */
+  readonly salvage?: Salvage & { readonly fault: StorageError };
   /** Until then, no node can start on the directory. */
   release(): void;
 };
 
+/** Whether a salvage is the way past this refusal. The other ones are about the process, not the data. */
+export function isDamage({ code }: StorageError): boolean {
+  return ["corrupt", "missing", "foreign", "io"].includes(code);
+}
+
+/** `maySalvage`: a damaged directory is read as far as it is sound. */
 export function openStoppedDirectory(
   place: DirectoryPlace,
+  maySalvage = false,
 ): Result<StoppedDirectory, StorageError> {
   const { disk, path } = place;
   // A node creates this file before any other. A copy of a directory may lack it.
@@ -30,23 +42,35 @@ export function openStoppedDirectory(
     return err(storageError("busy", path, "a node is running on this data directory"));
   }
   const release = () => locked.value?.ok && locked.value.value.release();
-  const read = readStopped(place);
-  if (!read.ok) release();
-  return read.ok ? ok({ ...read.value, release }) : read;
+  let read = readStopped(place);
+  if (!read.ok && maySalvage && isDamage(read.error)) {
+    const [fault, saved] = [read.error, salvageDirectory(place)];
+    read = saved.ok ? ok({ ...saved.value, salvage: { ...saved.value.salvage, fault } }) : saved;
+  }
+  if (!read.ok) {
+    release();
+    return read;
+  }
+  const isDiverged = readNote(place, "diverged") !== undefined;
+  return ok({ ...read.value, halted: readNote(place, "halted"), isDiverged, release });
 }
 
 function readStopped(
   place: DirectoryPlace,
-): Result<Omit<StoppedDirectory, "release">, StorageError> {
+): Result<Omit<StoppedDirectory, "halted" | "isDiverged" | "release">, StorageError> {
   const { disk, hash, path } = place;
   const identity = readIdentity(disk, hash, identityPath(path));
   if (!identity.ok) return identity;
   if (identity.value === undefined) {
-    return err(storageError("foreign", path, "this is no data directory of a node"));
+    const used = attempt(() =>
+      ["wal", "snapshots"].some((name) => disk.list(`${path}/${name}`).length > 0)
+    );
+    return used.ok && used.value
+      ? err(storageError("missing", identityPath(path), "the file is missing"))
+      : err(storageError("mismatch", path, "this is no data directory of a node"));
   }
   const found = recoverContent(place, identity.value);
   if (!found.ok) return found;
   const { state, snapshots } = found.value;
-  const halted = readNote(place, "halted");
-  return ok({ identity: identity.value, recovered: state.recovered, snapshots, halted });
+  return ok({ identity: identity.value, recovered: state.recovered, snapshots });
 }

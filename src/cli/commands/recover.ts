@@ -5,7 +5,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { pathIn, SUFFIX } from "../../backup/mod.ts";
-import { printableText } from "../../base/mod.ts";
+import { listText, printableText } from "../../base/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
 import { countOf, sizeText } from "../io/counter.ts";
@@ -29,6 +29,9 @@ With a file, the result is a backup: restore it for all nodes of the new cluster
 a directory, it is the data directory of a new cluster with a single node, which needs a configuration
 without the other nodes.
 
+A damaged directory is refused. With --salvage, its data is used up to the first write that cannot be read,
+and the output says what is lost.
+
 Keep the old nodes off: a majority of them would be a second cluster. They stop by themselves only if
 they reach a new node at its old address, with its old key.
 
@@ -43,11 +46,16 @@ export function recoverCommand(context: Context) {
     .argument("<dirs...>", "the data directories of the old nodes that are left")
     .requiredOption("--to <target>", `a new file that ends in ${SUFFIX}, or a new data directory`)
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
+    .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
     .addHelpText("after", EPILOGUE)
-    .action(async (directories, { clusterName, to }) => {
+    .action(async (directories, { clusterName, to, salvage }) => {
       const target = givenFile(context, { flag: "--to", given: to }) as string;
       const file = target.endsWith(SUFFIX) ? await placeFor(context, target) : undefined;
-      const opened = openRecovery({ ports: context.ports, paths: directories });
+      const opened = openRecovery({
+        ports: context.ports,
+        paths: directories,
+        maySalvage: salvage,
+      });
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
       const recovery = opened.value;
       try {
@@ -65,7 +73,7 @@ export function recoverCommand(context: Context) {
         await interruption.during("nothing was recovered", async () => {
           const { signal } = interruption;
           if (file !== undefined) return await toFile(context, loaded, { ...file, signal });
-          const node = recovery.found[0].id;
+          const node = recovery.found[0].id || (recovery.voters[0] as string);
           await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
         });
         context.stdout.write(
@@ -80,22 +88,68 @@ export function recoverCommand(context: Context) {
 
 function report(
   { stdout }: Context,
-  { found, voters, missing, isComplete }: Recovery,
-  { state }: RecoveredState,
+  { found, unusable, voters, missing, isComplete }: Recovery,
+  { state, itemsLost }: RecoveredState,
 ): void {
-  for (const { path, id, last, isHalted } of found) {
-    const doubt = isHalted ? "; it has stopped for good, and may lack writes" : "";
-    stdout.write(
-      `${printableText(path)}: ${id}, up to revision ${last.index} of term ${last.term}${doubt}\n`,
+  const [used] = found;
+  const lines = [
+    ...found.flatMap((node) => linesOf(node, node === used)),
+    ...unusable.map((fault) => `${fault}; it is left out`),
+  ];
+  if (itemsLost !== undefined) {
+    lines.push(
+      `Only a damaged snapshot is left, which has lost ${
+        countOf(itemsLost)
+      }. Later writes to these ` +
+        "items may have had other results. Expiry times, tokens and rules may be missing too.",
     );
   }
-  const names = missing.join(" and ");
-  stdout.write(
-    `This is the data of ${voters - missing.length} of ${voters} nodes. ` +
-      (isComplete(state)
-        ? "It contains all acknowledged writes.\n"
-        : `Acknowledged writes that only ${names} had are lost.\n`),
+  const losses = [
+    ...missing.length > 0
+      ? [`Acknowledged writes that only ${missing.join(" and ")} had are lost.`]
+      : [],
+    ...found.some(({ isDoubtful }) => isDoubtful) || missing.length === 0
+      ? [`${missing.length > 0 ? "Others" : "Acknowledged writes"} may be missing.`]
+      : [],
+  ];
+  const isWhole = isComplete(state);
+  const halted = found.filter(({ isHalted }) => isHalted).map(({ id }) => id);
+  const except = halted.length > 0 ? `, unless ${listText(halted)} had another history` : "";
+  lines.push(
+    `This is the data of ${voters.length - missing.length} of ${voters.length} nodes. ` +
+      (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
   );
+  if (missing.length > 0 && (used.isHalted || used.damage !== undefined)) {
+    lines.push(
+      "If the other nodes still serve clients, leave them running and do not restore this: " +
+        '"keva backup print" shows the items of a backup, and "keva import" stores those you need.',
+    );
+  }
+  stdout.write(lines.map((line) => `${printableText(line)}\n`).join(""));
+}
+
+function linesOf(
+  { path, id, last, isHalted, isDiverged, damage }: Recovery["found"][0],
+  isUsed: boolean,
+): string[] {
+  const doubts = [
+    isHalted && "it has stopped for good, and may lack writes",
+    isHalted && !isUsed && "recover it alone to save writes that only it has",
+    isDiverged && "its data differed from that of the majority, and may be wrong",
+  ].filter(Boolean);
+  const line = [
+    `${path}: ${id || "unknown node"}, up to revision ${last.index} of term ${last.term}`,
+    ...doubts,
+  ].join("; ");
+  if (damage === undefined) return [line];
+  const { fault, knownThrough, isEndLost } = damage;
+  const [first, more] = [last.index + 1, isEndLost ? ", and any later ones" : ""];
+  const loss = knownThrough >= first
+    ? `Lost here: revision${knownThrough > first ? `s ${first} to` : ""} ${knownThrough}${more}.`
+    : isEndLost
+    ? `Lost here: any writes after revision ${last.index}, because the end of the log cannot be read.`
+    : "No later revision is lost here.";
+  return [line, `  Damaged: ${fault}.`, `  ${loss}`];
 }
 
 /** So that nobody does this for another cluster, or without having read the report. */

@@ -6,13 +6,15 @@
  * last term, then the highest last index. All of its entries count, as they do for a new leader.
  */
 
-import { bytesEqual, err, type Hash, hex, limits, ok, type Result } from "../../base/mod.ts";
-import type { KvState } from "../../kv/mod.ts";
+import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
+import { ImageLoader, type KvState } from "../../kv/mod.ts";
 import { decodeBook, hasChangedMembers, storedBook } from "../../members/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
   type BackupReader,
   clusterOf,
+  describeFault,
+  isDamage,
   openStoppedDirectory,
   readSideFile,
   type StoppedDirectory,
@@ -26,12 +28,16 @@ export type RecoveryOptions = {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash">;
   /** The data directories that are left. */
   readonly paths: readonly string[];
+  /** Damaged directories are read as far as they are sound. Otherwise they are refused. */
+  readonly maySalvage?: boolean | undefined;
 };
 
 export type RecoveredState = {
   readonly state: KvState;
   /** Of a backup with this state. */
   readonly head: BackupReader["head"];
+  /** Only if it was made from the sound parts of a damaged snapshot. */
+  readonly itemsLost?: number;
 };
 
 export type FoundNode = {
@@ -39,16 +45,30 @@ export type FoundNode = {
   readonly id: NodeId;
   /** The end of its log. */
   readonly last: Position;
-  /** The node has stopped for good, so it may lack writes that it has acknowledged. */
+  /** The node has stopped for good. It may lack writes that it has acknowledged, or have another history. */
   readonly isHalted: boolean;
+  /** Its snapshot may have wrong data. */
+  readonly isDiverged: boolean;
+  /** Only if the directory is damaged. `last` is then the end of the sound part. */
+  readonly damage?: {
+    readonly fault: string;
+    /** The last index of which there is a trace. */
+    readonly knownThrough: number;
+    /** There may have been further entries. */
+    readonly isEndLost: boolean;
+  };
+  /** For one of these reasons it may lack what it has acknowledged. */
+  readonly isDoubtful: boolean;
 };
 
 export type Recovery = {
-  /** The most advanced one first. Its data is used. */
+  /** The one whose data is used comes first, then the others by how advanced they are. */
   readonly found: readonly [FoundNode, ...FoundNode[]];
-  /** The number of voters that the cluster had. */
-  readonly voters: number;
-  /** The voters whose data directory is not among those found, or is halted. */
+  /** One sentence for each damaged directory of which nothing can be used. */
+  readonly unusable: readonly string[];
+  /** The voters that the cluster had. */
+  readonly voters: readonly NodeId[];
+  /** The voters whose data directory is not among those found. */
   readonly missing: readonly NodeId[];
   /**
    * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
@@ -56,7 +76,7 @@ export type Recovery = {
    * one voter more or less may do without all of them.
    */
   isComplete(state: KvState): boolean;
-  /** Whether the cluster had this name. */
+  /** Whether the cluster had this name. True if no identity file is left to tell. */
   isNamed(name: string): boolean;
   /** `pause` is called often, so that it can end a long recovery with an exception. */
   load(pause: () => Promise<void>): Promise<Result<RecoveredState, StartError>>;
@@ -67,6 +87,8 @@ export type Recovery = {
 type Opened = {
   readonly node: FoundNode;
   readonly cluster: Uint8Array;
+  /** Undefined: the identity file is lost. */
+  readonly era: Uint8Array | undefined;
   /** Undefined: the directory has no address book. */
   readonly origin: string | undefined;
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
@@ -75,62 +97,119 @@ type Opened = {
   readonly release: () => void;
 };
 
-export function openRecovery({ ports, paths }: RecoveryOptions): Result<Recovery, StartError> {
+export function openRecovery(options: RecoveryOptions): Result<Recovery, StartError> {
+  const { ports, paths, maySalvage } = options;
   const opened: Opened[] = [];
+  const unusable: string[] = [];
   const close = () => opened.forEach(({ release }) => release());
   const refuse = (reason: string) => {
     close();
     return err({ reason });
   };
-  let best: StoppedDirectory | undefined;
+  // No other logs are kept, because each may be large.
+  let [best, bestSound]: (Candidate | undefined)[] = [];
   for (const path of new Set(paths)) {
-    const one = openStoppedDirectory({ ...ports, path });
-    if (!one.ok) return refuse(unreadable(path, one.error));
-    const { identity, halted, release } = one.value;
-    const file = readSideFile({ ...ports, path }, "members");
-    const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
-    const next = {
-      node: { path, id: identity.node, last: lastOf(one.value), isHalted: halted !== undefined },
-      cluster: identity.cluster,
-      origin: book?.ok ? book.value.origin : undefined,
-      id: hex(identity.directory),
-      voters: latestMembership(one.value).voters.map(({ directory }) => directory).filter(Boolean),
-      release,
-    };
+    const one = openStoppedDirectory({ ...ports, path }, maySalvage);
+    if (!one.ok) {
+      if (!maySalvage || !isDamage(one.error)) return refuse(unreadable(path, one.error, paths));
+      unusable.push(describeFault(one.error));
+      continue;
+    }
+    const next = describe(one.value, { ...ports, path });
     const stranger = opened.find((other) => !isSameCluster(other, next));
     opened.push(next);
     if (stranger !== undefined) {
       return refuse(`${path} and ${stranger.node.path} have the data of different clusters`);
     }
-    // Only one log is kept, because each may be large.
-    if (best === undefined || isAhead(next.node.last, lastOf(best))) best = one.value;
+    const candidate = { node: next.node, directory: one.value };
+    if (isBetter(candidate, best)) best = candidate;
+    if (!next.node.isDoubtful && isBetter(candidate, bestSound)) bestSound = candidate;
   }
-  if (best === undefined || lastOf(best).index === 0) {
-    return refuse(`${paths.join(" and ")} has no data`);
-  }
-  const { voters } = latestMembership(best);
-  const missing = voters.filter(({ id, directory }) =>
-    !opened.some((one) =>
-      one.node.id === id && !one.node.isHalted && (directory === "" || directory === one.id)
-    )
-  );
-  const found = opened.map(({ node }) => node).sort(({ last: a }, { last: b }) =>
-    Number(isAhead(b, a)) - Number(isAhead(a, b))
-  );
-  const directory = best;
+  if (best === undefined) return refuse(`${unusable.join("; ")}; restore a backup`);
+  if (best.node.last.index === 0) return refuse(`${paths.join(" and ")} has no data`);
+  const sound = opened.filter(({ node }) => !node.isDoubtful);
+  // A sound majority has every acknowledged write, so a doubtful log could only add wrong ones.
+  const hasMajority = ({ directory }: Candidate) =>
+    2 * missingIn(sound, directory).length < latestMembership(directory).voters.length;
+  const { node: used, directory } = bestSound && hasMajority(bestSound) ? bestSound : best;
+  const voters = latestMembership(directory).voters.map(({ id }) => id);
+  const others = opened.map(({ node }) => node).filter((node) => node !== used)
+    .sort(({ last: a }, { last: b }) => Number(isAhead(b, a)) - Number(isAhead(a, b)));
+  const { cluster } = directory.identity;
   return ok({
-    found: found as [FoundNode],
-    voters: voters.length,
-    missing: missing.map(({ id }) => id),
+    found: [used, ...others],
+    unusable,
+    voters,
+    missing: missingIn(opened, directory),
     isComplete: (state) => {
-      if (2 * missing.length !== voters.length) return missing.length < majority(voters.length);
-      const book = storedBook(state, hex(directory.identity.cluster));
+      if (used.isDoubtful) return false;
+      const lacking = missingIn(sound, directory).length;
+      if (2 * lacking !== voters.length) return lacking < majority(voters.length);
+      const book = storedBook(state, hex(cluster));
       return voters.length > 0 && (book === null || !hasChangedMembers(book));
     },
-    isNamed: (name) => isNamed(name, directory, ports.hash),
+    isNamed: (name) => {
+      const era = opened.find(({ era }) => era !== undefined)?.era;
+      const { hash } = ports;
+      return era === undefined ||
+        bytesEqual(clusterOf({ hash, cluster: clusterId(hash, name), era }), cluster);
+    },
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
   });
+}
+
+type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
+
+/** An older state with all its items is better than a newer one with holes. */
+function isBetter(one: Candidate, other: Candidate | undefined): boolean {
+  if (other === undefined) return true;
+  const [isWhole, isOtherWhole] = [one, other].map(({ node, directory }) =>
+    node.last.index > 0 && directory.salvage?.partial === undefined
+  );
+  if (isWhole !== isOtherWhole && other.node.last.index > 0) return isWhole === true;
+  return isAhead(one.node.last, other.node.last) ||
+    (!isAhead(other.node.last, one.node.last) && other.node.isDoubtful && !one.node.isDoubtful);
+}
+
+/** The voters in the log of `directory` whose own directories are not among `opened`. */
+function missingIn(opened: readonly Opened[], directory: StoppedDirectory): NodeId[] {
+  return latestMembership(directory).voters.filter(({ id, directory }) =>
+    !opened.some((one) => one.node.id === id && (directory === "" || directory === one.id))
+  ).map(({ id }) => id);
+}
+
+function describe(directory: StoppedDirectory, place: Parameters<typeof readSideFile>[0]): Opened {
+  const { identity, halted, isDiverged, salvage, release } = directory;
+  const file = readSideFile(place, "members");
+  const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
+  const last = lastOf(directory);
+  const isHalted = halted !== undefined;
+  const hasLoss = salvage !== undefined &&
+    (salvage.isEndLost || salvage.knownThrough > last.index || salvage.partial !== undefined);
+  const damage = salvage && {
+    fault: describeFault(salvage.fault),
+    knownThrough: salvage.knownThrough,
+    isEndLost: salvage.isEndLost,
+  };
+  const isDoubtful = isHalted || isDiverged || hasLoss;
+  return {
+    node: {
+      path: place.path,
+      id: identity.node,
+      last,
+      isHalted,
+      isDiverged,
+      isDoubtful,
+      ...damage && { damage },
+    },
+    cluster: identity.cluster,
+    era: salvage?.hasIdentity === false ? undefined : identity.era,
+    origin: book?.ok ? book.value.origin : undefined,
+    id: hex(identity.directory),
+    voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
+    release,
+  };
 }
 
 /** Clusters of one name have the same id. Without address books, their members tell them apart. */
@@ -139,11 +218,6 @@ function isSameCluster(one: Opened, other: Opened): boolean {
   if (one.origin !== undefined && other.origin !== undefined) return one.origin === other.origin;
   if (one.voters.length === 0 || other.voters.length === 0) return true;
   return [one.id, ...one.voters].some((id) => id === other.id || other.voters.includes(id));
-}
-
-function isNamed(name: string, { identity }: StoppedDirectory, hash: Hash): boolean {
-  const { cluster, era } = identity;
-  return bytesEqual(clusterOf({ hash, cluster: clusterId(hash, name), era }), cluster);
 }
 
 function lastOf({ recovered }: StoppedDirectory): Position {
@@ -159,33 +233,45 @@ async function load(
   directory: StoppedDirectory,
   options: LoadOptions,
 ): Promise<Result<RecoveredState, StartError>> {
-  const { snapshot, entries } = directory.recovered;
-  const state = await loadSnapshot(directory.snapshots, snapshot, options);
-  if (!state.ok) return err({ reason: state.error });
+  const start = await loadStart(directory, options);
+  if (!start.ok) return err({ reason: start.error });
+  const { state } = start.value;
+  const { entries } = directory.recovered;
   for (const [count, { kind, index, payload }] of entries.entries()) {
-    if (kind === "command") state.value.apply(index, payload);
-    else state.value.applyOther(index);
+    if (kind === "command") state.apply(index, payload);
+    else state.applyOther(index);
     if (count % limits.applyEntriesPerTurnMax === 0) await options.pause();
   }
   const ref = { position: lastOf(directory), membership: latestMembership(directory) };
   const { cluster } = directory.identity;
-  return ok({ state: state.value, head: { cluster, ref, level: state.value.level } });
+  return ok({ ...start.value, head: { cluster, ref, level: state.level } });
 }
 
-function unreadable(path: string, { code, path: file, offset, reason }: StorageError): string {
-  switch (code) {
-    case "busy":
-      return `${path}: ${reason}; stop it first`;
-    case "version":
-      return `${path} was written by a newer version of Keva; use that version`;
-    case "denied":
-    case "io":
-      return `cannot read ${file}: ${reason}`;
-    case "foreign":
-      return `${file}: ${reason}`;
-    default: {
-      const where = offset === undefined ? file : `${file} at byte ${offset}`;
-      return `${where}: ${reason}; use the other directories without ${path}, or a backup`;
-    }
+/** The state of the snapshot. */
+async function loadStart(
+  { snapshots, recovered: { snapshot }, salvage }: StoppedDirectory,
+  options: LoadOptions,
+): Promise<Result<Omit<RecoveredState, "head">, string>> {
+  if (salvage?.partial === undefined) {
+    const state = await loadSnapshot(snapshots, snapshot, options);
+    return state.ok ? ok({ state: state.value }) : state;
   }
+  const saved = await ImageLoader.salvage(salvage.partial.blocks(), options);
+  // The level is a record like the tokens and the policy, without which a cluster would be open to all.
+  return saved?.state.level === salvage.partial.level ? ok(saved) : err(
+    `${describeFault(salvage.fault)}; the snapshot has lost its header or the settings of the ` +
+      "cluster, so restore a backup",
+  );
+}
+
+function unreadable(path: string, error: StorageError, paths: readonly string[]): string {
+  const { code, path: file, reason } = error;
+  if (code === "busy") return `${path}: ${reason}; stop it first`;
+  if (code === "version") return `${path} was written by a newer version of Keva; use that version`;
+  if (code === "denied") return `cannot read ${file}: ${reason}`;
+  if (!isDamage(error)) return describeFault(error);
+  const others = paths.length > 1 ? `, or use the other directories without ${path}` : "";
+  return `${
+    describeFault(error)
+  }; add --salvage to save what is sound and see what is lost${others}`;
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
-import { RESTORE, withBackup } from "../backup_on_disk.ts";
+import { RESTORE, withBackup, write } from "../backup_on_disk.ts";
 import { on } from "../real_cluster.ts";
 import { world } from "../fake_context.ts";
 
@@ -89,4 +89,27 @@ Deno.test("recover makes the data directory of a cluster with one node", () =>
     assert.ok(!before.stdout.includes(identity as string), "the cluster has a new id");
     const again = await on(cluster, recover, { disk });
     assert.match(again.stderr, /^keva: \/new: there is data already/);
+  }));
+
+Deno.test("recover saves a single halted directory, and warns", () =>
+  withDirectories(async (cluster, disk) => {
+    write(disk, "/data/halted", "it has another history");
+    const recover = ["recover", "/data", "--to", "/r.snap", "--cluster-name", "keva"];
+    const { exit, stdout } = await on(cluster, recover, { disk });
+    assert.equal(exit, 0);
+    assert.match(stdout, /1 of 2 nodes.* only host2 had are lost\. Others may be missing\.\n/);
+    assert.match(stdout, /\nIf the other nodes still serve clients, leave them running/);
+  }));
+
+Deno.test("recover salvages a directory without identity and log on request", () =>
+  withDirectories(async (cluster, disk) => {
+    disk.remove("/data/identity");
+    for (const name of disk.list("/data/wal")) disk.remove(`/data/wal/${name}`);
+    const recover = ["recover", "/data", "--to", "/new", "--cluster-name", "keva"];
+    const refused = await on(cluster, recover, { disk });
+    assert.match(refused.stderr, /^keva: \/data\/identity: the file is missing; add --salvage/);
+    const { exit, stdout } = await on(cluster, [...recover, "--salvage"], { disk });
+    assert.equal(exit, 0);
+    assert.match(stdout, /Lost here: any writes after revision \d+, because the end of the log/);
+    assert.match(stdout, /Recovered 2 items to \/new, for host1 /);
   }));

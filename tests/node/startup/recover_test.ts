@@ -61,7 +61,7 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
     assert.ok(
       best.last.term > (other?.last.term ?? 0) && best.last.index < (other?.last.index ?? 0),
     );
-    assert.deepEqual([recovery.voters, recovery.missing.length], [3, 1]);
+    assert.deepEqual([recovery.voters.length, recovery.missing.length], [3, 1]);
     assert.equal(await isComplete(recovery), true);
     assert.equal(await digestOf(recovery), expected);
     recovery.close();
@@ -155,3 +155,68 @@ for (const levelMax of [1, 3]) {
     assert.match(refusal(disksOf(disks), ["/n1", "/n2"]), /data of different clusters/);
   });
 }
+
+function salvage(cluster: SimCluster, ids: readonly string[]): Recovery {
+  const ports = { disk: stopped(cluster), hash: nativeHash(), clock: systemClock() };
+  const opened = openRecovery({ ports, paths: ids.map((id) => `/${id}`), maySalvage: true });
+  assert.ok(opened.ok, opened.ok ? "" : opened.error.reason);
+  return opened.value;
+}
+
+Deno.test("a salvage uses the best of several directories, and counts only the whole ones", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  for (let count = 0; count < 20; count++) await cluster.put("n1", `key${count}`, "x".repeat(200));
+  await cluster.converged();
+  const expected = cluster.node("n1").digest;
+  for (const id of cluster.ids) cluster.kill(id);
+  cluster.disk("n1").corrupt("data/wal/0000000000000001.wal", 4_000, 1);
+  cluster.disk("n2").corrupt("data/identity", 40, 1);
+  for (const [ids, isWhole] of [[["n1", "n2"], false], [cluster.ids, true]] as const) {
+    const recovery = salvage(cluster, ids);
+    assert.deepEqual([recovery.found[0].id, recovery.found.at(-1)?.id], ["n2", "n1"]);
+    assert.equal(await digestOf(recovery), expected);
+    assert.equal(await isComplete(recovery), isWhole);
+    assert.deepEqual([recovery.isNamed("sim"), recovery.isNamed("keva")], [true, false]);
+    recovery.close();
+  }
+  cluster.disk("n3").remove("data/wal/0000000000000001.wal");
+  assert.match(salvage(cluster, cluster.ids).unusable.join(), /^\/n3: neither a snapshot nor/);
+});
+
+Deno.test("a salvage takes the sound blocks of a snapshot if nothing else is left", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 10, segmentBytes: 2_048 });
+  for (let count = 0; count < 45; count++) {
+    await cluster.put("n1", `key${count}`, "x".repeat(20_000));
+    await cluster.clock.advance(50);
+  }
+  await cluster.clock.advance(1_000);
+  await cluster.stop("n1");
+  const disk = cluster.disk("n1");
+  for (const name of disk.list("data/snapshots")) {
+    disk.corrupt(`data/snapshots/${name}`, 200_000, 1);
+  }
+  assert.match(refusal(stopped(cluster), ["/n1"]), /the snapshot is damaged.* --salvage /);
+  const recovery = salvage(cluster, ["n1"]);
+  const loaded = await recovery.load(() => Promise.resolve());
+  assert.ok(loaded.ok);
+  const { state, itemsLost } = loaded.value;
+  assert.deepEqual([state.size, itemsLost, recovery.isComplete(state)], [39, 6, false]);
+});
+
+Deno.test("recovery prefers a sound majority to a halted node with a longer log", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const leader = await cluster.leader();
+  const others = cluster.ids.filter((id) => id !== leader);
+  await cluster.converged();
+  for (const id of others) cluster.kill(id);
+  await cluster.put(leader, "alone", "x", 200);
+  cluster.kill(leader);
+  cluster.disk(leader).open("data/halted", "create");
+  const all = open(stopped(cluster), [leader, ...others].map((id) => `/${id}`));
+  assert.ok(others.includes(all.found[0].id));
+  all.close();
+  const alone = open(stopped(cluster), [`/${leader}`]);
+  const loaded = await alone.load(() => Promise.resolve());
+  assert.ok(loaded.ok && loaded.value.state.size === 1 && !alone.isComplete(loaded.value.state));
+  assert.deepEqual(alone.missing, others);
+});

@@ -1,0 +1,218 @@
+/**
+ * Reads what is sound in a data directory that recovery refuses: the newest sound snapshot, and the
+ * entries after it up to the first one that is lost. Later entries are left out, because their outcome
+ * may depend on the lost one. Nothing is changed.
+ */
+
+import { bytesEqual, err, LEVELS, ok, type Result } from "../base/mod.ts";
+import {
+  type Entry,
+  type Index,
+  ORIGIN,
+  type Position,
+  type Recovered,
+  type SnapshotRef,
+} from "../raft/mod.ts";
+import { attempt, type StorageError, storageError } from "./errors.ts";
+import type { Frame } from "./frame.ts";
+import { identityPath, NO_ERA, readIdentity } from "./identity.ts";
+import { type LogRecord, readRecords } from "./records.ts";
+import { checkSnapshot, type DirectoryPlace, segmentSequences, snapshotsOf } from "./recovery.ts";
+import {
+  compareOwner,
+  ID_BYTES,
+  type Owner,
+  readSegmentHead,
+  recordsSeed,
+  type SegmentHead,
+  segmentName,
+} from "./segment.ts";
+import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
+import { soundFrames } from "./sound_frames.ts";
+import type { Identity, SnapshotStore } from "./types.ts";
+
+export type Salvaged = {
+  /** Without its file, the era is unknown. Without a log too, the node is unknown, and empty. */
+  readonly identity: Identity;
+  readonly recovered: Recovered;
+  readonly snapshots: SnapshotStore;
+  readonly salvage: Salvage;
+};
+
+export type Salvage = {
+  readonly hasIdentity: boolean;
+  /** The last index of which the directory has any trace. */
+  readonly knownThrough: Index;
+  /** The end of the log cannot be read, so there may have been entries after `knownThrough`. */
+  readonly isEndLost: boolean;
+  /** If the snapshot of `recovered` is damaged itself: its level, and its sound blocks. */
+  readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
+};
+
+export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, StorageError> {
+  const { disk, hash, path } = place;
+  const listed = attempt(() => ({
+    segments: segmentSequences(disk, `${path}/wal`).map((one) => `${path}/wal/${segmentName(one)}`),
+    positions: disk.list(`${path}/snapshots`).flatMap((name) => snapshotPosition(name) ?? [])
+      .reverse(),
+  }));
+  if (!listed.ok) return listed;
+  const { segments, positions } = listed.value;
+  const fileOf = (position: Position) => `${path}/snapshots/${snapshotName(position)}`;
+  const snapshotHeads = positions.flatMap((one) => snapshotHeadOf(place, fileOf(one)) ?? []);
+  const heads = segments.flatMap((one) => segmentHeadOf(firstFrame(place, one)) ?? []);
+  const read = readIdentity(disk, hash, identityPath(path));
+  const stored = read.ok ? read.value : undefined;
+  const identity = stored ?? identityOf(heads.at(-1), snapshotHeads[0]);
+  if (identity === undefined) return err(storageError("corrupt", path, NOTHING));
+  const snapshots = snapshotsOf(place, identity);
+  const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
+  const origin = heads.find(({ mark }) => mark.position.index === 0)?.mark ?? NO_START;
+  const sound = positions.values().map((one) => checkSnapshot(one, snapshots)).find(({ ok }) => ok);
+  let log = logAfter(sound?.ok ? sound.value : origin);
+  let partial: Salvage["partial"];
+  if (log.last.index === 0) {
+    const head = snapshotHeads.find(({ cluster }) => bytesEqual(cluster, identity.cluster));
+    if (head === undefined) return err(storageError("corrupt", path, NOTHING));
+    log = logAfter(head.ref);
+    partial = { level: head.level, blocks: () => soundBlocks(place, fileOf(head.ref.position)) };
+  }
+  const { start: snapshot, entries, isEndLost } = log;
+  const knownThrough = Math.max(log.end, positions[0]?.index ?? 0);
+  return ok({
+    identity,
+    recovered: { hard: { term: log.last.term, vote: null, commit: 0 }, snapshot, entries },
+    snapshots,
+    salvage: {
+      hasIdentity: stored !== undefined,
+      knownThrough,
+      isEndLost,
+      ...partial && { partial },
+    },
+  });
+}
+
+const NOTHING = "neither a snapshot nor the beginning of the log can be read";
+const NO_START: SnapshotRef = { position: ORIGIN, membership: { voters: [], learners: [] } };
+
+function firstFrame(place: DirectoryPlace, path: string): Frame | undefined {
+  const [frame] = soundFrames(place, path);
+  return frame ?? undefined;
+}
+
+function segmentHeadOf(frame: Frame | undefined): SegmentHead | undefined {
+  const head = frame?.header.kind === "segment" ? readSegmentHead(frame.payload) : undefined;
+  return head?.ok ? head.value : undefined;
+}
+
+function snapshotHeadOf(place: DirectoryPlace, path: string): SnapshotHead | undefined {
+  const frame = firstFrame(place, path);
+  if (frame?.header.kind !== "snapshot") return undefined;
+  const head = decodeHead(frame.payload, frame.header.version);
+  return head.ok && head.value.kind === "head" ? head.value.head : undefined;
+}
+
+function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefined {
+  const cluster = (owner ?? snapshot)?.cluster;
+  const { node = "", directory = new Uint8Array(ID_BYTES) } = owner ?? {};
+  return cluster && { cluster, node, directory, era: NO_ERA, boot: 0, formatVersion: LEVELS.min };
+}
+
+function* soundBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array> {
+  let sequence = 0;
+  for (const frame of soundFrames(place, path)) {
+    if (frame?.header.kind !== "block" || frame.header.sequence <= sequence) continue;
+    sequence = frame.header.sequence;
+    yield frame.payload;
+  }
+}
+
+function readLog(
+  place: DirectoryPlace,
+  { segments, owner, start }: { segments: readonly string[]; owner: Owner; start: SnapshotRef },
+): SoundLog {
+  const log = new SoundLog(start);
+  let before: Frame["header"] | undefined;
+  for (const path of segments) {
+    for (const frame of soundFrames(place, path, recordsSeed(place.hash, owner.directory))) {
+      const head = segmentHeadOf(frame ?? undefined);
+      if (frame === null || (head !== undefined && compareOwner(head, owner) !== "same")) {
+        log.gap();
+        continue;
+      }
+      const { sequence, previous } = frame.header;
+      if (sequence <= (before?.sequence ?? 0)) continue;
+      if (previous !== before?.check) log.gap();
+      before = frame.header;
+      if (head !== undefined) log.head(head);
+      else if (!readRecords(frame.payload, (record) => ok(log.apply(record))).ok) log.gap();
+    }
+  }
+  return log;
+}
+
+/** The entries that continue `start` without a gap. */
+class SoundLog {
+  readonly entries: Entry[] = [];
+  /** The last index of the whole log, by the records that can be read. */
+  end: Index = 0;
+  isEndLost = true;
+  /** Lost records may have replaced entries after `#commit`. */
+  #isAfterGap = false;
+  #commit: Index;
+  /** The log has another entry at the position of `start`, so the next ones do not continue it. */
+  #isOtherHistory = false;
+
+  constructor(readonly start: SnapshotRef) {
+    this.#commit = start.position.index;
+  }
+
+  get last(): Position {
+    return this.entries.at(-1) ?? this.start.position;
+  }
+
+  gap(): void {
+    this.#isAfterGap = this.isEndLost = true;
+  }
+
+  head({ last }: SegmentHead): void {
+    [this.end, this.isEndLost] = [last.index, false];
+    if (last.index === this.last.index && last.term === this.last.term) this.#isAfterGap = false;
+  }
+
+  apply(record: LogRecord): void {
+    switch (record.kind) {
+      case "hard":
+        if (!this.#isAfterGap) this.#commit = Math.max(this.#commit, record.hard.commit);
+        return;
+      case "mark":
+        this.end = Math.max(this.end, record.mark.position.index);
+        return;
+      case "truncate":
+        return this.#truncate(record.from);
+      case "entry":
+        return this.#append(record.entry);
+    }
+  }
+
+  #truncate(from: Index): void {
+    const kept = from - 1 - this.start.position.index;
+    if (kept < this.entries.length) this.entries.length = Math.max(0, kept);
+    if (kept < 0) this.#isOtherHistory = false;
+    [this.end, this.isEndLost] = [from - 1, false];
+  }
+
+  #append(entry: Entry): void {
+    const { index, term } = entry;
+    const { start: { position } } = this;
+    this.#truncate(index);
+    this.end = index;
+    if (index === position.index) this.#isOtherHistory = term !== position.term;
+    const { last } = this;
+    if (index !== last.index + 1 || term < last.term || this.#isOtherHistory) return;
+    // Two entries of one term are from one leader, so the first cannot have been replaced.
+    if (this.#isAfterGap && last.index > this.#commit && last.term !== term) return;
+    this.#isAfterGap = false;
+    this.entries.push(entry);
+  }
+}
