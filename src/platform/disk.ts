@@ -17,6 +17,7 @@ import {
 } from "../base/mod.ts";
 import { backgroundDisk } from "./background_disk.ts";
 import { diskError, isReadOnly } from "./disk_errors.ts";
+import { OpenPath } from "./open_path.ts";
 import { ownership } from "./owner.ts";
 import { RemovedFiles } from "./removed_files.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
@@ -80,8 +81,7 @@ class NativeFile implements DiskFile {
    * support. -1: unknown.
    */
   #position = 0;
-  /** An open file keeps its number, so this is rarely asked for again. */
-  #inode: Inode | undefined;
+  #openPath: OpenPath | undefined;
 
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
@@ -159,14 +159,7 @@ class NativeFile implements DiskFile {
   }
 
   isAtPath(): boolean {
-    try {
-      const named = Deno.statSync(this.path);
-      return isSameInode(named, this.#inode) ||
-        isSameInode(named, this.#inode = this.#file.statSync());
-    } catch (error) {
-      // Other errors do not show that the file is gone.
-      return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
-    }
+    return (this.#openPath ??= new OpenPath(this.path, this.#file)).leadsToFile();
   }
 
   close(): void {
@@ -178,12 +171,6 @@ class NativeFile implements DiskFile {
     if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
     this.#position = -1;
   }
-}
-
-type Inode = Pick<Deno.FileInfo, "dev" | "ino">;
-
-function isSameInode(one: Inode, other: Inode | undefined): boolean {
-  return one.dev === other?.dev && one.ino === other.ino;
 }
 
 function openAny(path: string, mode: OpenMode): DiskFile {
@@ -296,9 +283,9 @@ function lock(path: string): Result<DiskLock, DiskError> {
     return err(new DiskError("busy", path, "lock", "another process holds the lock"));
   }
   let released = false;
-  const opened = new NativeFile(path, file);
+  const opened = new OpenPath(path, file);
   return ok({
-    isAtPath: () => opened.isAtPath(),
+    isAtPath: () => opened.leadsToFile(),
     release(): void {
       if (released) return;
       released = true;

@@ -1,0 +1,42 @@
+/**
+ * Tells whether a path still leads to an open file. The log asks after every sync.
+ *
+ * Asking for the status of a file makes Linux give its next write a new time, which the next sync may
+ * have to store: on ext4 that took 60 µs more. So the file is not looked at while its directory is the
+ * same and has not changed, because every deletion and rename in a directory changes its time.
+ */
+
+import { dirname } from "node:path";
+
+/** Some file systems store times so coarsely that a second change within this time would not show. */
+const TIME_STEP_MS = 2_000;
+/** For file systems that do not keep the times of directories. */
+const TRUSTED_MS = 1_000;
+
+export class OpenPath {
+  readonly #path: string;
+  readonly #file: Deno.FsFile;
+  /** The directory as it was when the file was last found in it. */
+  #seen: { readonly folder: string; readonly at: number } | undefined;
+
+  constructor(path: string, file: Deno.FsFile) {
+    this.#path = path;
+    this.#file = file;
+  }
+
+  leadsToFile(): boolean {
+    try {
+      const { dev, ino, ctime, mtime } = Deno.statSync(dirname(this.#path));
+      const changedAt = (ctime ?? mtime)?.getTime() ?? Infinity;
+      const [folder, at] = [`${dev} ${ino} ${changedAt}`, performance.now()];
+      if (this.#seen?.folder === folder && at < this.#seen.at + TRUSTED_MS) return true;
+      const [named, open] = [Deno.statSync(this.#path), this.#file.statSync()];
+      const isSame = named.dev === open.dev && named.ino === open.ino;
+      this.#seen = isSame && Date.now() > changedAt + TIME_STEP_MS ? { folder, at } : undefined;
+      return isSame;
+    } catch (error) {
+      // Other errors do not show that the file is gone.
+      return !(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory);
+    }
+  }
+}
