@@ -150,6 +150,16 @@ groups:
           action: Run "keva status", keep the logs, and test the memory of the machine.
           runbook: docs/runbooks.md#a-node-has-wrong-data
 
+      - alert: KevaFileDamaged
+        expr: |
+          increase(keva_files_damaged_total{job="keva"}[1h]) > 0
+          or keva_files_unrepaired{job="keva"} > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }} has found a damaged file."
+          action: Keep the node running until "keva doctor" says that it is repaired, and check the device.
+          runbook: docs/runbooks.md#a-running-node-finds-a-damaged-file
+
       # An idle node notices it with the next write, or the next request for /readyz.
       - alert: KevaDiskHanging
         expr: keva_wal_fsync_pending_seconds{job="keva"} > 2

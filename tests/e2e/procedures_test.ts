@@ -200,8 +200,12 @@ clusterTest("docs/runbooks.md: status, a damaged log, a new node, a new cluster"
   await admin.type(runbooks.next("Runbooks"));
   assert.equal((await put(n1.client, bytesOf("k"), bytesOf("v"))).effect, "done");
 
-  // Flips a bit in the first half of the log, so that valid frames follow it.
   await n1.stop();
+  const alone = await admin.type(runbooks.next("Save the writes of one node"));
+  assert.match(alone.stdout, /data of 1 of 3 nodes/);
+  assert.match((await admin.type(runbooks.next("Save the writes of one node"))).stdout, /"k"/);
+
+  // Flips a bit in the first half of the log, so that valid frames follow it.
   const [segment] = [...Deno.readDirSync(`${n1.data}/wal`)].map(({ name }) => name).sort();
   const path = `${n1.data}/wal/${segment}`;
   const bytes = Deno.readFileSync(path);
@@ -212,6 +216,8 @@ clusterTest("docs/runbooks.md: status, a damaged log, a new node, a new cluster"
   assert.match(refused.text, /at byte \d+/);
   const inspected = await admin.try(runbooks.next("The write-ahead log is damaged"));
   assert.match(inspected.stdout + inspected.stderr, /wal/);
+  const salvaged = await admin.type(runbooks.next("The write-ahead log is damaged"));
+  assert.match(salvaged.stdout, /No later revision is lost here/);
   await admin.type(runbooks.next("A node lost its data"));
   assert.match(n1.start().text, /^$/);
   await n1.running.line(/is bound to data directory .*, not /);

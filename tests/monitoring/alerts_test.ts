@@ -176,6 +176,11 @@ const SCENARIOS: Record<string, Omit<Scenario, "name">> = {
     (node, minute) => node === 2 && minute >= 3 && { keva_data_wrong_total: 1 },
   ),
   "wrong data long ago": quiet(5, () => ({ keva_data_wrong_total: 1 })),
+  "a damaged file": fires(
+    `KevaFileDamaged ${N2}`,
+    3,
+    (node, minute) => node === 2 && minute >= 3 && { keva_files_damaged_total: 1 },
+  ),
   "disputed data": fires(
     `KevaDataDiverged ${N2}`,
     3,

@@ -47,6 +47,8 @@ function healthy(node: number, { minute, nodes }: { minute: number; nodes: numbe
     keva_level_max: 3,
     keva_data_wrong_total: 0,
     keva_data_disputed: 0,
+    keva_files_damaged_total: 0,
+    keva_files_unrepaired: 0,
     keva_disk_full: 0,
     keva_disk_free_bytes: 100 * GIB,
     keva_disk_size_bytes: 1_000 * GIB,
