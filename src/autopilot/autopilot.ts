@@ -5,7 +5,7 @@ import type { Node } from "../node/mod.ts";
 import { Channel, isStranger } from "./channel.ts";
 import { answerClaim, claimCluster, type FoundingParts } from "./founding.ts";
 import { answerApply, joinReplicas } from "./joining.ts";
-import { type Answer, refusal, type Report, type Request } from "./messages.ts";
+import { type Answer, type Look, refusal, type Report, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, survey } from "./survey.ts";
 import { Tending } from "./tending.ts";
@@ -139,14 +139,14 @@ export class Autopilot {
 
   #answer(request: Request): Promise<Answer> {
     const { options } = this.#parts;
-    if (request.kind === "look") return Promise.resolve(this.#report());
+    if (request.kind === "look") return Promise.resolve(this.#report(request));
     if (request.kind === "claim") return answerClaim(this.#parts, request);
     return this.#tending === null
       ? Promise.resolve(refusal(`the node of ${options.self} does not run`))
       : answerApply(options, this.#tending.node, request);
   }
 
-  #report(): Report {
+  #report({ wantsHistory }: Look): Report {
     const { options: { self: name }, volume } = this.#parts;
     const node = this.#tending?.node;
     // The cluster of a founder does not count yet: nobody is in it, and its making may be repeated.
@@ -158,6 +158,7 @@ export class Autopilot {
       holds: hasData ? "data" : volume.memory.hasSeenCluster ? "memory" : "nothing",
       hasLeader: node !== undefined && node.leader !== null && node.parts.outage.failure === null,
       book: node?.book ?? null,
+      history: wantsHistory ? node?.parts.forks.own : undefined,
     };
   }
 }

@@ -8,6 +8,7 @@ import {
   ByteWriter,
   err,
   hostAndPort,
+  LEVELS,
   limits,
   type Listener,
   NetworkError,
@@ -23,7 +24,8 @@ import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from
 import type { AutopilotOptions } from "./options.ts";
 
 /** The level of the first autopilots. */
-const LEVEL = 3;
+const LEVEL_MIN = 3;
+const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
 const STRANGER = "has another secret, --dns or cluster.name";
 
@@ -76,7 +78,7 @@ export class Channel {
     if (!dialed.ok && this.#former !== undefined) dialed = await dial(this.#former, address);
     if (!dialed.ok) return err(`${where} ${dialed.error}`);
     const side = { ports, self: role("caller") };
-    const called = await call(side, dialed.value, encodeMessage(request));
+    const called = await call(side, dialed.value, (level) => encodeMessage(request, level));
     if (!called.ok) return err(`${where} does not answer`);
     const answer = decodeMessage(called.value.body);
     if (answer.ok && answer.value.kind === "refusal") {
@@ -111,5 +113,5 @@ async function dial(
 
 /** Greetings carry no names, because a replica must be able to call one with the same name. */
 function role(id: "caller" | "replica"): SelfIdentity {
-  return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: { min: LEVEL, max: LEVEL } };
+  return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: LEVELS_OF_CALLS };
 }

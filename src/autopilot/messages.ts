@@ -2,10 +2,11 @@
  * What autopilots ask and answer each other, in calls (`peers/call.ts`) on a port of their own.
  *
  * ```
- * look        kind u8 (1)
+ * look        kind u8 (1); to a replica that supports level 4: 1 u8, which asks for the history
  * claim       kind u8 (2), claim, initial members: count u8, each a text
  * apply       kind u8 (3), name, revision u64
- * report      kind u8 (4), name, process, holds u8, leader u8, flag u8, book if the flag is 1
+ * report      kind u8 (4), name, process, holds u8, leader u8, flag u8, book if the flag is 1;
+ *             if it was asked for and the node runs: history
  * promise     kind u8 (5)
  * invitation  kind u8 (6), text as bytes
  * refusal     kind u8 (7), reason
@@ -14,7 +15,13 @@
 
 import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../base/mod.ts";
 import { type Book, readBook, readFew, writeBook } from "../members/mod.ts";
-import type { NodeId } from "../raft/mod.ts";
+import {
+  type History,
+  HISTORY_LEVEL,
+  type NodeId,
+  readHistory,
+  writeHistory,
+} from "../raft/mod.ts";
 
 /** `memory`: it has no data, but knows that the cluster exists. */
 const HOLDINGS = ["nothing", "memory", "data"] as const;
@@ -29,6 +36,7 @@ export type Report = {
   readonly hasLeader: boolean;
   /** The newest one that its running node knows. */
   readonly book: Book | null;
+  readonly history?: History | undefined;
 };
 
 /** The first initial member asks another one for its promise. */
@@ -41,7 +49,9 @@ export type Claim = {
 /** A replica asks for an invitation. A member with its name is replaced, unless that is newer. */
 export type Apply = { readonly kind: "apply"; readonly name: NodeId; readonly asOf: number };
 
-export type Request = { readonly kind: "look" } | Claim | Apply;
+export type Look = { readonly kind: "look"; readonly wantsHistory?: boolean };
+
+export type Request = Look | Claim | Apply;
 
 export type Answer =
   | Report
@@ -55,10 +65,12 @@ export function refusal(reason: string): Answer {
   return { kind: "refusal", reason };
 }
 
-export function encodeMessage(message: Request | Answer): Uint8Array {
+/** `level` is the highest that the reader of a request supports. */
+export function encodeMessage(message: Request | Answer, level = 0): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {
     case "look":
+      return (level >= HISTORY_LEVEL ? writer.u8(1) : writer).finish();
     case "promise":
       return writer.finish();
     case "claim":
@@ -70,7 +82,8 @@ export function encodeMessage(message: Request | Answer): Uint8Array {
     case "report":
       writer.text(message.name).text(message.process).u8(HOLDINGS.indexOf(message.holds));
       writer.u8(Number(message.hasLeader)).u8(Number(message.book !== null));
-      return (message.book === null ? writer : writeBook(writer, message.book)).finish();
+      if (message.book !== null) writeBook(writer, message.book);
+      return (message.history ? writeHistory(writer, message.history) : writer).finish();
     case "invitation":
       return writer.bytes(utf8(message.text)).finish();
     case "refusal":
@@ -85,7 +98,7 @@ export function decodeMessage(bytes: Uint8Array): Result<Request | Answer, strin
 function readMessage(reader: ByteReader): Request | Answer {
   switch (reader.tag(Object.values(KINDS), "kind of message")) {
     case KINDS.look:
-      return { kind: "look" };
+      return { kind: "look", wantsHistory: reader.remaining > 0 && reader.flag() };
     case KINDS.claim: {
       const claim = reader.text();
       return { kind: "claim", claim, initialMembers: readFew(reader, () => reader.text()) };
@@ -100,6 +113,7 @@ function readMessage(reader: ByteReader): Request | Answer {
         holds: HOLDINGS[reader.tag([...HOLDINGS.keys()], "holding")] as Report["holds"],
         hasLeader: reader.flag(),
         book: reader.flag() ? readBook(reader) : null,
+        ...reader.remaining > 0 && { history: readHistory(reader) },
       };
     case KINDS.promise:
       return { kind: "promise" };

@@ -36,11 +36,13 @@ export class Tending {
     this.node = node;
     this.#options = options;
     this.#channel = channel;
-    this.#timer = options.ports.clock.every(CHECK_INTERVAL_MS, () => {
+    const check = () => {
       if (this.#isBusy) return;
       this.#isBusy = true;
       void this.#check().finally(() => this.#isBusy = false);
-    });
+    };
+    this.#timer = options.ports.clock.every(CHECK_INTERVAL_MS, check);
+    check();
   }
 
   stop(): void {
@@ -71,13 +73,17 @@ export class Tending {
   async #check(): Promise<void> {
     const { node } = this;
     const unlinked = this.#unlinked();
-    const isAlone = node.membership.voters.length === 1 && this.#options.initialMembers.length > 1;
+    // A sole voter may run on a volume from before the cluster grew, and only the others know that.
+    const isAlone = node.membership.voters.length === 1;
     if (node.leader !== null && !isAlone && unlinked.length === 0) return this.#goneSince.clear();
     const surveyed = await survey(this.#options, this.#channel);
     if (this.#isStopped) return;
     if (!surveyed.ok) return this.#goneSince.clear();
     // After a long absence, the node may know the key of no member.
-    for (const { book } of surveyed.value.found) if (book !== null) node.learnBook(book);
+    for (const { book, history } of surveyed.value.found) {
+      const contradicts = history !== undefined && node.parts.forks.received(history);
+      if (book !== null && !contradicts) node.learnBook(book);
+    }
     this.#warnOfOtherClusters(surveyed.value);
     await this.#removeGone(unlinked, surveyed.value);
   }

@@ -215,12 +215,6 @@ export const limits = {
   /** Indexes with known digests. More: those of the lowest index are forgotten. */
   digestsMax: 128,
 
-  /**
-   * A node stores its commit index with the next entries when it has advanced so far. After a restart it
-   * applies the log up to there without waiting for a leader.
-   */
-  commitStoreIntervalEntries: 64,
-
   /** Payload of one AppendEntries message. A single larger entry is sent alone. */
   appendBytesMax: 1 * MIB,
   appendEntriesMax: 4_096,

@@ -273,12 +273,13 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
 
 function clusterConfig(raw: RawConfig): ClusterConfig {
   const tls = tlsConfig(raw);
-  const { name, may_found, seeds, replace_after = "" } = raw.cluster;
+  const { name, may_found, bootstrap, seeds, replace_after = "" } = raw.cluster;
   const replaceAfterMs = durationMs(replace_after);
   return {
     cluster: {
       name,
       ...!may_found && { mayFound: false },
+      ...bootstrap !== "auto" && { bootstrap },
       ...seeds.length > 0 && { seeds: seeds.flatMap((seed) => parseAddress(seed) ?? []) },
       ...replaceAfterMs !== null && { replaceAfterMs },
     },

@@ -22,6 +22,7 @@ export {
 } from "./source.ts";
 export {
   AUTHORITY_FILE,
+  bootstrapOf,
   clientHosts,
   isAuthenticated,
   isKeyed,

@@ -61,6 +61,7 @@ const tables = {
   cluster: table({
     name: nameSetting("keva"),
     may_found: booleanSetting(true),
+    bootstrap: choiceSetting(["auto", "all", "majority"], "auto"),
     seeds: seedsSetting(),
     replace_after: delaySetting("none, so that no voter is replaced automatically"),
   }),

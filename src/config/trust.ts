@@ -29,6 +29,12 @@ export function isKeyInBook(config: ClusterConfig): boolean {
     (config.nodes.length === 1 && config.keys.authorizedKeys === NO_KEYS_FILE);
 }
 
+/** How many nodes a new cluster needs. Nodes on one machine lose their data together, if at all. */
+export function bootstrapOf({ cluster, nodes }: ClusterConfig): "all" | "majority" {
+  const isLocal = nodes.every(({ address }) => isLoopback(address));
+  return cluster.bootstrap ?? (isLocal ? "majority" : "all");
+}
+
 /** Whether clients must authenticate themselves. */
 export function isAuthenticated({ access, tls }: ClusterConfig): boolean {
   return access.clients === "authenticated" || tls?.clientCertificates === "required";

@@ -23,6 +23,8 @@ export type ClusterConfig = {
     readonly name: string;
     /** False: a node without data refuses to start. Absent: it founds a new cluster. */
     readonly mayFound?: boolean;
+    /** How many of the nodes must run to found it. Absent: see `bootstrapOf`. */
+    readonly bootstrap?: "all" | "majority";
     /** Where else to look for members. */
     readonly seeds?: readonly { readonly host: string; readonly port?: number }[];
     /** A spare replaces a voter that is silent for so long. Absent: never. */

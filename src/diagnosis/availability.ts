@@ -1,6 +1,7 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
 import { lackLink, listText, parseAddress, shellWord } from "../base/mod.ts";
+import { forkFindings } from "./forks.ts";
 import { onDataDirectory } from "./resources.ts";
 import { withAddresses } from "./text.ts";
 import { connects, type Topology } from "./topology.ts";
@@ -11,8 +12,13 @@ const CHECK_LINKS = 'check the network, and "keva keys list" if the nodes have k
 
 export function availabilityFindings(cluster: Topology): Finding[] {
   const down = cluster.having("unreachable");
-  const silent = down.filter((member) => !isMisplaced(cluster, member));
+  const forks = forkFindings(cluster);
+  // Starting such a node again does not help, and replacing it at once could lose its writes.
+  const isForked = ({ id }: Member) => forks.some(({ nodes }) => nodes.includes(id));
+  const misplaced = down.filter((member) => isMisplaced(cluster, member) && !isForked(member));
+  const silent = down.filter((member) => !misplaced.includes(member) && !isForked(member));
   return [
+    ...forks,
     ...cluster.leader === undefined ? [noLeader(cluster, down)] : [],
     ...cluster.having("wrongData").map(wrongData),
     ...disputedData(cluster),
@@ -21,7 +27,7 @@ export function availabilityFindings(cluster: Topology): Finding[] {
     ...cluster.having("diskFull").map((member) => diskFull(cluster, member)),
     ...cluster.having("cutOff").map((member) => cutOff(cluster, member)),
     ...silent.length === 0 ? [] : [unreachable(cluster, silent)],
-    ...down.filter((member) => !silent.includes(member)).map((member) => ({
+    ...misplaced.map((member) => ({
       ...wrongAddress(cluster, member),
       ...downBrief(cluster, [member]),
     })),

@@ -29,6 +29,7 @@ export type FindingKind =
   | "noLeader"
   | "wrongData"
   | "disputedData"
+  | "fork"
   | "outage"
   | "loneFounder"
   | "diskStalled"

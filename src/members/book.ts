@@ -43,9 +43,10 @@ export function entryOf(book: Book | null, id: NodeId): BookEntry | undefined {
   return book?.entries.find((entry) => entry.id === id);
 }
 
-/** Whether the book has this name with this data directory. */
+/** Whether the book has this name with this data directory. A founder that has never run has none. */
 export function lists(book: Book, { id, directory }: Member): boolean {
-  return entryOf(book, id)?.directory === directory;
+  const listed = entryOf(book, id)?.directory;
+  return listed === directory || listed === "";
 }
 
 // --- Encoding; see storage/FORMAT.md ------------------------------------------------------------

@@ -2,7 +2,8 @@
  * What nodes without a link ask and answer each other, in calls (`peers/call.ts`).
  *
  * ```
- * introduction  kind u8 (1), location, flag u8, book if the flag is 1
+ * introduction  kind u8 (1), location, flag u8, book if the flag is 1; between nodes that support
+ *               level 4 perhaps the history
  * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; to a member that
  *               supports level 3 perhaps the quota u64
  * admission     kind u8 (3), book
@@ -19,6 +20,7 @@ import {
   type Location,
   type Result,
 } from "../base/mod.ts";
+import { type History, readHistory, writeHistory } from "../raft/mod.ts";
 import {
   type Book,
   type BookEntry,
@@ -36,6 +38,8 @@ export type Introduction = {
   readonly kind: "introduction";
   readonly location: Location;
   readonly book: Book | null;
+  /** A book counts only if this does not contradict the history of its reader. */
+  readonly history?: History | undefined;
 };
 
 /** A new node asks to join. Its name and data directory are in the greeting of the call. */
@@ -67,7 +71,8 @@ export function encodeCall(message: CallMessage): Uint8Array {
   switch (message.kind) {
     case "introduction":
       writeLocation(writer, message.location).u8(Number(message.book !== null));
-      return (message.book === null ? writer : writeBook(writer, message.book)).finish();
+      if (message.book !== null) writeBook(writer, message.book);
+      return (message.history ? writeHistory(writer, message.history) : writer).finish();
     case "application":
       writeLocation(writer.raw(message.secret).u8(Number(message.isSpare)), message.location);
       writeKeys(writer, message.keys).text(message.version);
@@ -89,7 +94,9 @@ function readCall(reader: ByteReader): CallMessage {
   switch (reader.tag(Object.values(KINDS), "kind of call")) {
     case KINDS.introduction: {
       const location = readLocation(reader);
-      return { kind: "introduction", location, book: reader.flag() ? readBook(reader) : null };
+      const book = reader.flag() ? readBook(reader) : null;
+      const rest = reader.remaining > 0 && { history: readHistory(reader) };
+      return { kind: "introduction", location, book, ...rest };
     }
     case KINDS.application:
       if (reader.remaining > APPLICATION_BYTES_MAX) throw new DecodeError("application too long");

@@ -22,6 +22,7 @@ import { type Author, authorCheck, isRevoked } from "./author.ts";
 import {
   type Book,
   type BookEntry,
+  entryOf,
   readBookEntry,
   readKeys,
   writeBookEntry,
@@ -146,15 +147,19 @@ export function changeCommand(book: StoredBook, change: BookChange): Write {
   const { entries = [], invitations = [] } = change;
   const head = new ByteWriter().text(book.cluster).text(book.origin).finish();
   const mutations: Mutation[] = [{ kind: "setRecord", ...HEAD, body: head }];
-  for (const { directory } of book.removed.slice(0, -limits.removedMembersMax)) {
-    mutations.push({ kind: "deleteRecord", of: "member", name: directory });
+  for (const entry of book.removed.slice(0, -limits.removedMembersMax)) {
+    mutations.push({ kind: "deleteRecord", of: "member", name: recordName(entry) });
   }
   for (const { hash } of book.invitations.slice(0, -limits.invitationsMax)) {
     mutations.push({ kind: "deleteRecord", of: "invitation", name: hash });
   }
   for (const entry of entries) {
     const body = writeBookEntry(new ByteWriter(), entry).finish();
-    mutations.push({ kind: "setRecord", of: "member", name: entry.directory, body });
+    const before = entryOf(book, entry.id);
+    if (before?.directory === "" && entry.directory !== "" && entry.isFounder) {
+      mutations.push({ kind: "deleteRecord", of: "member", name: recordName(before) });
+    }
+    mutations.push({ kind: "setRecord", of: "member", name: recordName(entry), body });
   }
   for (const invitation of invitations) {
     const body = invitationBody(invitation);
@@ -174,6 +179,11 @@ export function openInvitations(book: StoredBook, nowMs: number): StoredInvitati
 /** Whether a node has ever joined this cluster, or was told to leave it. */
 export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
   return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
+}
+
+/** A founder that has never run has no data directory. */
+function recordName({ id, directory }: BookEntry): string {
+  return directory === "" ? `unbound ${id}` : directory;
 }
 
 function invitationBody(invitation: StoredInvitation): Uint8Array {

@@ -9,7 +9,15 @@
 
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
 import { KvState, loadImage, type Outcome } from "../kv/mod.ts";
-import type { Append, Entry, Index, Raft, SnapshotRef } from "../raft/mod.ts";
+import {
+  type Append,
+  type Entry,
+  type Index,
+  ORIGIN,
+  type Position,
+  type Raft,
+  type SnapshotRef,
+} from "../raft/mod.ts";
 import { describeStorageError, type LoadStep, type SnapshotStore } from "../storage/mod.ts";
 
 export type ApplierHooks = {
@@ -42,6 +50,7 @@ export class Applier {
   #kv: KvState;
   /** Committed entries that this node could not store, and that Raft therefore does not have. */
   #unstored: readonly Entry[] = [];
+  #lastUnstored: Position = ORIGIN;
   #restoring: SnapshotRef | null = null;
   #loading = false;
   /**
@@ -124,6 +133,16 @@ export class Applier {
   takeUnstored({ entries, commit }: Append): void {
     if (this.#unstoredEnd > this.applied) return;
     this.#unstored = entries.filter(({ index }) => index > this.applied && index <= commit);
+    const { index, term } = this.#unstored.at(-1) ?? this.#lastUnstored;
+    this.#lastUnstored = { index, term };
+  }
+
+  /** Whether a leader has other entries than those that were taken without the log, where Raft checks. */
+  contradicts({ previous, entries }: Append): boolean {
+    const last = this.#lastUnstored;
+    const differs = ({ index, term }: Position) =>
+      index === last.index ? term !== last.term : index < last.index && term > last.term;
+    return last.index > 0 && (differs(previous) || entries.some(differs));
   }
 
   get #unstoredEnd(): Index {

@@ -9,7 +9,7 @@
 
 import type { Levels } from "../base/mod.ts";
 import { type KvState, levelSetBy } from "../kv/mod.ts";
-import type { Entry } from "../raft/mod.ts";
+import { type Entry, HISTORY_LEVEL, termStartOf } from "../raft/mod.ts";
 
 export class ClusterLevel implements Levels {
   /** The highest level that this node supports. */
@@ -35,9 +35,7 @@ export class ClusterLevel implements Levels {
 
   #raiseBy(entries: readonly Entry[]): boolean {
     let level = 0;
-    for (const { kind, payload } of entries) {
-      if (kind === "command") level = Math.max(level, levelSetBy(payload));
-    }
+    for (const entry of entries) level = Math.max(level, levelOfEntry(entry));
     return this.raise(level);
   }
 
@@ -47,6 +45,12 @@ export class ClusterLevel implements Levels {
     this.#min = level;
     return true;
   }
+}
+
+/** The level to which an entry raises the cluster, or that it needs; 0 if there is none. */
+export function levelOfEntry(entry: Entry): number {
+  if (entry.kind === "command") return levelSetBy(entry.payload);
+  return termStartOf(entry) === undefined ? 0 : HISTORY_LEVEL;
 }
 
 /** Why a node cannot use data of a level, and what to do. Null if it can. */

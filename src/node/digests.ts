@@ -6,7 +6,8 @@
  * If a majority has another digest, the state of this node is wrong. It then applies no entries, takes
  * no snapshots and serves no clients, but still votes and stores entries, since its log is not
  * affected. It asks the leader for a snapshot to replace its state. If no digest has a majority, nobody
- * knows which nodes are wrong, so this is only reported.
+ * knows which nodes are wrong. Then all keep their states, and those that differ from the leader serve
+ * no clients, so that these get only one answer.
  *
  * A note in the data directory keeps a restart from ending this, because the node's own snapshot may
  * be wrong too.
@@ -46,7 +47,13 @@ const GRACE_MS = 10_000;
 /** Time for the leader to take a snapshot. The next request then makes it send that. */
 const REQUEST_INTERVAL_MS = 5_000;
 
-type Dispute = { readonly index: Index; readonly since: number; isReported: boolean };
+type Dispute = {
+  readonly index: Index;
+  readonly since: number;
+  isReported: boolean;
+  /** It stays set when the leader changes, so that clients do not see the two states in turns. */
+  differsFromLeader: boolean;
+};
 
 export class Digests {
   readonly #options: DigestsOptions;
@@ -90,6 +97,11 @@ export class Digests {
     return this.#dispute?.isReported === true ? this.#dispute.index : null;
   }
 
+  /** The index of an open dispute in which this node has another state than the leader. */
+  get differsFromLeaderAt(): Index | null {
+    return this.#dispute?.differsFromLeader === true ? this.#dispute.index : null;
+  }
+
   /** How often the state of this node was wrong since the start. */
   get times(): number {
     return this.#times;
@@ -124,7 +136,8 @@ export class Digests {
     const { self, log, onChange } = this.#options;
     for (const digests of this.#known.values()) digests.delete(self);
     this.#decidedAt = Math.max(this.#decidedAt, index);
-    if (this.#wrong === null || this.#wrong.isReplaced) return;
+    this.#dispute = null;
+    if (this.#wrong === null || this.#wrong.isReplaced) return onChange();
     this.#wrong.isReplaced = true;
     this.#notedUntil = index;
     this.snapshotStored();
@@ -134,6 +147,7 @@ export class Digests {
 
   tick(): void {
     this.#reportDispute();
+    this.#compareWithLeader();
     if (this.divergedAt !== null) this.#requestState();
   }
 
@@ -163,12 +177,13 @@ export class Digests {
     const right = voters.find((one) => voters.filter((other) => other === one).length >= needed);
     if (right === undefined) {
       const isEqual = voters.every((one) => one === own);
-      if (!isEqual) this.#dispute ??= { index, since: clock.now(), isReported: false };
+      if (isEqual) return;
+      this.#dispute ??= { index, since: clock.now(), isReported: false, differsFromLeader: false };
       return;
     }
     this.#decidedAt = index;
     this.#dispute = null;
-    if (right === own) return;
+    if (right === own) return onChange();
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
     this.#notedUntil = null;
@@ -186,6 +201,17 @@ export class Digests {
     const { index } = dispute;
     const digests = Object.fromEntries(this.#known.get(index) ?? []);
     log.error("nodes have different data, and no majority has the same", { index, ...digests });
+  }
+
+  #compareWithLeader(): void {
+    const { self, raft: { leader }, onChange } = this.#options;
+    const dispute = this.#dispute;
+    if (dispute === null || dispute.differsFromLeader || leader === null) return;
+    const digests = this.#known.get(dispute.index);
+    const [own, theirs] = [digests?.get(self), digests?.get(leader)];
+    if (own === undefined || theirs === undefined || own === theirs) return;
+    dispute.differsFromLeader = true;
+    onChange();
   }
 
   #requestState(): void {

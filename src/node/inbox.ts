@@ -18,10 +18,14 @@ export class Inbox {
   }
 
   onMessage(from: NodeId, message: PeerMessage): void {
-    const { writes, snapshots, links, collector, members, fullDisk, cluster, digests } =
+    const { writes, snapshots, links, collector, members, fullDisk, cluster, digests, forks } =
       this.#loop.parts;
-    if (this.#loop.isStopped) return;
+    if (this.#loop.isStopped || (forks.isRival(from) && !isForRivals(message))) return;
     switch (message.kind) {
+      case "history": {
+        const sender = { id: from, directory: links.directoryOf(from) ?? "" };
+        return void forks.received({ ...message.history, from: sender });
+      }
       case "raft":
         return this.#loop.input(() => this.#onRaft(message.message));
       case "forward":
@@ -58,6 +62,12 @@ export class Inbox {
   #onRaft(message: Message): void {
     const { members, fullDisk, raft, applier } = this.#loop.parts;
     if (members.confusesMembers(message)) return;
+    if (message.kind === "append" && message.term >= raft.term && applier.contradicts(message)) {
+      return this.#loop.halt(
+        `the leader ${message.from} lacks entries that this node has applied while its disk was ` +
+          "full; start it again, which discards them",
+      );
+    }
     if (message.kind !== "append" || !fullDisk.isFull) return raft.step(message);
     applier.takeUnstored(message);
     const { previous, entries } = message;
@@ -77,7 +87,8 @@ export class Inbox {
   }
 
   onPeerUp(peer: NodeId): void {
-    const { time, digests, raft } = this.#loop.parts;
+    const { time, digests, raft, forks } = this.#loop.parts;
+    forks.connected(peer);
     time.connected(peer);
     digests.connected(peer);
     this.#loop.input(() => raft.connected(peer));
@@ -122,4 +133,12 @@ export class Inbox {
     fullDisk.gotSpace();
     this.#loop.input(() => raft.resumed());
   }
+}
+
+/** What nodes of different histories still tell each other, so that both can report the fork. */
+function isForRivals(message: PeerMessage): boolean {
+  if (message.kind === "statusReply") {
+    return message.id !== KEY_REPORT && message.id !== UNREQUESTED;
+  }
+  return message.kind === "history" || message.kind === "statusRequest";
 }

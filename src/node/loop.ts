@@ -7,7 +7,7 @@
  * for a timer.
  */
 
-import { ChangeNotifier, err, limits, type Result, type Timer } from "../base/mod.ts";
+import { ChangeNotifier, err, limits, type Result, shellWord, type Timer } from "../base/mod.ts";
 import {
   type Command,
   commandBytes,
@@ -16,8 +16,10 @@ import {
   type Outcome,
   outcomeBytesMax,
 } from "../kv/mod.ts";
-import type { Message } from "../raft/mod.ts";
+import { isCloneRefusal } from "../peers/mod.ts";
+import type { Damage, Message } from "../raft/mod.ts";
 import { writeNote } from "../storage/mod.ts";
+import { forkRemedy } from "./forks.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
 import { type LoopControl, Parts, type Started } from "./parts.ts";
 import { finishRequests } from "./shutdown.ts";
@@ -108,9 +110,12 @@ export class Loop implements LoopControl {
     parts.writes.dispatch(this.#options.self);
     const ready = raft.take();
     if (ready.halt !== null) {
-      return raft.isDamaged ? this.#haltDamaged(ready.halt) : this.halt(ready.halt);
+      return raft.damage === null
+        ? this.halt(ready.halt)
+        : this.#haltDamaged(raft.damage, ready.halt);
     }
     if (parts.level.appended(ready.write?.entries ?? [])) this.levelRaised();
+    parts.forks.review();
     for (const message of ready.send) this.send(message);
     if (ready.write) parts.directory.wal.append(ready.write);
     if (ready.restore) applier.restore(ready.restore);
@@ -142,14 +147,17 @@ export class Loop implements LoopControl {
     parts.collector.ticked(now);
     parts.hangs.tick();
     const { copyRefusal } = parts.links;
-    if (copyRefusal !== null) return this.#haltDamaged(copyRefusal);
+    if (copyRefusal !== null) {
+      return this.#haltDamaged(isCloneRefusal(copyRefusal) ? "clone" : "lost", copyRefusal);
+    }
     const { to, from } = parts.links.takeProgress();
     for (const peer of to) raft.transferring(peer, "to");
     for (const peer of from) raft.transferring(peer, "from");
     this.input(() => raft.tick());
     parts.writes.tick();
     this.input(() => members.tick());
-    if (this.#stopped) return; // it was removed
+    this.input(() => parts.forks.tick());
+    if (this.#stopped) return; // it was removed, or its history cannot go on
     parts.digests.tick();
     // If no other node could lead before, one may be able to now.
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
@@ -178,8 +186,9 @@ export class Loop implements LoopControl {
   }
 
   send(message: Message): void {
-    const { members, digests, raft, fullDisk, snapshots, collector, links } = this.parts;
+    const { members, digests, raft, fullDisk, snapshots, collector, links, forks } = this.parts;
     if (members.confusesMembers(message)) return;
+    if (!forks.allows(message)) return raft.lost(message.to);
     if (message.kind === "install") {
       // The snapshots of a node with wrong data may be wrong too.
       if (digests.divergedAt !== null) return raft.lost(message.to);
@@ -243,12 +252,24 @@ export class Loop implements LoopControl {
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
   }
 
+  #haltDamaged(damage: Damage | "clone", finding: string): void {
+    const self = shellWord(this.#options.self);
+    const remedies = {
+      forked: forkRemedy(this.#options),
+      // Replacing the member would remove the original, which is sound.
+      clone: "leave the original as it is, and do not start this copy again",
+      // After all nodes were restored, this directory may be among the best that are left.
+      lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
+        `aside; if the other nodes have a leader, run "keva member replace ${self}", and ` +
+        'otherwise see "A node has stopped for good" in docs/runbooks.md',
+    };
+    this.haltForGood(`${finding}; ${remedies[damage]}`);
+  }
+
   /** Writes the reason to disk, so that a restart by a service manager is refused. */
-  #haltDamaged(finding: string): void {
+  haltForGood(reason: string): void {
     if (this.#stopped) return;
-    const { ports: { disk, log }, directory: path, self } = this.#options;
-    const reason = `${finding}; with this data directory ${self} could make the cluster lose ` +
-      `writes, so run "keva member replace ${self}"`;
+    const { ports: { disk, log }, directory: path } = this.#options;
     this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
       if (written.ok) return;
       const fields = { reason: written.error.reason };

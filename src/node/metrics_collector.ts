@@ -13,6 +13,7 @@ import type { ClusterLevel } from "./cluster_level.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
+import type { Forks } from "./forks.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import type { Members } from "./members/members.ts";
 import { type NodeOptions, ownLocation } from "./options.ts";
@@ -41,6 +42,7 @@ export type MetricsCollectorOptions = {
   readonly time: ClusterTime;
   readonly drain: Drain;
   readonly digests: Digests;
+  readonly forks: Forks;
   readonly isDiskFull: () => boolean;
   readonly outage: () => Failure | null;
   readonly lacksVoters: () => boolean;
@@ -182,6 +184,7 @@ export class NodeMetricsCollector {
     const { clock } = node.ports;
     const { trouble, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
+    const { status: forks } = this.#options.forks;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
     const loopDelayP99Ms = this.#recentLoopDelayMs.quantile(0.99);
@@ -215,6 +218,7 @@ export class NodeMetricsCollector {
       ...(wrongData !== null && { wrongData }),
       ...(disputedAt !== null && { disputedAt }),
       ...(damage !== undefined && { damage }),
+      ...(forks.length > 0 && { forks }),
       ...(trouble !== null && { trouble }),
       ...(seedProblems.length > 0 && { seedProblems }),
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),

@@ -3,7 +3,7 @@
  *
  * Duty: the loop that connects Raft, storage, peers and the state machine: writes, reads,
  * forwarding, snapshots, and the status of the node.
- * Invariants: N1 to N10, documented next to the state that they protect. Every request gets exactly
+ * Invariants: N1 to N11, documented next to the state that they protect. Every request gets exactly
  * one answer, and a failed write says whether it may have happened.
  * May import: base, raft, kv, storage, peers, backup, members; wire types.
  */

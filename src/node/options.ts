@@ -58,6 +58,8 @@ export type NodeOptions = {
   readonly members: readonly NodeMember[];
   /** False: the node does not start without data. */
   readonly mayFound?: boolean | undefined;
+  /** How many of `members` must run to found a new cluster. Absent: all. */
+  readonly bootstrap?: "all" | "majority" | undefined;
   /** True: clients are refused while there is only one voter, whose disk alone would have their data. */
   readonly needsTwoVoters?: boolean | undefined;
   /** Where else to look for members that cannot be reached. */
@@ -73,6 +75,7 @@ export type NodeOptions = {
     readonly authorised: Authorised;
     /** For the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
+    readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
   };
   /** The data directory. */
   readonly directory: string;

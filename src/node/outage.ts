@@ -4,6 +4,7 @@ import { ChangeNotifier } from "../base/mod.ts";
 import type { Raft } from "../raft/mod.ts";
 import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
+import type { Forks } from "./forks.ts";
 import type { Members } from "./members/members.ts";
 import type { Reads } from "./reads.ts";
 import type { Failure } from "./types.ts";
@@ -13,6 +14,7 @@ import type { Writes } from "./writes/writes.ts";
 export type OutageParts = {
   readonly raft: Raft;
   readonly digests: Digests;
+  readonly forks: Forks;
   readonly members: Members;
   readonly drain: Drain;
   readonly reads: Reads;
@@ -33,8 +35,13 @@ export class Outage {
 
   /** The answer to every request, or null while the node serves clients. */
   get failure(): Failure | null {
-    const { raft: { leader }, digests: { divergedAt }, members, drain } = this.#parts;
+    const { raft: { leader }, digests, forks: { verdict }, members, drain } = this.#parts;
+    if (verdict !== null) return { code: "dataWrong", effect: "none", reason: verdict, leader };
+    const { divergedAt, differsFromLeaderAt } = digests;
     if (divergedAt !== null) return failures.dataWrong(divergedAt, leader);
+    if (differsFromLeaderAt !== null) {
+      return failures.dataWrong(differsFromLeaderAt, leader, "the leader");
+    }
     if (members.isLeaving) return failures.leaving(leader);
     if (members.isJoining) return failures.joining(leader, members.trouble);
     return drain.isDrained ? failures.drained(leader) : null;

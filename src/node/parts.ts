@@ -13,6 +13,7 @@ import { ClusterView } from "./cluster_view.ts";
 import { Digests } from "./digests.ts";
 import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
+import { Forks } from "./forks.ts";
 import { FullDisk } from "./full_disk.ts";
 import { Hangs } from "./hangs.ts";
 import type { AddressBook } from "./members/address_book.ts";
@@ -49,6 +50,7 @@ export interface LoopControl {
   finishRequests(handOver: () => void, timeoutMs: number): Promise<void>;
   levelRaised(): void;
   halt(reason: string, permanence?: Permanence): void;
+  haltForGood(reason: string): void;
 }
 
 /** Ticks per election timeout. */
@@ -76,6 +78,7 @@ export class Parts {
   readonly drain: Drain;
   readonly backups: Backups | undefined;
   readonly digests: Digests;
+  readonly forks: Forks;
   readonly memory: MemoryReturn;
   readonly hangs: Hangs;
   readonly outage: Outage;
@@ -95,6 +98,7 @@ export class Parts {
       directory: hex(directory.identity.directory),
       hasJoined: book.hasJoined,
       random: options.ports.random,
+      termId: () => this.forks.termId(),
       stored: {
         keptBytes: options.storage.logMemoryBytes ??
           Math.min(limits.logMemoryBytes, options.storage.snapshotBytes / 8),
@@ -141,6 +145,19 @@ export class Parts {
       applied: () => this.applier.applied,
       storedSnapshot: () => directory.wal.status().mark.index,
       onChange: () => this.outage.review(),
+    });
+    this.forks = new Forks({
+      node: options,
+      self: book.self,
+      raft: this.raft,
+      links,
+      levelMax: level.max,
+      level: () => this.applier.kv.level,
+      origin: () => this.members.origin,
+      isRemoved: ({ directory }) =>
+        book.applied?.removed.some((one) => one.directory === directory) ?? false,
+      onChange: () => this.outage.review(),
+      halt: (reason) => loop.haltForGood(reason),
     });
     this.fullDisk = new FullDisk({
       clock,
@@ -207,6 +224,7 @@ export class Parts {
       raft: this.raft,
       links,
       level,
+      forks: this.forks,
       state: () => this.applier.kv,
       clusterTimeMs: () => this.time.estimateMs,
       ask: (member) => this.cluster.check(member),
@@ -214,6 +232,7 @@ export class Parts {
       execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
       input: (act) => loop.input(act),
       halt: (reason, permanence) => loop.halt(reason, permanence),
+      haltForGood: (reason) => loop.haltForGood(reason),
       isStopped: () => loop.isStopped,
     });
     this.drain = new Drain({
@@ -251,6 +270,7 @@ export class Parts {
       time: this.time,
       drain: this.drain,
       digests: this.digests,
+      forks: this.forks,
       isDiskFull: () => this.fullDisk.isFull,
       outage: () => this.outage.failure,
       lacksVoters: () => this.outage.lackOfVoters !== null,

@@ -47,16 +47,16 @@ export type Called = Member & {
 /** `isRefused`: the other node is of another cluster or level. */
 export type CallError = { readonly reason: string; readonly isRefused: boolean };
 
+/** A request may depend on the highest level that the other node supports. */
+export type CallRequest = Uint8Array | ((levelMax: number) => Uint8Array);
+
 type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: SelfIdentity };
 
-/**
- * Sends `request`, returns the answer, and closes the connection. The request may depend on the highest
- * level that the other node supports.
- */
+/** Sends `request`, returns the answer, and closes the connection. */
 export async function call(
   { ports, self }: Side,
   dialed: Dialed,
-  request: Uint8Array | ((levelMax: number) => Uint8Array),
+  request: CallRequest,
 ): Promise<Result<Called, CallError>> {
   const stream = new FrameStream(dialed.connection, ports, limits.callBytesMax);
   let isRefused = false;

@@ -17,9 +17,11 @@ import {
   type Entry,
   type Message,
   readEntry,
+  readHistory,
   readPosition,
   readSnapshotRef,
   writeEntry,
+  writeHistory,
   writePosition,
   writeSnapshotRef,
 } from "../raft/mod.ts";
@@ -49,6 +51,7 @@ const KINDS = {
   statusReply: 35,
   digest: 36,
   stateRequest: 37,
+  history: 38,
 } as const;
 
 /** Appends `message` as one frame. */
@@ -80,6 +83,8 @@ export function messageBytes(message: PeerMessage): number {
       return 256 + message.bytes.length;
     case "statusReply":
       return 64 + message.status.length;
+    case "history":
+      return 256 + 40 * message.history.termStarts.length + 128 * message.history.voters.length;
     default:
       return 64;
   }
@@ -232,6 +237,9 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
     case "stateRequest":
       body.u64(message.index);
       return;
+    case "history":
+      writeHistory(body, message.history);
+      return;
     default:
       return unreachable(message);
   }
@@ -274,6 +282,8 @@ function readMessage(kind: number, reader: ByteReader, ends: Ends): PeerMessage 
       return { kind: "digest", index: reader.u64(), digest: reader.text() };
     case KINDS.stateRequest:
       return { kind: "stateRequest", index: reader.u64() };
+    case KINDS.history:
+      return { kind: "history", history: readHistory(reader) };
     default:
       throw new DecodeError(`unknown message kind ${kind}`);
   }

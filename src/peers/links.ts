@@ -14,7 +14,7 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { call, type Called, type Predecessors } from "./call.ts";
+import { call, type Called, type CallRequest, type Predecessors } from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
   cloneRefusal,
@@ -42,6 +42,8 @@ export type LinksOptions = Predecessors & {
   readonly peers: Peers;
   /** Called in every handshake. */
   readonly refuse: Refuse;
+  /** Whether `peer` is a member of a running cluster that has never taken part in it. */
+  readonly isUnbound?: (peer: NodeId) => boolean;
   /** Absent: they are only kept in memory. */
   readonly starts?: Starts;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
@@ -89,7 +91,11 @@ export class Links {
   constructor(options: LinksOptions) {
     const { ports, transport, self, peers, refuse, onDown, onMessage, onCall } = options;
     this.#options = options;
-    const identities = this.#identities = new PeerIdentities(refuse, options.starts);
+    const identities = this.#identities = new PeerIdentities(refuse, {
+      starts: options.starts,
+      mayChange: (peer) =>
+        options.isUnbound?.(peer) === true && !this.isUp(peer) && !this.canReceiveFrom(peer),
+    });
     this.#incoming = new IncomingLinks({
       ports,
       transport,
@@ -127,6 +133,10 @@ export class Links {
     return null;
   }
 
+  get self(): SelfIdentity {
+    return this.#options.self;
+  }
+
   /** Dials new peers, and closes the links of those that are missing in `peers`. */
   setPeers(peers: Peers): void {
     const { ports, transport, self, onUp, onDown } = this.#options;
@@ -161,7 +171,7 @@ export class Links {
   /** Makes a call to `address`, where one of `peers` is expected. Never rejects. */
   async call(
     { peers, address }: { readonly peers: readonly NodeId[]; readonly address: Address },
-    request: Uint8Array,
+    request: CallRequest,
   ): Promise<Result<Called, string>> {
     let dialed: Dialed;
     try {

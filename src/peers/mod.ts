@@ -7,7 +7,7 @@
  * May import: base; from raft its types and their codec.
  */
 
-export { answerCall, call, type Called } from "./call.ts";
+export { answerCall, call, type Called, type CallRequest } from "./call.ts";
 export { isNamesakeRefusal, type SelfIdentity } from "./handshake.ts";
 export { type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
 export {
@@ -17,7 +17,7 @@ export {
   PlainTransport,
   type Transport,
 } from "./transport.ts";
-export type { Start, Starts } from "./peer_identities.ts";
+export { isCloneRefusal, type Start, type Starts } from "./peer_identities.ts";
 export type { LinkPorts } from "./outgoing.ts";
 export type {
   Forward,

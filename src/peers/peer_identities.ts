@@ -32,18 +32,31 @@ export function cloneRefusal(peer: NodeId): string {
   return `${peer} already runs in another process, on a copy of its data directory`;
 }
 
+/** Whether a peer has refused this node because the original of its data directory runs. */
+export function isCloneRefusal(reason: string): boolean {
+  return reason.endsWith(cloneRefusal(""));
+}
+
 /** Whether a peer has refused this node because another copy of its data directory has run. */
 export function isCopyRefusal(reason: string): boolean {
   return COPY_REFUSAL.test(reason);
 }
 
+type Options = {
+  readonly starts?: Starts | undefined;
+  /** Whether nothing relies on the data directory with which `peer` was seen. */
+  readonly mayChange?: (peer: NodeId) => boolean;
+};
+
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
   readonly #starts: Starts;
   readonly #refuse: Refuse;
+  readonly #mayChange: (peer: NodeId) => boolean;
 
-  constructor(refuse: Refuse, starts: Starts = new Map()) {
+  constructor(refuse: Refuse, { starts = new Map(), mayChange = () => false }: Options = {}) {
     this.#starts = starts;
+    this.#mayChange = mayChange;
     this.#refuse = refuse;
   }
 
@@ -64,7 +77,8 @@ export class PeerIdentities {
     const refused = this.#refuse(from, hex(directory));
     if (refused !== null) return refused;
     const seen = this.#seen.get(from);
-    if (seen !== undefined && !this.isOutdated(from) && !bytesEqual(seen.directory, directory)) {
+    const isBinding = seen !== undefined && !this.isOutdated(from) && !this.#mayChange(from);
+    if (isBinding && !bytesEqual(seen.directory, directory)) {
       return `${from} had data directory ${hex(seen.directory)} before, now ${hex(directory)}`;
     }
     const last = this.#starts.get(from);

@@ -156,5 +156,7 @@ function newQueue(): BoundedQueue<PeerMessage> {
 function isUrgent(message: PeerMessage): boolean {
   const { kind } = message;
   if (kind === "raft") return message.message.kind !== "append";
+  // A history must arrive before the votes and heartbeats that follow it.
+  if (kind === "history") return true;
   return kind === "snapshotAck" || kind === "statusRequest" || kind === "statusReply";
 }

@@ -3,7 +3,7 @@
  * them from the link, whose peer was identified in the handshake.
  */
 
-import type { Index, Message, NodeId, Position, SnapshotRef, Term } from "../raft/mod.ts";
+import type { History, Index, Message, NodeId, Position, SnapshotRef, Term } from "../raft/mod.ts";
 
 /** Commands that a follower received from clients and forwards to the leader. */
 export type Forward = {
@@ -70,7 +70,9 @@ export type PeerMessage =
   | StatusRequest
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
-  | StateRequest;
+  | StateRequest
+  /** Only for nodes of level 4. */
+  | { readonly kind: "history"; readonly history: History };
 
 /** The sender and the receiver of the messages on a link. */
 export type Ends = { readonly from: NodeId; readonly to: NodeId };

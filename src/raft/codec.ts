@@ -6,14 +6,28 @@
  * position    index u64, term u64
  * entry       index u64, term u64, kind u8 (0 noop, 1 command, 2 membership), payload (u32 length)
  * membership  voters, learners: count u16, then for each member id and directory (u16 length)
- * snapshot    position, membership
+ * term starts count u16, then for each a position and the id (24 bytes)
+ * snapshot    position, membership; if it has term starts: position, 0xffff u16, term starts, membership
+ * history     id and directory, origin, term u64, commit u64, term starts, voters
  * ```
  */
 
-import { type ByteReader, ByteWriter, decode, type Result } from "../base/mod.ts";
-import type { Entry, EntryKind, Member, Membership, Position, SnapshotRef } from "./types.ts";
+import { type ByteReader, ByteWriter, decode, hex, type Result } from "../base/mod.ts";
+import { TERM_ID_BYTES } from "./history.ts";
+import type {
+  Entry,
+  EntryKind,
+  History,
+  Member,
+  Membership,
+  Position,
+  SnapshotRef,
+  TermStart,
+} from "./types.ts";
 
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
+/** It stands where the levels before 4 have the number of voters. */
+const HAS_TERM_STARTS = 0xffff;
 
 export function writePosition(writer: ByteWriter, position: Position): void {
   writer.u64(position.index).u64(position.term);
@@ -35,19 +49,22 @@ export function readEntry(reader: ByteReader): Entry {
 }
 
 function writeMembership(writer: ByteWriter, membership: Membership): void {
-  for (const members of [membership.voters, membership.learners]) {
-    writer.u16(members.length);
-    for (const { id, directory } of members) writer.text(id).text(directory);
-  }
+  writeMembers(writer, membership.voters);
+  writeMembers(writer, membership.learners);
 }
 
-function readMembership(reader: ByteReader): Membership {
-  return { voters: readMembers(reader), learners: readMembers(reader) };
+function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
+  writer.u16(members.length);
+  for (const { id, directory } of members) writer.text(id).text(directory);
 }
 
-function readMembers(reader: ByteReader): Member[] {
+function readMembership(reader: ByteReader, voters = reader.u16()): Membership {
+  return { voters: readMembers(reader, voters), learners: readMembers(reader) };
+}
+
+function readMembers(reader: ByteReader, count = reader.u16()): Member[] {
   const members: Member[] = [];
-  for (let left = reader.u16(); left > 0; left--) {
+  for (let left = count; left > 0; left--) {
     members.push({ id: reader.text(), directory: reader.text() });
   }
   return members;
@@ -55,11 +72,46 @@ function readMembers(reader: ByteReader): Member[] {
 
 export function writeSnapshotRef(writer: ByteWriter, snapshot: SnapshotRef): void {
   writePosition(writer, snapshot.position);
+  if (snapshot.termStarts) writeTermStarts(writer.u16(HAS_TERM_STARTS), snapshot.termStarts);
   writeMembership(writer, snapshot.membership);
 }
 
 export function readSnapshotRef(reader: ByteReader): SnapshotRef {
-  return { position: readPosition(reader), membership: readMembership(reader) };
+  const [position, count] = [readPosition(reader), reader.u16()];
+  if (count !== HAS_TERM_STARTS) return { position, membership: readMembership(reader, count) };
+  return { position, termStarts: readTermStarts(reader), membership: readMembership(reader) };
+}
+
+function writeTermStarts(writer: ByteWriter, starts: readonly TermStart[]): void {
+  writer.u16(starts.length);
+  for (const { index, term, id } of starts) writer.u64(index).u64(term).raw(Uint8Array.fromHex(id));
+}
+
+function readTermStarts(reader: ByteReader): TermStart[] {
+  const starts: TermStart[] = [];
+  for (let left = reader.u16(); left > 0; left--) {
+    starts.push({ ...readPosition(reader), id: hex(reader.raw(TERM_ID_BYTES)) });
+  }
+  return starts;
+}
+
+export function writeHistory(writer: ByteWriter, history: History): ByteWriter {
+  const { from, origin, term, commit } = history;
+  writer.text(from.id).text(from.directory).text(origin).u64(term).u64(commit);
+  writeTermStarts(writer, history.termStarts);
+  writeMembers(writer, history.voters);
+  return writer;
+}
+
+export function readHistory(reader: ByteReader): History {
+  return {
+    from: { id: reader.text(), directory: reader.text() },
+    origin: reader.text(),
+    term: reader.u64(),
+    commit: reader.u64(),
+    termStarts: readTermStarts(reader),
+    voters: readMembers(reader),
+  };
 }
 
 export function encodeMembership(membership: Membership): Uint8Array {
@@ -69,5 +121,5 @@ export function encodeMembership(membership: Membership): Uint8Array {
 }
 
 export function decodeMembership(bytes: Uint8Array): Result<Membership, string> {
-  return decode(bytes, readMembership);
+  return decode(bytes, (reader) => readMembership(reader));
 }

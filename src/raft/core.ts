@@ -11,8 +11,9 @@
  * - R11 a membership must be committed before the next one is appended (§4.1).
  */
 
-import { invariant, limits, type Random, type Result } from "../base/mod.ts";
+import { invariant, type Random, type Result } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
+import { latestStarts, termStartOf } from "./history.ts";
 import { Log } from "./log.ts";
 import { isBootstrapping, isVoter, memberIds, Memberships } from "./membership.ts";
 import type { Progress } from "./progress.ts";
@@ -25,11 +26,13 @@ import type {
   Membership,
   Message,
   NodeId,
+  Position,
   Recovered,
   Released,
   Role,
   SnapshotRef,
   Term,
+  TermStart,
 } from "./types.ts";
 
 /** The log on disk, from which entries come for a follower or a state machine that is far behind. */
@@ -56,6 +59,8 @@ export type RaftOptions = {
    */
   readonly hasJoined?: boolean;
   readonly random: Random;
+  /** The payload of the no-op with which this node begins a term. Absent: it is empty. */
+  readonly termId?: () => Uint8Array;
   /** Absent: all entries after the snapshot stay in memory. */
   readonly stored?: StoredLog;
   /**
@@ -66,6 +71,12 @@ export type RaftOptions = {
   /** A leader sends heartbeats this often. At most a third of `electionTicks`. */
   readonly heartbeatTicks: number;
 };
+
+/**
+ * Why a log cannot be trusted. `lost`: it lacks what this node has acknowledged. `forked`: it has
+ * entries that contradict those of other nodes.
+ */
+export type Damage = "lost" | "forked";
 
 /** An election in which this node is a candidate. */
 export type Campaign = {
@@ -99,6 +110,8 @@ export class Core {
   #commitTaken: Index;
   /** What this node last answered to entries: the matched index, and the term of that leader. */
   acknowledged: { readonly matched: Index; readonly term: Term } | null = null;
+  /** The highest index that the leader of `term` has said this node has. */
+  expected: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
   #hardDirty = false;
   /** The commit index that is worth a sync of its own. */
   commitToStore: Index = 0;
@@ -106,6 +119,10 @@ export class Core {
   /** The entries that were released at the start, until they are applied. */
   replay: { readonly last: Index; readonly read: Released["read"] } | undefined;
   snapshot: SnapshotRef;
+  /** Replaced at each change (R14). */
+  termStarts: readonly TermStart[];
+  /** A majority is enough during the bootstrap too (R12). */
+  mayBootstrapWithMajority = false;
 
   role: Role = "follower";
   leader: NodeId | null = null;
@@ -135,7 +152,7 @@ export class Core {
   /** Why this node has stopped for good. From then on it ignores all input. */
   halted: string | null = null;
   /** It has stopped because its log cannot be trusted, which a restart does not change. */
-  isDamaged = false;
+  damage: Damage | null = null;
   /** Messages ignored because they were stale, misdirected or malformed. */
   ignored = 0;
   /**
@@ -158,7 +175,8 @@ export class Core {
     this.#commitTaken = this.#commit;
     this.applied = position.index;
     this.memberships = new Memberships(membership, position.index);
-    for (const entry of recovered.entries) this.#adoptMembership(entry);
+    this.termStarts = recovered.snapshot.termStarts ?? [];
+    for (const entry of recovered.entries) this.#adopt(entry);
     this.ticksQuiet = options.electionTicks; // no leader is known, so any candidate can get a vote
     this.reads = startReads(options.random);
     this.ticksTimeout = this.#firstTimeout();
@@ -201,13 +219,14 @@ export class Core {
 
   #votesIn(membership: Membership): boolean {
     const { id, directory, hasJoined = false } = this.options;
-    return isVoter(membership, id, directory) && !(hasJoined && isBootstrapping(membership));
+    return isVoter(membership, id, directory) && !(hasJoined && isVoter(membership, id, ""));
   }
 
   /** How many voters must agree on a decision: a majority, or all of them during bootstrap (R12). */
   get quorum(): number {
     const { voters } = this.membership;
-    const all = this.options.directory !== undefined && isBootstrapping(this.membership);
+    const all = this.options.directory !== undefined && isBootstrapping(this.membership) &&
+      !this.mayBootstrapWithMajority;
     return all ? voters.length : majority(voters.length);
   }
 
@@ -286,13 +305,14 @@ export class Core {
 
   append(entry: Entry): void {
     this.log.append(entry);
-    this.#adoptMembership(entry);
+    this.#adopt(entry);
   }
 
   truncate(index: Index): void {
     invariant("R9", index > this.#commit, () => `truncating ${index}, commit ${this.#commit}`);
     this.log.truncate(index);
     this.memberships.truncate(index);
+    this.termStarts = this.termStarts.filter((start) => start.index < index);
   }
 
   /**
@@ -320,6 +340,7 @@ export class Core {
     } else {
       this.log.reset(position, this.snapshot.position.index);
       this.memberships.reset(position.index, membership);
+      this.termStarts = snapshot.termStarts ?? [];
     }
     this.snapshot = this.mark = this.restore = snapshot;
     this.#commit = this.applied = position.index;
@@ -329,15 +350,42 @@ export class Core {
     this.halted ??= reason;
   }
 
-  haltDamaged(reason: string): void {
+  /** Forgets the term starts that no later snapshot needs. */
+  trimTermStarts(): void {
+    const { index } = this.snapshot.position;
+    const later = this.termStarts.filter((start) => start.index > index);
+    const kept = [...latestStarts(this.termStarts, index), ...later];
+    if (kept.length < this.termStarts.length) this.termStarts = kept;
+  }
+
+  /** Halts, and returns false, if the entry that this node has committed at `index` has another term. */
+  confirmCommitted({ index, term }: Position, leader: NodeId): boolean {
+    if (index > this.#commit) return true;
+    const own = this.log.term(index);
+    // Of an entry that a snapshot has replaced, only an upper bound of the term is known.
+    if (own === undefined ? term <= this.log.base.term : term === own) return true;
+    return this.haltForked(`the leader ${leader} has ${index}@${term}`);
+  }
+
+  /** `finding` is what contradicts the committed entries of this node. */
+  haltForked(finding: string): false {
+    const commit = `${this.#commit}@${this.log.term(this.#commit)}`;
+    this.haltDamaged(
+      "forked",
+      `${finding}, but ${this.id} has committed other entries up to ${commit}`,
+    );
+    return false;
+  }
+
+  haltDamaged(damage: Damage, reason: string): void {
     this.halt(reason);
-    this.isDamaged = true;
+    this.damage ??= damage;
   }
 
   // --- Hard state -------------------------------------------------------------------------------
 
   get hardDirty(): boolean {
-    const isCommitDue = this.#commit - this.#commitTaken >= limits.commitStoreIntervalEntries;
+    const isCommitDue = Math.min(this.#commit, this.log.stable) > this.#commitTaken;
     // The commit index is rarely worth a sync of its own, and never space on a full disk.
     return this.#hardDirty || (isCommitDue && this.log.hasUnwritten && !this.isFull) ||
       (this.#isCommitWanted && !this.isFull);
@@ -372,7 +420,9 @@ export class Core {
     this.#hardDirty = true;
   }
 
-  #adoptMembership(entry: Entry): void {
+  #adopt(entry: Entry): void {
+    const start = termStartOf(entry);
+    if (start !== undefined) this.termStarts = [...this.termStarts, start];
     if (entry.kind !== "membership") return;
     const membership = decodeMembership(entry.payload);
     if (membership.ok) this.memberships.push(entry.index, membership.value);

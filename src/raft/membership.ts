@@ -6,10 +6,11 @@
  * - R4 the indexes in the stack increase, and its first element is the membership of the snapshot.
  * - R5 consecutive memberships differ by at most one voter, so that their majorities intersect
  *   (§4.1). Binding a voter to its data directory does not count as a difference.
- * - R12 a cluster is bootstrapping until every voter is bound to its data directory. During this time
+ * - R12 a cluster is bootstrapping until voters are bound to their data directories. During this time
  *   all voters must agree on every decision. A majority could include a node whose disk was
  *   emptied, which looks like a new one, and could elect a leader that lacks acknowledged writes.
- *   All voters together always include one that has them. A cluster never bootstraps again.
+ *   All voters together always include one that has them. A cluster never bootstraps again. If its
+ *   operator accepts that risk, a majority bootstraps it, and the other voters are bound when they come.
  */
 
 import { invariant } from "../base/mod.ts";
@@ -75,9 +76,9 @@ export function isVoter(membership: Membership, id: NodeId, directory?: string):
   return directory === undefined || voter.directory === "" || voter.directory === directory;
 }
 
-/** Whether some voter is not yet bound to its data directory (R12). */
-export function isBootstrapping(membership: Membership): boolean {
-  return membership.voters.some(({ directory }) => directory === "");
+/** Whether no voter is bound to its data directory yet (R12). */
+export function isBootstrapping({ voters }: Membership): boolean {
+  return voters.length > 0 && voters.every(({ directory }) => directory === "");
 }
 
 export function memberOf(membership: Membership, id: NodeId): Member | undefined {
@@ -96,9 +97,12 @@ export function refuseChange(current: Membership, next: Membership): string | nu
   const added = next.voters.filter((is) => !current.voters.some((was) => isSame(was, is))).length;
   const removed = current.voters.filter((was) => !next.voters.some((is) => isSame(was, is))).length;
   if (added + removed > 1) return "only one voter may be added or removed at a time";
-  const unbound = next.voters.find(({ directory }) => directory === "");
-  if (unbound === undefined || isBootstrapping(current)) return null;
-  // The cluster would be bootstrapping again (R12), and stop while any one voter is down.
+  if (isBootstrapping(current)) return null;
+  const unbound = next.voters.find(({ id, directory }) =>
+    directory === "" && !isVoter(current, id, "")
+  );
+  if (unbound === undefined) return null;
+  // Any node of that name could vote, also one that has lost its disk (R12).
   return `the data directory of the new voter ${unbound.id} is unknown; start the node first`;
 }
 

@@ -8,7 +8,19 @@
  */
 
 export * from "./codec.ts";
-export type { RaftOptions } from "./core.ts";
+export type { Damage, RaftOptions } from "./core.ts";
+export {
+  canBothServe,
+  type Fork,
+  forkOf,
+  hasMajorityWithout,
+  HISTORY_LEVEL,
+  isContradiction,
+  isYounger,
+  newTermId,
+  TERM_STARTS_MAX,
+  termStartOf,
+} from "./history.ts";
 export { isBootstrapping, isVoter, memberIds, memberOf } from "./membership.ts";
 export { majority } from "./quorum.ts";
 export { type ChangeError, type ProposeError, Raft, type RaftStatus, type Ready } from "./raft.ts";

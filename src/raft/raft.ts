@@ -8,7 +8,7 @@
 
 import { assert, err, ok, type Result, unreachable } from "../base/mod.ts";
 import { encodeMembership } from "./codec.ts";
-import { Core, type RaftOptions } from "./core.ts";
+import { Core, type Damage, type RaftOptions } from "./core.ts";
 import {
   isLeaderHeard,
   leaderLost,
@@ -18,6 +18,7 @@ import {
   tickElection,
   voteStored,
 } from "./election.ts";
+import { latestStarts } from "./history.ts";
 import { isBootstrapping, refuseChange } from "./membership.ts";
 import type { ConfirmedReads, ReadTicket } from "./read_state.ts";
 import {
@@ -56,6 +57,7 @@ import type {
   Role,
   SnapshotRef,
   Term,
+  TermStart,
   WriteId,
 } from "./types.ts";
 import { isWellFormed } from "./well_formed.ts";
@@ -133,9 +135,12 @@ export class Raft {
       core.ignored++;
       return;
     }
-    if (claimsLeadership(message) && core.role === "leader") {
-      // The two logs may have different entries at one position, which no comparison would find.
-      core.haltDamaged(`both ${core.id} and ${message.from} lead in term ${core.term}`);
+    if (claimsLeadership(message) && (core.leader ?? message.from) !== message.from) {
+      // The two logs may have different entries at one position, which Raft would take for equal.
+      core.haltDamaged(
+        "forked",
+        `both ${core.leader} and ${message.from} lead in term ${core.term}`,
+      );
       return;
     }
     this.#dispatch(message);
@@ -163,6 +168,18 @@ export class Raft {
     if (core.leadership === null || core.halted !== null) return err("notLeader");
     if (core.leadership.transfer) return err("transferring");
     return ok(appendOwn(core, "command", commands));
+  }
+
+  /** As leader: appends the id of a term that has begun without one, before the level allowed it. */
+  identifyTerm(id: Uint8Array): void {
+    const core = this.#core;
+    const hasId = core.termStarts.at(-1)?.term === core.term;
+    if (core.leadership?.transfer === null && !hasId) appendOwn(core, "noop", [id]);
+  }
+
+  /** Lets a majority bootstrap the cluster, or takes that back (R12). */
+  bootstrapWithMajority(isAllowed: boolean): void {
+    this.#core.mayBootstrapWithMajority = isAllowed;
   }
 
   /** Proposes a membership that differs by at most one voter (R5, R11). */
@@ -237,7 +254,7 @@ export class Raft {
 
   /** Stores the commit index as soon as it covers `index`, so that it is known after a restart. */
   storeCommit(index: Index): void {
-    this.#core.commitToStore = index;
+    this.#core.commitToStore = Math.max(this.#core.commitToStore, index);
   }
 
   /** A snapshot of this node's state is durable, so earlier entries can be removed. */
@@ -354,7 +371,14 @@ export class Raft {
   snapshotAt(index: Index): SnapshotRef {
     const term = this.#core.log.term(index);
     assert(term !== undefined && index <= this.#core.applied, "a snapshot holds applied state");
-    return { position: { index, term }, membership: this.#core.memberships.at(index) };
+    const termStarts = latestStarts(this.#core.termStarts, index);
+    const membership = this.#core.memberships.at(index);
+    return { position: { index, term }, membership, ...termStarts.length > 0 && { termStarts } };
+  }
+
+  /** Those of the log and its snapshot, oldest first. Each change makes a new list. */
+  get termStarts(): readonly TermStart[] {
+    return this.#core.termStarts;
   }
 
   /** The memory for entries. */
@@ -379,9 +403,9 @@ export class Raft {
     return isBootstrapping(this.committedMembership);
   }
 
-  /** Whether it has halted because its log cannot be trusted. The node must then never vote again. */
-  get isDamaged(): boolean {
-    return this.#core.isDamaged;
+  /** Set if it has halted because its log cannot be trusted. The node must then never vote again. */
+  get damage(): Damage | null {
+    return this.#core.damage;
   }
 
   /** Whether a write is not durable yet. */

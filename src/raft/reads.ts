@@ -85,7 +85,14 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   const progress = leadership?.progress.get(response.from);
   if (!leadership || !progress) return;
   progress.ticksSilent = 0;
-  if (response.round <= progress.round || response.round > core.reads.round) return;
+  if (response.round > core.reads.round) {
+    const finding = `${response.from} answers a heartbeat that this process has not sent`;
+    return core.haltDamaged(
+      "lost",
+      `${finding}, so ${core.id} has led in term ${core.term} before`,
+    );
+  }
+  if (response.round <= progress.round) return;
   progress.round = response.round;
   confirm(core, leadership);
 }

@@ -45,7 +45,7 @@ export function lead(core: Core): void {
   core.reads.round = 0;
   core.reads.arrived.clear();
   core.reads.asked.clear();
-  appendOwn(core, "noop", [EMPTY]);
+  appendOwn(core, "noop", [core.options.termId?.() ?? EMPTY]);
   trackMembers(core, core.membership);
 }
 
@@ -241,9 +241,17 @@ function reachesMajority(core: Core, { progress }: Leadership): boolean {
 
 export function onAccepted(core: Core, message: Accepted): void {
   const progress = leadershipOf(core).progress.get(message.from);
-  if (progress === undefined || message.matched > core.log.last.index) {
+  if (progress === undefined) {
     core.ignored++;
     return;
+  }
+  if (message.matched > core.log.last.index) {
+    // A follower confirms only entries that this leader has sent, or that were committed before.
+    return core.haltDamaged(
+      "forked",
+      `${message.from} has committed entries up to ${message.matched}, but the log of the leader ` +
+        `${core.id} ends at ${core.log.last.index}`,
+    );
   }
   progress.ticksSilent = 0;
   progress.accepted(message.matched);
@@ -290,12 +298,18 @@ export function onAppend(core: Core, message: Append): void {
   core.heardLeader(message.from);
   const { previous, entries } = message;
   const reply = { from: core.id, to: message.from, term: core.term };
+  if (!core.confirmCommitted(previous, message.from)) return;
   if (previous.index < core.commit) {
-    // A late or repeated message. Committed entries always match, so report the commit index.
+    // A late or repeated message, whose entries must be the committed ones.
+    if (!entries.every((entry) => core.confirmCommitted(entry, message.from))) return;
     core.sendAfterWrite.push({ kind: "accepted", ...reply, matched: core.commit });
     return;
   }
   if (!core.log.matches(previous)) {
+    const { expected } = core;
+    if (expected.term === core.term && previous.index <= expected.index) {
+      return haltAfterLoss(core, message.from, `it has another entry at ${previous.index}`);
+    }
     const index = lastNotNewer(core, Math.min(previous.index, core.log.last.index), previous.term);
     const hint = { index, term: core.log.term(index) ?? 0 };
     core.send.push({ kind: "rejected", ...reply, previous: previous.index, hint });
@@ -323,17 +337,24 @@ function acceptEntry(core: Core, entry: Entry): void {
 
 export function onHeartbeat(core: Core, message: Heartbeat): void {
   core.heardLeader(message.from);
-  if (message.commit > core.log.last.index) {
-    // The leader sends at most what this node has acknowledged in this term.
-    core.haltDamaged(
-      `this node has acknowledged entries up to ${message.commit} to the leader ${message.from}, ` +
-        `but its log ends at ${core.log.last.index}: acknowledged entries were lost here`,
-    );
-    return;
+  const { id: from, term, log, acknowledged } = core;
+  // The leader sends at most what this node has acknowledged in this term.
+  core.expected = { index: message.commit, term };
+  if (message.commit > log.last.index) {
+    return haltAfterLoss(core, message.from, `its log ends at ${log.last.index}`);
   }
-  core.commitTo(message.commit);
-  const { id: from, term } = core;
+  // After a restart, the log may be an older copy with other entries. Then an append must check it.
+  const confirmed = acknowledged?.term === term ? acknowledged.matched : 0;
+  core.commitTo(log.last.term === term ? message.commit : Math.min(message.commit, confirmed));
   core.send.push({ kind: "heartbeatResponse", from, to: message.from, term, round: message.round });
+}
+
+function haltAfterLoss(core: Core, leader: NodeId, finding: string): void {
+  core.haltDamaged(
+    "lost",
+    `this node has acknowledged entries up to ${core.expected.index} to the leader ${leader}, ` +
+      `but ${finding}: acknowledged entries were lost here`,
+  );
 }
 
 /** The last index up to `from` whose term is not above `term`. */

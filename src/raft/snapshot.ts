@@ -14,7 +14,16 @@ import type { Index, Install, SnapshotRef } from "./types.ts";
 export function onInstall(core: Core, message: Install): void {
   core.heardLeader(message.from);
   const { position } = message.snapshot;
-  if (position.index > core.commit) core.install(message.snapshot);
+  if (!core.confirmCommitted(position, message.from)) return;
+  if (position.index > core.commit) {
+    // Terms never decrease along a log, so such a snapshot cannot contain the committed entries.
+    if (position.term < (core.log.term(core.commit) ?? 0)) {
+      return void core.haltForked(
+        `the leader ${message.from} has ${position.index}@${position.term}`,
+      );
+    }
+    core.install(message.snapshot);
+  }
   const { id: from, term } = core;
   core.sendAfterWrite.push({
     kind: "accepted",
@@ -33,6 +42,7 @@ export function compact(core: Core, snapshot: SnapshotRef): void {
   const keep = tailStart(core, index);
   if (keep - 1 > core.log.base.index) core.log.compact(keep - 1);
   core.memberships.compact(index);
+  core.trimTermStarts();
 }
 
 /** The first entry to keep. Slow followers get the kept entries instead of a snapshot. */

@@ -19,7 +19,8 @@ export type Position = { readonly index: Index; readonly term: Term };
 export const ORIGIN: Position = { index: 0, term: 0 };
 
 /**
- * - `noop`: a new leader appends it to commit the entries of earlier terms.
+ * - `noop`: a new leader appends it to commit the entries of earlier terms. From level 4 on, its
+ *   payload is the id of the term.
  * - `command`: a change of the state machine, which this folder does not decode.
  * - `membership`: an encoded {@link Membership}, in force as soon as it is appended.
  */
@@ -53,8 +54,27 @@ export type HardState = {
   readonly commit: Index;
 };
 
+/** The no-op with which a leader began its term, and the id in it, in hex; see `history.ts`. */
+export type TermStart = Position & { readonly id: string };
+
 /** Identifies a snapshot: the last entry that it contains, and the membership at that entry. */
-export type SnapshotRef = { readonly position: Position; readonly membership: Membership };
+export type SnapshotRef = {
+  readonly position: Position;
+  readonly membership: Membership;
+  /** The latest ones up to that entry, oldest first. Absent: there are none. */
+  readonly termStarts?: readonly TermStart[];
+};
+
+/** What a node tells others about its log, so that they can compare it with theirs. */
+export type History = {
+  readonly from: Member;
+  /** The identity of its cluster; empty while that is being founded. */
+  readonly origin: string;
+  readonly term: Term;
+  readonly commit: Index;
+  readonly termStarts: readonly TermStart[];
+  readonly voters: readonly Member[];
+};
 
 /** Increases with each write. */
 export type WriteId = number;

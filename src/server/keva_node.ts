@@ -4,6 +4,7 @@ import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
+  bootstrapOf,
   type Config,
   isAuthenticated,
   isKeyInBook,
@@ -103,6 +104,7 @@ export class KevaNode {
       clusterName: config.cluster.name,
       members: config.nodes.map(member),
       mayFound: config.cluster.mayFound,
+      bootstrap: bootstrapOf(config),
       needsTwoVoters: options.autopilot?.needsTwoVoters,
       seeds: config.cluster.seeds,
       replaceAfterMs: config.cluster.replaceAfterMs,
@@ -118,6 +120,7 @@ export class KevaNode {
           own: keys.own.bytes,
           authorised: byNode(authorised.value),
           publicKeyOf: (secret) => ed25519.publicKey(privateKeyPem(secret)),
+          endpointOf: (secret) => ports.secureNetwork.as(privateKeyPem(secret)),
         },
       },
       directory: config.workingDirectory,
@@ -184,6 +187,11 @@ export class KevaNode {
   /** Whether this node considers itself the leader. */
   get leads(): boolean {
     return this.#parts.node.status().role === "leader";
+  }
+
+  /** Whether this node knows that the first start of its cluster is over, so that a node may fail. */
+  get isFounded(): boolean {
+    return !this.#parts.node.consensus.isBootstrapping;
   }
 
   /** After `done`: whether starting again cannot help, for example because the node was removed. */

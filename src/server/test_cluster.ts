@@ -19,7 +19,7 @@ const USER_PORT = 2;
 /** How often `leader` checks for one. */
 const LOOK_INTERVAL_MS = 5;
 
-/** Starts `count` nodes, named `n1` and so on. Resolves when the cluster accepts writes. */
+/** Starts `count` nodes, named `n1` and so on. Resolves when it accepts writes and a node may fail. */
 export async function createTestCluster(
   count = 3,
   options: TestClusterOptions = {},
@@ -75,8 +75,10 @@ export class TestCluster {
   /** Waits for a leader that accepts writes, and returns its name. */
   async leader(): Promise<string> {
     while (true) {
+      // A node that has not heard of the end of the bootstrap would still wait for all others.
+      const isFounded = this.#running.values().every((node) => node.isFounded);
       for (const [name, node] of this.#running) {
-        if (node.leads) return name;
+        if (node.leads && isFounded) return name;
       }
       await sleep(this.#ports.clock, LOOK_INTERVAL_MS);
     }

@@ -60,6 +60,8 @@ export type NodeStatus = {
   readonly disputedAt?: number;
   /** Absent: it has found no damaged file since its start. */
   readonly damage?: DamageStatus;
+  /** The nodes that have shown a history that contradicts this one, if there are any. */
+  readonly forks?: readonly ForkStatus[];
   /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
   readonly trouble?: string;
   /** One sentence for each seed that leads to no member, if there are any. */
@@ -134,6 +136,13 @@ export type DamageStatus = {
   readonly reason: string;
   /** Since the last one was found. */
   readonly agoMs: number;
+};
+
+export type ForkStatus = {
+  readonly id: string;
+  /** The first entry at which its log differs, and the last one that it has committed. */
+  readonly index: number;
+  readonly commit: number;
 };
 
 export type Divergence = {

@@ -117,18 +117,21 @@ function quiet(
   };
 }
 
-digestTest("digests: without a majority for one state, nodes report it and go on", async () => {
-  const { cluster, other } = await damaged({ nodes: 2 }, (cluster) => cluster.follower());
-  await writeMuch(cluster, other);
-  await cluster.clock.until(() => {
-    return cluster.ids.every((id) => cluster.node(id).status().disputedAt !== undefined);
-  });
-  for (const id of cluster.ids) {
-    assert.equal((await cluster.put(id, "key", id)).ok, true);
-    assert.match((cluster.logged.get(id) as string[]).join("\n"), /nodes have different data/);
-    assert.equal(cluster.node(id).status().wrongData, undefined);
-  }
-});
+digestTest(
+  "digests: without a majority for one state, nodes report it, and only one state is served",
+  async () => {
+    const { cluster, other } = await damaged({ nodes: 2 }, (cluster) => cluster.follower());
+    await writeMuch(cluster, other);
+    await cluster.clock.until(() => {
+      return cluster.ids.every((id) => cluster.node(id).status().disputedAt !== undefined);
+    });
+    for (const id of cluster.ids) {
+      assert.equal((await cluster.put(id, "key", id)).ok, id === await cluster.leader());
+      assert.match((cluster.logged.get(id) as string[]).join("\n"), /nodes have different data/);
+      assert.equal(cluster.node(id).status().wrongData, undefined);
+    }
+  },
+);
 
 digestTest("digests: a node that was down compares what it has missed", async () => {
   const { cluster, wrong, other } = await damaged(

@@ -13,7 +13,7 @@ async function three(options: object = {}): Promise<Roles> {
   const cluster = await SimCluster.started({ nodes: 3, ...options });
   const leader = await cluster.leader();
   await cluster.converged();
-  await cluster.clock.advance(2 * limits.diskProofMs);
+  await cluster.clock.advance(cluster.electionTimeoutMs + 2 * limits.diskProofMs);
   const [second, third] = cluster.ids.filter((id) => id !== leader) as [string, string];
   return { cluster, leader, second, third };
 }

@@ -1,7 +1,6 @@
 /** The commit index on disk covers only entries that are on disk too. */
 
 import assert from "node:assert/strict";
-import { limits } from "../../src/base/mod.ts";
 import { type Append, type Entry, Raft } from "../../src/raft/mod.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 
@@ -24,11 +23,10 @@ Deno.test("Raft: the commit index on disk speaks only of entries that are there 
   assert.equal(write?.hard?.commit, 1, "but this disk does not have them");
 });
 
-Deno.test("Raft: the commit index is stored now and then, and only with entries", () => {
+Deno.test("Raft: the commit index is stored with the next entries, without a sync of its own", () => {
   const raft = follower();
-  const interval = limits.commitStoreIntervalEntries;
   const stored: number[] = [];
-  for (let last = 3; last < 3 * interval; last++) {
+  for (let last = 3; last < 7; last++) {
     raft.step(append(last, []));
     assert.equal(raft.take().write, null);
     raft.step(append(last, [entry(last + 1, 1)]));
@@ -37,7 +35,7 @@ Deno.test("Raft: the commit index is stored now and then, and only with entries"
     if (write.hard) stored.push(write.hard.commit);
     raft.stored(write.id);
   }
-  assert.deepEqual(stored, [1 + interval, 1 + 2 * interval]);
+  assert.deepEqual(stored, [3, 4, 5, 6]);
 });
 
 /** With everything up to `last` committed. */

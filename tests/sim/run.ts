@@ -1,6 +1,6 @@
 /**
- * Runs one seed: a safety phase with faults, a liveness phase without, a day of mistakes
- * in a further cluster, and the result. The seed determines everything.
+ * Runs one seed: a safety phase with faults, a liveness phase without, a day of mistakes and restores
+ * from old copies in further clusters, and the result. The seed determines everything.
  */
 
 import assert from "node:assert/strict";
@@ -21,6 +21,7 @@ import { bearFullDisks } from "./full_disks.ts";
 import { Invariants } from "./invariants.ts";
 import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
+import { runRestores } from "./restores.ts";
 import { checkBackups, haveBackup } from "./scheduled_backups.ts";
 import { applyLimits, drawSwarm, type Swarm } from "./swarm.ts";
 import { Tellers } from "./tellers.ts";
@@ -86,6 +87,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<V
     await run.liveness();
     run.history();
     await run.worstDay();
+    await run.restores();
   } catch (error) {
     failure = error instanceof Error ? error.stack ?? error.message : String(error);
   } finally {
@@ -124,6 +126,7 @@ class Run {
     this.#cluster = new SimCluster({
       nodes: swarm.nodes,
       seed: random.below(2 ** 32),
+      bootstrap: swarm.seed % 3 === 0 ? "majority" : "all",
       electionTimeoutMs: swarm.electionTimeoutMs,
       snapshotEntries: swarm.snapshotEntries,
       segmentBytes: swarm.segmentBytes,
@@ -401,6 +404,11 @@ class Run {
 
   async worstDay(): Promise<void> {
     await runWorstDay({ swarm: this.#swarm, random: this.#random, trace: this.#trace });
+    this.#throwBroken();
+  }
+
+  async restores(): Promise<void> {
+    await runRestores(new SeededRandom(this.#swarm.seed), this.#trace);
     this.#throwBroken();
   }
 

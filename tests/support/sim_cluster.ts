@@ -47,6 +47,7 @@ export type SimClusterOptions = {
   readonly segmentBytes?: number;
   readonly replaceAfterMs?: number;
   readonly isKeyed?: boolean;
+  readonly bootstrap?: "all" | "majority";
   readonly conditions?: Partial<Conditions>;
   /** Scheduled backups, each node to the directory `backup` on its own disk. */
   readonly backup?: Omit<BackupPlan, "store">;
@@ -187,6 +188,7 @@ export class SimCluster {
       clusterName: "sim",
       members,
       mayFound: this.mayFound && !isOfJoinedNode,
+      bootstrap: this.bootstrap,
       seeds: this.seeds,
       replaceAfterMs: this.#options.replaceAfterMs,
       ...this.#options.isKeyed && {
@@ -196,6 +198,7 @@ export class SimCluster {
           authorised: this.keysInFiles.get(id) ??
             new Map(founders.map((one) => [one, [firstKey(one)]])),
           publicKeyOf: (secret) => hash.sha256(secret),
+          endpointOf: (secret) => simEndpoint(network, hash.sha256(secret)),
         },
       },
       directory: "data",
@@ -417,6 +420,10 @@ export class SimCluster {
     }).catch(() => {});
     await this.clock.until(() => settled);
     return await promise;
+  }
+
+  get bootstrap(): "all" | "majority" {
+    return this.#options.bootstrap ?? "all";
   }
 
   get electionTimeoutMs(): number {

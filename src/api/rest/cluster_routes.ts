@@ -49,6 +49,7 @@ const statusFields = () => ({
   wrongData: z.looseObject({ index: count, agoMs: ms, isReplaced: z.boolean() }).optional(),
   disputedAt: count.optional(),
   damage: z.looseObject({ found: count, unrepaired: count, reason: text, agoMs: ms }).optional(),
+  forks: z.array(z.looseObject({ id: text, index: count, commit: count })).optional(),
   trouble: text.optional(),
   seedProblems: z.array(text).optional(),
   fsyncP99Ms: ms.optional(),

@@ -14,7 +14,7 @@ import {
 /** Scripts rely on the exit code, so findings of other kinds are notes. */
 const FAILING: readonly FindingKind[] = [
   ...["noLeader", "wrongData", "disputedData", "outage", "diskStalled", "diskFull"] as const,
-  ...["cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
+  ...["fork", "cutOff", "unreachable", "wrongAddress", "oneWayLink", "brokenLink"] as const,
 ];
 /** The notes on tolerance and on the last backup say these. */
 const IMPLIED: readonly FindingKind[] = ["evenVoters", "backupMissing"];

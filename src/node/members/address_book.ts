@@ -62,6 +62,7 @@ export class AddressBook {
   #verdicts: KeyVerdicts = { granted: new Map(), revoked: new Map() };
   #recordsVersion = -1;
   #storedRevision = 0;
+  #rejectedRevision = -1;
   #storing: Promise<void> | null = null;
   #storeAt = 0;
   #keysInFiles: Authorised;
@@ -142,11 +143,27 @@ export class AddressBook {
     this.#applied = applied; // also then, because a revoked token ends its invitations
     if (isSame) return;
     this.#predecessor = storedPredecessor(state);
-    if (!this.learn(applied)) this.onChange(); // the guests may have changed
+    if (this.#take(applied)) return;
+    // A book from another history may have the same revision.
+    if (applied.revision === this.#newest?.revision && lists(applied, this.self)) {
+      this.#newest = applied;
+    }
+    this.onChange(); // the guests may have changed
+  }
+
+  /** Returns from `book`, which is of another history, to the applied one. */
+  reject(book: Book): void {
+    this.#rejectedRevision = book.revision;
+    this.#newest = this.#applied;
+    this.onChange();
   }
 
   /** Takes `book` if it is newer (M1), and returns whether it was. */
   learn(book: Book): boolean {
+    return book.revision !== this.#rejectedRevision && this.#take(book);
+  }
+
+  #take(book: Book): boolean {
     const known = this.#newest;
     if (this.#removal !== null) return false;
     const isNewer = known === null ||

@@ -6,10 +6,12 @@
 
 import {
   type Address,
+  bytesEqual,
   hostAndPort,
   type Location,
   peerAddressOf,
   printableText,
+  type PublicKeyBytes,
 } from "../../base/mod.ts";
 import {
   type Book,
@@ -23,8 +25,9 @@ import {
   successionNotice,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
-import { majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
+import { HISTORY_LEVEL, majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
+import { callAsForgottenMember } from "./forgotten_members.ts";
 import type { MemberParts } from "./parts.ts";
 import { Seeds } from "./seeds.ts";
 
@@ -47,6 +50,8 @@ export class Discovery {
   #givesWay = false;
   /** Why the last member that answered has not admitted this node again after a restore. */
   refusal: string | null = null;
+  /** See `forgotten_members.ts`. */
+  forgottenKeys: readonly PublicKeyBytes[] = [];
 
   /** `onTwin`: another cluster of the same name calls this node as one of its members. */
   constructor(parts: MemberParts, onTwin: () => void) {
@@ -87,31 +92,46 @@ export class Discovery {
     peers: readonly NodeId[],
     address: Address,
   ): Promise<Member & { readonly location: Location } | undefined> {
-    const { book, links, isStopped } = this.#parts;
+    const { book, links, level, isStopped } = this.#parts;
     if (isStopped()) return undefined;
-    const answer = await links.call({ peers, address }, encodeCall(this.#introduce(book.newest)));
-    if (!answer.ok || !links.isAuthorised(answer.value)) return undefined;
+    const request = (levelMax: number) =>
+      encodeCall(this.#introduce(book.newest, Math.min(levelMax, level.max) >= HISTORY_LEVEL));
+    let answer = await links.call({ peers, address }, request);
+    if (!answer.ok && !isStopped()) {
+      answer = await callAsForgottenMember(this.#parts, { peers, address }, request);
+    }
+    if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
     if (!message.ok) return undefined;
     if (message.value.kind === "admission") book.learn(message.value.book);
     if (message.value.kind === "refusal") this.refusal = printableText(message.value.reason);
     if (message.value.kind !== "introduction") return undefined;
+    if (this.#contradicts(answer.value, message.value)) return undefined;
     if (message.value.book !== null) book.learn(message.value.book);
     book.found(answer.value, address);
     return { ...answer.value, location: message.value.location };
   }
 
-  answer(caller: Called, { location, book: theirs }: Introduction): CallMessage {
+  answer(caller: Called, introduction: Introduction): CallMessage {
     const { book, links } = this.#parts;
+    const { location, book: theirs } = introduction;
+    const introduce = (own: Book | null) =>
+      this.#introduce(own, introduction.history !== undefined);
+    const isAuthorised = links.isAuthorised(caller);
+    const isForgotten = this.forgottenKeys.some((key) => caller.key && bytesEqual(key, caller.key));
+    if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
+      if (theirs !== null && lists(theirs, caller)) this.#checkTwin(theirs);
+      return introduce(null);
+    }
     const removal = this.#removalOf(caller, theirs);
-    if (removal !== null) return this.#introduce(removal);
-    if (!links.isAuthorised(caller)) {
+    if (removal !== null) return introduce(removal);
+    if (!isAuthorised) {
       return { kind: "refusal", isFinal: true, reason: "the key is not authorised" };
     }
     if (theirs !== null && lists(theirs, caller) && !book.learn(theirs)) this.#checkTwin(theirs);
     // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
     if (caller.key !== null && !links.isUp(caller.id)) book.found(caller, peerAddressOf(location));
-    return this.#introduce(book.newest);
+    return introduce(book.newest);
   }
 
   /** For a node of the cluster from whose data this one was made. Null: it is of another one. */
@@ -138,8 +158,16 @@ export class Discovery {
     return others.length >= majority(voters.length) && others.some((one) => !lists(inherited, one));
   }
 
-  #introduce(book: Book | null): Introduction {
-    return { kind: "introduction", location: ownLocation(this.#parts.node), book };
+  #introduce(book: Book | null, withHistory = false): Introduction {
+    const { node, forks } = this.#parts;
+    const history = withHistory ? forks.own : undefined;
+    return { kind: "introduction", location: ownLocation(node), book, history };
+  }
+
+  /** The book of another history says nothing about this one, whatever its revision is. */
+  #contradicts({ id, directory }: Member, { history }: Introduction): boolean {
+    return history !== undefined &&
+      this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
   /** The empty book for a caller that was removed. It is not told who the members are now. */

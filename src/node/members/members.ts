@@ -19,20 +19,15 @@ import {
   originOfFounders,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
-import {
-  isBootstrapping,
-  isVoter,
-  memberIds,
-  memberOf,
-  type Membership,
-  type Message,
-  type NodeId,
-} from "../../raft/mod.ts";
+import { isVoter, memberOf, type Membership, type Message, type NodeId } from "../../raft/mod.ts";
 import { writeNote } from "../../storage/mod.ts";
 import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
 import { twoClustersRemedy } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
+import { FirstStart } from "./first_start.ts";
+import { ForeignBook } from "./foreign_book.ts";
+import { keysOfForgottenMembers } from "./forgotten_members.ts";
 import { FounderKeys } from "./founder_keys.ts";
 import { OwnEntry } from "./own_entry.ts";
 import { OwnQuota } from "./own_quota.ts";
@@ -60,6 +55,8 @@ export class Members {
   readonly eventCounts = new Map<MemberEvent["kind"], number>();
   readonly #parts: MemberParts;
   readonly #discovery: Discovery;
+  readonly #firstStart: FirstStart;
+  readonly #foreignBook: ForeignBook;
   readonly #reconciler: Reconciler;
   readonly #ownEntry: OwnEntry;
   #membership: Membership;
@@ -81,7 +78,9 @@ export class Members {
     const { node, raft, book } = parts;
     this.#parts = parts;
     this.#discovery = new Discovery(parts, () => this.#twinFound());
-    this.#reconciler = new Reconciler(parts);
+    this.#firstStart = new FirstStart(parts);
+    this.#foreignBook = new ForeignBook(parts);
+    this.#reconciler = new Reconciler(parts, this.#firstStart);
     this.founderKeys = new FounderKeys(parts);
     this.#ownEntry = new OwnEntry(parts);
     this.ownQuota = new OwnQuota(parts);
@@ -91,6 +90,7 @@ export class Members {
     this.#logAt = this.#compareAt = node.ports.clock.now() + GRACE_MS;
     book.onChange = () => this.#bookChanged();
     this.#refresh();
+    this.#authorise();
   }
 
   get list(): MemberList {
@@ -131,8 +131,9 @@ export class Members {
 
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
   get trouble(): string | null {
-    const { raft, links, book, node: { self } } = this.#parts;
+    const { raft, links, book, forks, node: { self } } = this.#parts;
     if (this.#hasTwin) return twinText(self);
+    if (forks.trouble !== null) return forks.trouble;
     if (isProvisional(book.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`);
@@ -141,14 +142,7 @@ export class Members {
     if (raft.leader === null && refusals.length > 0) {
       return `other nodes refuse ${self} (${refusals.join("; ")})`;
     }
-    // Elections use the last membership in the log, even if it is not known to be committed.
-    if (!isBootstrapping(raft.membership) || book.newest !== null) return null;
-    const missing = memberIds(raft.membership).filter((id) => id !== self && !links.isUp(id));
-    return missing.length === 0
-      ? "the cluster is new and is being founded"
-      : `the cluster is new and needs all of its nodes once: ${
-        missing.join(", ")
-      } cannot be reached`;
+    return this.#firstStart.trouble;
   }
 
   get seedProblems(): string[] {
@@ -196,7 +190,9 @@ export class Members {
       if (clock.now() >= this.#haltAt) halt(book.removal, { isPermanent: true });
       return;
     }
+    this.#firstStart.tick();
     this.#reconciler.tick();
+    this.#foreignBook.tick();
     this.#discovery.tick();
     this.#ownEntry.tick();
     this.ownQuota.tick();
@@ -241,13 +237,19 @@ export class Members {
   #bookChanged(): void {
     const { node, book, links, halt } = this.#parts;
     this.#refresh();
-    links.authorise(book.authorised, book.guests);
+    this.#authorise();
     links.setPeers(book.peers);
     book.store();
     // At once, because with its vote the other old nodes may have a majority.
     if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
+  }
+
+  #authorise(): void {
+    const { book, links } = this.#parts;
+    const forgotten = this.#discovery.forgottenKeys = keysOfForgottenMembers(this.#parts);
+    links.authorise(book.authorised, [...book.guests, ...forgotten]);
   }
 
   /** The note keeps this node from serving when the other cluster does not call for a while. */

@@ -5,6 +5,7 @@ import type { Command, KvState, Outcome } from "../../kv/mod.ts";
 import type { Links } from "../../peers/mod.ts";
 import type { NodeId, Raft } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
+import type { Forks } from "../forks.ts";
 import type { NodeOptions } from "../options.ts";
 import type { Failure } from "../types.ts";
 import type { AddressBook } from "./address_book.ts";
@@ -16,6 +17,7 @@ export type MemberParts = {
   readonly raft: Raft;
   readonly links: Links;
   readonly level: Levels;
+  readonly forks: Forks;
   readonly state: () => KvState;
   readonly clusterTimeMs: () => number;
   /** The status of any member, also of this one. Undefined without an answer in time. */
@@ -25,5 +27,7 @@ export type MemberParts = {
   /** Calls `act`, which changes Raft, and schedules a turn. */
   readonly input: (act: () => void) => void;
   readonly halt: NodeOptions["onHalt"];
+  /** Halts, and refuses every later start. */
+  readonly haltForGood: (reason: string) => void;
   readonly isStopped: () => boolean;
 };

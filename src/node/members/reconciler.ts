@@ -27,6 +27,7 @@ import {
   type Index,
   isBootstrapping,
   isVoter,
+  majority,
   type Member,
   memberIds,
   memberOf,
@@ -34,6 +35,7 @@ import {
 } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { lackOf } from "../cluster_view.ts";
+import type { FirstStart } from "./first_start.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
@@ -43,6 +45,7 @@ const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
   readonly #parts: MemberParts;
+  readonly #firstStart: FirstStart;
   #isBusy = false;
   #retryAt = 0;
   /**
@@ -54,7 +57,8 @@ export class Reconciler {
   readonly #silentSince = new Map<NodeId, number>();
   readonly #finishingSince = new Map<string, number>();
 
-  constructor(parts: MemberParts) {
+  constructor(parts: MemberParts, firstStart: FirstStart) {
+    this.#firstStart = firstStart;
     this.#parts = parts;
   }
 
@@ -72,6 +76,8 @@ export class Reconciler {
   #work(): Promise<void> | null {
     const { book: { applied: book }, raft, state } = this.#parts;
     if (book === null) return state().level < BOOK_LEVEL ? null : this.#writeFirstBook();
+    const binding = this.#bindLate(book);
+    if (binding !== null) return binding;
     if (!isSettled(book, raft.membership) || this.#overdueVoter(book)) return this.#advance(book);
     this.#finishingSince.clear();
     return null;
@@ -87,7 +93,7 @@ export class Reconciler {
   // --- Bootstrap --------------------------------------------------------------------------------
 
   /**
-   * Records all directories in one entry, so that the bootstrap ends for all members at once. If
+   * Records the directories in one entry, so that the bootstrap ends for all members at once. If
    * Raft refuses the change, the next tick tries again.
    *
    * The new cluster first gets the highest level that all its nodes support. Afterwards the next
@@ -97,9 +103,11 @@ export class Reconciler {
     const { node, raft, links, level, state, execute, input } = this.#parts;
     const voters = raft.membership.voters.map((voter) => this.#bound(voter));
     const founded = { voters, learners: raft.membership.learners };
-    const others = memberIds(founded).filter((id) => id !== node.self);
-    const common = Math.min(level.max, ...others.map((id) => links.levelOf(id) ?? 0));
-    if (isBootstrapping(founded) || common === 0 || this.#isBusy) return;
+    const present = voters.filter(({ directory }) => directory !== "");
+    const needed = this.#firstStart.isMajorityEnough ? majority(voters.length) : voters.length;
+    const others = present.filter(({ id }) => id !== node.self);
+    const common = Math.min(level.max, ...others.map(({ id }) => links.levelOf(id) ?? 0));
+    if (present.length < needed || common === 0 || this.#isBusy) return;
     if (common > state().level) {
       this.#isBusy = true;
       const raise = raiseLevelCommand(state().records("setting"), common);
@@ -111,18 +119,39 @@ export class Reconciler {
     }
     const position = raft.change(founded);
     if (!position.ok) return;
-    const directories = Object.fromEntries(voters.map(({ id, directory }) => [id, directory]));
+    const directories = Object.fromEntries(present.map(({ id, directory }) => [id, directory]));
     node.ports.log.info("members bound to their data directories", {
       index: position.value.index,
       ...directories,
     });
   }
 
+  /** A node counts only when it follows, because it may have the data of another cluster. */
   #bound(member: Member): Member {
-    const { book: { self }, links } = this.#parts;
+    const { book: { self }, links, raft } = this.#parts;
     if (member.directory !== "") return member;
-    const known = member.id === self.id ? self.directory : links.directoryOf(member.id);
-    return { ...member, directory: known ?? "" };
+    if (member.id === self.id) return { ...member, directory: self.directory };
+    const follows = (raft.matched.get(member.id) ?? 0) > 0;
+    return { ...member, directory: follows && links.directoryOf(member.id) || "" };
+  }
+
+  /** Binds a founder that has missed the bootstrap: first in Raft's membership, then in the book. */
+  #bindLate(book: StoredBook): Promise<void> | null {
+    const { raft, input } = this.#parts;
+    const { voters, learners } = raft.membership;
+    for (const entry of book.entries.filter(({ directory }) => directory === "")) {
+      const member = voters.find(({ id }) => id === entry.id);
+      if (member === undefined) continue;
+      if (member.directory !== "") {
+        return this.#execute(changeCommand(book, { entries: [{ ...entry, ...member }] }));
+      }
+      const bound = this.#bound(member);
+      if (bound.directory === "") continue;
+      const next = voters.map((one) => one === member ? bound : one);
+      input(() => raft.change({ voters: next, learners }));
+      return Promise.resolve();
+    }
+    return null;
   }
 
   /** From the configuration of this node. Each member corrects its own entry afterwards. */
@@ -134,7 +163,8 @@ export class Reconciler {
       // Nodes that join need its key, which the files of a single founder may lack.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
-      return member === undefined ? [] : [{ ...entry, ...member, keys, version: node.version }];
+      const version = member?.directory === "" ? "" : node.version;
+      return member === undefined ? [] : [{ ...entry, ...member, keys, version }];
     });
     const founders = entries.map(({ id }) => id);
     const old = inheritedBook(state(), cluster);

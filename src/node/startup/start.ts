@@ -16,7 +16,13 @@ import {
 } from "../../base/mod.ts";
 import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
-import { decodeMembership, isBootstrapping, type Membership, type NodeId } from "../../raft/mod.ts";
+import {
+  decodeMembership,
+  isBootstrapping,
+  isVoter,
+  type Membership,
+  type NodeId,
+} from "../../raft/mod.ts";
 import {
   type DataDirectory,
   describeStorageError,
@@ -86,6 +92,10 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     peers: book.peers,
     starts,
     refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
+    isUnbound: (id) => {
+      const membership = node?.membership ?? recovered;
+      return !isBootstrapping(membership) && isVoter(membership, id, "");
+    },
     onCall: (request) => node?.inbox.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.inbox.onMessage(from, message),
     isPredecessor: (cluster) => cluster === (book.inherited ?? book.predecessor)?.cluster,

@@ -1,10 +1,11 @@
 /** Loads the state of a starting node while recovery checks its snapshot, and reports the progress. */
 
 import { ok, type Result } from "../../base/mod.ts";
-import { type KvState, levelSetBy } from "../../kv/mod.ts";
+import type { KvState } from "../../kv/mod.ts";
 import type { Entry, SnapshotRef } from "../../raft/mod.ts";
 import type { Loader, LoadStep, SnapshotStore } from "../../storage/mod.ts";
 import { loadSnapshot } from "../applier.ts";
+import { levelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
 
 /** Only probes and signals wait meanwhile. A pause after each block would cost more than its items. */
@@ -24,9 +25,8 @@ export class StateLoader implements Loader {
     return this.#advance("log", step);
   }
 
-  /** The level must be known before the log is applied (N9). */
-  readonly needs = ({ kind, payload }: Entry): boolean =>
-    kind === "command" && levelSetBy(payload) > 0;
+  /** The level (N9) and the term starts (R14) must be known before the log is applied. */
+  readonly needs = (entry: Entry): boolean => levelOfEntry(entry) > 0;
 
   async load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean> {
     const loaded = await this.#read(snapshots, ref);

@@ -87,10 +87,10 @@ export const failures = {
     reason: "this node is shutting down",
     leader,
   }),
-  dataWrong: (index: Index, leader: NodeId | null): Failure => ({
+  dataWrong: (index: Index, leader: NodeId | null, other = "the majority"): Failure => ({
     code: "dataWrong",
     effect: "none",
-    reason: `at entry ${index} the data of this node differed from that of the majority`,
+    reason: `at entry ${index} the data of this node differed from that of ${other}`,
     leader,
   }),
   joining: (leader: NodeId | null, trouble: string | null): Failure => ({

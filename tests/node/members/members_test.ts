@@ -66,12 +66,18 @@ Deno.test("members: a new cluster serves no requests until all nodes have connec
 });
 
 Deno.test("members: a node that starts alone after a crash of all does not call the cluster new", async () => {
-  const cluster = await SimCluster.started({ nodes: 3 });
+  const cluster = new SimCluster({ nodes: 3 });
+  for (const id of cluster.ids) await cluster.start(id);
+  await cluster.clock.until(() => {
+    const { stable, last } = cluster.node("n1").consensus;
+    return isBound(cluster, "n1") && stable === last.index;
+  });
   for (const id of cluster.ids) cluster.crash(id);
   await cluster.start("n1");
   await cluster.clock.advance(LONG_MS);
-  const { commit, leader, trouble } = cluster.node("n1").status();
-  assert.deepEqual({ commit, leader, trouble }, { commit: 0, leader: null, trouble: undefined });
+  assert.ok(cluster.node("n1").consensus.isBootstrapping, "it does not know of the commit");
+  const { leader, trouble } = cluster.node("n1").status();
+  assert.deepEqual({ leader, trouble }, { leader: null, trouble: undefined });
 });
 
 Deno.test("members: an unbound voter and an emptied disk are no majority after the founding", async () => {

@@ -109,7 +109,6 @@ export function drawOptions(dice: Dice): Options {
     weights,
     actionEvery: dice.pick([4, 8, 16]),
     limits: {
-      commitStoreIntervalEntries: quiet,
       logTailEntries: dice.pick([1, 1, 2, 5, 20]),
       inflightAppendsMax: dice.pick([1, 2, 4, 64]),
       appendEntriesMax: dice.pick([1, 2, 8, 64]),

@@ -6,7 +6,15 @@
  */
 
 import { assert } from "../../../src/base/mod.ts";
-import type { Membership, Message, NodeId, Raft, Ready, Term } from "../../../src/raft/mod.ts";
+import type {
+  LogWrite,
+  Membership,
+  Message,
+  NodeId,
+  Raft,
+  Ready,
+  Term,
+} from "../../../src/raft/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { Invariants } from "./invariants.ts";
 import { Network, type Parcel } from "./network.ts";
@@ -112,7 +120,7 @@ export class Cluster {
     if (ready.write) {
       node.log.apply(ready.write);
       node.pending.push(ready.write);
-      if (!this.autostore) this.#tellStore(`${node.id} writes ${showWrite(ready.write)}`);
+      if (!this.autostore) this.#tellStore(`${node.id} writes ${this.#show(node, ready.write)}`);
     }
     if (ready.restore) {
       this.tell(`${node.id} restores ${showPosition(ready.restore.position)}`);
@@ -125,6 +133,13 @@ export class Cluster {
       for (const { floor } of confirmed) this.invariants.onRead(node, index, floor);
       node.reads = node.reads.filter(({ ticket }) => ticket > through);
     }
+  }
+
+  /** Leaves out a hard state that has only a new commit index, as most writes have. */
+  #show(node: SimNode, { hard, ...rest }: LogWrite): string {
+    const earlier = node.pending.filter(({ id }) => id < rest.id).flatMap((one) => one.hard ?? []);
+    const { term, vote } = earlier.at(-1) ?? node.disk.hard;
+    return showWrite(hard && (hard.term !== term || hard.vote !== vote) ? { hard, ...rest } : rest);
   }
 
   #apply(node: SimNode, raft: Raft, commit: number): void {
@@ -140,9 +155,10 @@ export class Cluster {
   storeFirst(node: SimNode): void {
     const write = node.pending.shift();
     assert(write && node.raft, `${node.id} has a write pending`);
+    const shown = this.#show(node, write);
     node.disk.apply(write);
     this.#tellStore(
-      `${node.id} ${this.autostore ? `stores ${showWrite(write)}` : `stored #${write.id}`}`,
+      `${node.id} ${this.autostore ? `stores ${shown}` : `stored #${write.id}`}`,
     );
     for (const message of write.thenSend) this.#send(node, message);
     node.raft.stored(write.id);

@@ -192,6 +192,7 @@ export class Fleet {
         own: pod.key,
         authorised: new Map(),
         publicKeyOf: (secret) => this.#hash.sha256(secret),
+        endpointOf: (secret) => simEndpoint(ports.network, this.#hash.sha256(secret)),
       },
       directory: "data",
       timing: { electionTimeoutMs: 1_000, heartbeatIntervalMs: 100 },

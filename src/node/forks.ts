@@ -1,0 +1,296 @@
+/**
+ * Keeps nodes apart whose histories contradict each other (`raft/history.ts`), and stops the node
+ * whose history cannot go on. Its files stay as they are, because the others lack its writes.
+ *
+ * Invariant N11: a peer gets the term starts of this node before any message that depends on them.
+ * So it can drop the messages of another history before Raft mistakes them for its own.
+ */
+
+import { type Clock, EMPTY, limits, listText, shellWord } from "../base/mod.ts";
+import type { Links } from "../peers/mod.ts";
+import {
+  canBothServe,
+  type Fork,
+  forkOf,
+  hasMajorityWithout,
+  type History,
+  HISTORY_LEVEL,
+  isBootstrapping,
+  isContradiction,
+  isVoter,
+  isYounger,
+  type Member,
+  memberIds,
+  type Message,
+  newTermId,
+  type NodeId,
+  type Raft,
+  TERM_STARTS_MAX,
+  type TermStart,
+} from "../raft/mod.ts";
+import type { ForkStatus } from "../wire/mod.ts";
+import type { NodeOptions } from "./options.ts";
+
+export type ForksOptions = {
+  readonly node: NodeOptions;
+  readonly self: Member;
+  readonly raft: Raft;
+  readonly links: Links;
+  readonly levelMax: number;
+  /** The level of the applied state. */
+  readonly level: () => number;
+  readonly origin: () => string | null;
+  /** Whether `member` has left the cluster. */
+  readonly isRemoved: (member: Member) => boolean;
+  /** `verdict` has changed. */
+  readonly onChange: () => void;
+  readonly halt: (reason: string) => void;
+};
+
+/** A node without a link calls more often than this while it runs. */
+const PRESENT_MS = 15_000;
+/** A node that is no member cannot be removed, so the report about it ends by itself. */
+const STRANGER_MS = 3_600_000;
+/** How long a node waits before it stops, so that the others hear why, and all reports are in. */
+const GRACE_MS = 3_000;
+
+type Report = {
+  readonly history: History;
+  fork: Fork;
+  /** The term starts of this node from which `fork` was computed. */
+  comparedWith: readonly TermStart[];
+  contradicts: boolean;
+  heardAt: number;
+};
+
+export class Forks {
+  readonly #options: ForksOptions;
+  readonly #clock: Clock;
+  /** By data directory, because a node of another cluster may have the name of a member. */
+  readonly #reports = new Map<string, Report>();
+  /** The peers that have got what `#announced` describes. */
+  readonly #told = new Set<NodeId>();
+  #announced: { starts: readonly TermStart[]; committed: number } = { starts: [], committed: 0 };
+  #commitAtTick = 0;
+  #rivals: readonly Report[] = [];
+  #verdict: { readonly reason: string; readonly haltAt: number } | null = null;
+
+  constructor(options: ForksOptions) {
+    this.#options = options;
+    this.#clock = options.node.ports.clock;
+  }
+
+  get own(): History {
+    const { self: from, raft, origin } = this.#options;
+    const { term, commit, membership: { voters } } = raft;
+    const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
+    return { from, origin: origin() ?? "", term, commit, termStarts, voters };
+  }
+
+  /** For the no-op with which this node begins a term. */
+  termId(): Uint8Array {
+    const { clock, random } = this.#options.node.ports;
+    return this.#mayIdentify ? newTermId(clock.wallTime(), random) : EMPTY;
+  }
+
+  /** An id needs level 4, which a new cluster gets anyway if its nodes support it. */
+  get #mayIdentify(): boolean {
+    const { raft: { termStarts, membership }, links, level, levelMax } = this.#options;
+    if (termStarts.length > 0 || level() >= HISTORY_LEVEL) return true;
+    if (!isBootstrapping(membership) || levelMax < HISTORY_LEVEL) return false;
+    return memberIds(membership).every((id) => (links.levelOf(id) ?? levelMax) >= HISTORY_LEVEL);
+  }
+
+  /** Why this node is about to stop; null while its history may go on. */
+  get verdict(): string | null {
+    return this.#verdict?.reason ?? null;
+  }
+
+  /** What keeps this node from electing a leader with the nodes that it hears, or null. */
+  get trouble(): string | null {
+    const present = this.#rivals.filter((one) => this.#isPresent(one));
+    if (present.length === 0 || this.#options.raft.leader !== null) return null;
+    return `${this.#finding(present)}; ${forkRemedy(this.#options.node)}`;
+  }
+
+  /** Also of nodes that have stopped since, which cannot say so themselves. */
+  get status(): ForkStatus[] {
+    return this.#rivals.map(({ history: { from, commit }, fork: { index } }) => (
+      { id: from.id, index, commit }
+    ));
+  }
+
+  /** Whether messages from and to `peer` must be dropped. */
+  isRival(peer: NodeId): boolean {
+    return this.#rivals.length > 0 &&
+      this.#rivals.some(({ history: { from } }) =>
+        from.id === peer && from.directory === this.#options.links.directoryOf(peer)
+      );
+  }
+
+  /** Whether `message` may be sent. The history of this node goes first, unless the peer has it (N11). */
+  allows({ kind, to }: Message): boolean {
+    if (this.isRival(to) || (kind === "voteRequest" && this.#isBehind)) return false;
+    return this.#tell(to);
+  }
+
+  /**
+   * Whether a connected voter has committed entries behind the end of this log. Only nodes that have
+   * forgotten them would elect this one, so it waits for that voter instead.
+   */
+  get #isBehind(): boolean {
+    const { raft } = this.#options;
+    const { last } = raft.status;
+    return this.#reports.values().some(({ history: { from, commit }, fork }) =>
+      commit > last.index && fork.ours.length === 0 && this.#isLinked(from) &&
+      isVoter(raft.membership, from.id, from.directory)
+    );
+  }
+
+  /** Takes the history of another node, and returns whether it contradicts this one. */
+  received(history: History): boolean {
+    const { raft, self } = this.#options;
+    const { id, directory } = history.from;
+    if (id === self.id) return false;
+    // The node of that name has been replaced, if the new one has a link.
+    for (const [key, { history: { from } }] of this.#reports) {
+      if (key === directory || (from.id === id && this.#isLinked(history.from))) {
+        this.#reports.delete(key);
+      }
+    }
+    const { termStarts: comparedWith } = raft;
+    const fork = forkOf(comparedWith, history.termStarts);
+    const contradicts = this.#rivals.some((one) => one.history.from.directory === directory);
+    const report = { history, fork, comparedWith, contradicts, heardAt: this.#clock.now() };
+    this.#reports.set(directory, report);
+    if (this.#reports.size > 2 * limits.nodesMax) {
+      this.#reports.delete(this.#reports.keys().next().value as string);
+    }
+    this.#compare();
+    this.#judge();
+    return report.contradicts;
+  }
+
+  connected(peer: NodeId): void {
+    this.#told.delete(peer);
+    this.#tell(peer);
+  }
+
+  /** Sends `peer` the history of this node, unless it has it. False if it could not be sent. */
+  #tell(peer: NodeId): boolean {
+    if (this.#told.has(peer)) return true;
+    const { links, levelMax } = this.#options;
+    const level = links.levelOf(peer);
+    if (level === null) return false;
+    const isTooOld = Math.min(level, levelMax) < HISTORY_LEVEL;
+    if (!isTooOld && !links.send(peer, { kind: "history", history: this.own })) return false;
+    this.#told.add(peer);
+    return true;
+  }
+
+  /** Called in each turn, before its messages are sent. */
+  review(): void {
+    const { raft: { termStarts: starts, commit, membership }, self } = this.#options;
+    const committed = starts.findLast(({ index }) => index <= commit)?.index ?? 0;
+    const before = this.#announced;
+    if (starts === before.starts && committed === before.committed) return;
+    this.#announced = { starts, committed };
+    this.#told.clear();
+    this.#compare();
+    for (const id of memberIds(membership)) if (id !== self.id) this.#tell(id);
+  }
+
+  tick(): void {
+    const { isRemoved, halt, node, raft } = this.#options;
+    const now = this.#clock.now();
+    if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
+      raft.identifyTerm(this.termId());
+    }
+    // After a restore, only the stored commit index tells acknowledged writes from a failed attempt.
+    if (raft.commit === this.#commitAtTick) raft.storeCommit(raft.commit);
+    this.#commitAtTick = raft.commit;
+    for (const [key, report] of this.#reports) {
+      const { from } = report.history;
+      if (report.contradicts && this.#isLinked(from)) report.heardAt = now;
+      if (!report.contradicts || this.#isPresent(report)) continue;
+      const isForgotten = now > report.heardAt + STRANGER_MS &&
+        !memberIds(raft.membership).includes(from.id);
+      if (isForgotten || isRemoved(from)) this.#reports.delete(key);
+    }
+    this.#compare();
+    this.#judge();
+    if (this.#verdict === null || now < this.#verdict.haltAt) return;
+    halt(`${this.#verdict.reason}; ${forkRemedy(node)}`);
+  }
+
+  #compare(): void {
+    const { raft, node: { ports: { log } } } = this.#options;
+    const rivals = [];
+    for (const report of this.#reports.values()) {
+      if (report.comparedWith !== raft.termStarts) {
+        report.comparedWith = raft.termStarts;
+        report.fork = forkOf(raft.termStarts, report.history.termStarts);
+      }
+      const { history, fork, contradicts: was } = report;
+      report.contradicts = isContradiction(fork, raft, history);
+      if (report.contradicts) rivals.push(report);
+      if (was || !report.contradicts) continue;
+      log.error("a node has another history", { node: history.from.id, from: fork.index });
+      // Its copy of this history may be too old to show the contradiction.
+      this.connected(history.from.id);
+    }
+    this.#rivals = rivals;
+  }
+
+  #judge(): void {
+    const reason = this.#rivals.length === 0 ? null : this.#whyLost();
+    if ((reason === null) === (this.#verdict === null)) return;
+    this.#verdict = reason === null ? null : { reason, haltAt: this.#clock.now() + GRACE_MS };
+    this.#options.onChange();
+  }
+
+  #whyLost(): string | null {
+    const { own } = this;
+    const present = [...this.#reports.values()].filter((one) => this.#isPresent(one));
+    const rivals = present.filter(({ contradicts }) => contradicts);
+    if (!hasMajorityWithout(own, rivals.map(({ history }) => history.from))) {
+      return `${this.#finding(rivals)}, and no majority is left for its own`;
+    }
+    // With different members, each side can have a majority. Then the one that began anew gives way.
+    const original = rivals.find(({ history: theirs, fork }) => {
+      if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
+      const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>
+        isContradiction(forkOf(one.termStarts, theirs.termStarts), one, theirs)
+      );
+      return isYounger(fork) && hasMajorityWithout(theirs, opponents.map(({ from }) => from));
+    });
+    if (original === undefined) return null;
+    return `${this.#finding([original])}, and that cluster has gone on with other members`;
+  }
+
+  #finding(rivals: readonly Report[]): string {
+    const { self } = this.#options;
+    const names = listText(rivals.map(({ history }) => history.from.id).sort());
+    const index = Math.min(...rivals.map(({ fork }) => fork.index));
+    const { origin } = this.own;
+    return rivals.every(({ history }) => origin !== "" && ![origin, ""].includes(history.origin))
+      ? `${self.id} has the data of another cluster than ${names}, as after the loss of their disks`
+      : `from entry ${index} on, ${self.id} has another history than ${names}, as after a restore ` +
+        "from copies of different ages";
+  }
+
+  #isPresent({ history, heardAt }: Report): boolean {
+    return this.#clock.now() < heardAt + PRESENT_MS || this.#isLinked(history.from);
+  }
+
+  #isLinked({ id, directory }: Member): boolean {
+    const { links } = this.#options;
+    return links.isConnected(id) && links.directoryOf(id) === directory;
+  }
+}
+
+/** For a node that may be the only one with some acknowledged writes. */
+export function forkRemedy({ self, directory }: NodeOptions): string {
+  return `${self} keeps its data, which "keva recover ${shellWord(directory)} --to FILE" saves ` +
+    'while it is stopped; see "Nodes have different histories" in docs/runbooks.md';
+}

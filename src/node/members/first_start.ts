@@ -1,0 +1,81 @@
+/** Decides whether a new cluster may start without some of its nodes, and says what it waits for. */
+
+import { listText } from "../../base/mod.ts";
+import {
+  HISTORY_LEVEL,
+  isBootstrapping,
+  majority,
+  memberIds,
+  type NodeId,
+} from "../../raft/mod.ts";
+import type { MemberParts } from "./parts.ts";
+
+/** Nodes that are started together found the cluster together, and one with data can object. */
+const WAIT_MS = 2_000;
+
+export class FirstStart {
+  readonly #parts: MemberParts;
+  readonly #waitUntil: number;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+    this.#waitUntil = parts.node.ports.clock.now() + WAIT_MS;
+  }
+
+  /** Whether the nodes that are here may bootstrap the cluster if they are a majority. */
+  get isMajorityEnough(): boolean {
+    const { node, links, book } = this.#parts;
+    if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
+    // A refusal or an address book comes from a cluster that exists already.
+    return links.refusals.size === 0 && book.newest === null && this.#olderNodes.length === 0;
+  }
+
+  /** What the first election waits for; null after the bootstrap. */
+  get trouble(): string | null {
+    const { raft, links, book, node: { self } } = this.#parts;
+    // Elections use the last membership in the log, even if it is not known to be committed.
+    if (!isBootstrapping(raft.membership) || book.newest !== null) return null;
+    const all = memberIds(raft.membership);
+    const missing = all.filter((id) => id !== self && !links.isUp(id));
+    const isMajority = this.#acceptsMajority && this.#olderNodes.length === 0;
+    if (all.length - missing.length >= (isMajority ? majority(all.length) : all.length)) {
+      return "the cluster is new and is being founded";
+    }
+    const absent = `${missing.join(", ")} cannot be reached`;
+    if (isMajority) {
+      return `the cluster is new and needs a majority of its nodes (cluster.bootstrap): ${absent}`;
+    }
+    return `the cluster is new and needs all of its nodes once: ${absent}${this.#hint}`;
+  }
+
+  tick(): void {
+    const { raft } = this.#parts;
+    raft.bootstrapWithMajority(isBootstrapping(raft.membership) && this.isMajorityEnough);
+  }
+
+  get #hint(): string {
+    if (this.#isRestored) return "";
+    if (this.#acceptsMajority) {
+      return `; the version on ${listText(this.#olderNodes)} needs them all`;
+    }
+    return '; if none of them has ever had data, cluster.bootstrap = "majority" starts without them';
+  }
+
+  get #acceptsMajority(): boolean {
+    const { node, level } = this.#parts;
+    return node.bootstrap === "majority" && level.max >= HISTORY_LEVEL && !this.#isRestored;
+  }
+
+  /** A missing node of a restored cluster may still run in the old one. */
+  get #isRestored(): boolean {
+    return this.#parts.era.some((byte) => byte !== 0);
+  }
+
+  /** They would take a cluster with a voter that has never run for one that still bootstraps. */
+  get #olderNodes(): NodeId[] {
+    const { raft, links } = this.#parts;
+    return memberIds(raft.membership).filter((id) =>
+      (links.levelOf(id) ?? HISTORY_LEVEL) < HISTORY_LEVEL
+    );
+  }
+}

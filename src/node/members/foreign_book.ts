@@ -1,0 +1,52 @@
+/**
+ * Notices an address book that is not of this node's history. A book is committed state (M1), so a
+ * node that has caught up with its leader has applied every book of its history. This also works below
+ * level 4, and for a book that the node took before the histories parted.
+ */
+
+import { limits, listText } from "../../base/mod.ts";
+import { type Book, isProvisional, lists } from "../../members/mod.ts";
+import { majority } from "../../raft/mod.ts";
+import { forkRemedy } from "../forks.ts";
+import type { MemberParts } from "./parts.ts";
+
+export class ForeignBook {
+  readonly #parts: MemberParts;
+  #isBusy = false;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+  }
+
+  tick(): void {
+    const { book: { newest }, raft } = this.#parts;
+    if (this.#isBusy || newest === null || raft.leader === null || !this.#isAhead(newest)) return;
+    this.#isBusy = true;
+    void this.#check(newest).then(() => this.#isBusy = false);
+  }
+
+  async #check(theirs: Book): Promise<void> {
+    const { node, book, linearize, haltForGood } = this.#parts;
+    const confirmed = await linearize(node.ports.clock.now() + limits.requestTimeoutMs);
+    const own = book.applied;
+    if (!confirmed.ok || own === null || !this.#isAhead(theirs)) return;
+    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
+    const unknown = voters.filter((one) => !lists(own, one)).map(({ id }) => id);
+    if (unknown.length >= majority(voters.length)) {
+      return haltForGood(
+        `the cluster has gone on with ${
+          listText(unknown)
+        }, which the data of ${node.self} does not ` +
+          `know, as after a restore from an older copy; ${forkRemedy(node)}`,
+      );
+    }
+    const fields = { revision: theirs.revision };
+    node.ports.log.warn("the list of members from another node is of another history", fields);
+    book.reject(theirs);
+  }
+
+  #isAhead(theirs: Book): boolean {
+    const { applied } = this.#parts.book;
+    return applied !== null && !isProvisional(theirs) && theirs.revision > applied.revision;
+  }
+}

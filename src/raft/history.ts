@@ -1,0 +1,113 @@
+/**
+ * Tells whether two logs belong to the same history.
+ *
+ * Raft assumes that no node forgets anything. If data directories are restored from older copies, a
+ * majority forgets, and writes other entries at the same indexes, perhaps even in the same terms. So
+ * each leader begins its term with a no-op that contains a unique id. Two logs that have this entry
+ * are equal up to it, and stay equal until one of them has the start of another term.
+ *
+ * Invariant R14: a list of term starts has all those of its log, or at least the latest
+ * `TERM_STARTS_MAX` of them.
+ */
+
+import { ByteWriter, hex, type Random } from "../base/mod.ts";
+import { majority } from "./quorum.ts";
+import type { Entry, History, Index, Member, Term, TermStart } from "./types.ts";
+
+/** The first level with ids of terms. */
+export const HISTORY_LEVEL = 4;
+
+/** How many term starts a snapshot or a message has. It is part of the format: see `knownFrom`. */
+export const TERM_STARTS_MAX = 128;
+
+const RANDOM_BYTES = 16;
+export const TERM_ID_BYTES = 8 + RANDOM_BYTES;
+
+/** It begins with the time, so that ids in hexadecimal sort by their age. */
+export function newTermId(wallTimeMs: number, random: Random): Uint8Array {
+  const time = Math.max(0, Math.floor(wallTimeMs)).toString(16).padStart(16, "0");
+  return new ByteWriter().raw(Uint8Array.fromHex(time)).raw(random.bytes(RANDOM_BYTES)).finish();
+}
+
+export function termStartOf({ kind, index, term, payload }: Entry): TermStart | undefined {
+  if (kind !== "noop" || payload.length !== TERM_ID_BYTES) return undefined;
+  return { index, term, id: hex(payload) };
+}
+
+/** The term starts up to `index`, as many as a snapshot or a message takes. */
+export function latestStarts(starts: readonly TermStart[], index = Infinity): TermStart[] {
+  return starts.filter((start) => start.index <= index).slice(-TERM_STARTS_MAX);
+}
+
+/** Where two logs part. */
+export type Fork = {
+  /** From here on, they have no entry in common. Infinity: one is the beginning of the other. */
+  readonly index: Index;
+  /** The term starts that only one of them has. */
+  readonly ours: readonly TermStart[];
+  readonly theirs: readonly TermStart[];
+};
+
+export function forkOf(ours: readonly TermStart[], theirs: readonly TermStart[]): Fork {
+  const from = Math.max(knownFrom(ours), knownFrom(theirs));
+  const only = (some: readonly TermStart[], others: readonly TermStart[]) => {
+    const ids = new Set(others.map(({ id }) => id));
+    return some.filter(({ index, id }) => index >= from && !ids.has(id));
+  };
+  const fork = { ours: only(ours, theirs), theirs: only(theirs, ours) };
+  const index = Math.min(fork.ours[0]?.index ?? Infinity, fork.theirs[0]?.index ?? Infinity);
+  return { index, ...fork };
+}
+
+/** A full list may have lost its oldest elements. */
+function knownFrom(starts: readonly TermStart[]): Index {
+  return starts.length < TERM_STARTS_MAX ? 0 : (starts[0] as TermStart).index;
+}
+
+/** What one side of a fork has reached. */
+export type Reached = { readonly commit: Index; readonly term: Term };
+
+/**
+ * Whether the fork is one that Raft cannot produce. Logs often end in different entries, but only
+ * one of them can have committed those.
+ */
+export function isContradiction(
+  { index, ours, theirs }: Fork,
+  we: Reached,
+  they: Reached,
+): boolean {
+  if (index === Infinity) return false;
+  if (we.commit >= index && they.commit >= index) return true;
+  const hasTwoLeaders = ours.some(({ term }) => theirs.some((one) => one.term === term));
+  // A leader has all entries that were committed in its term or before (§3.6.1).
+  const overrules = (starts: readonly TermStart[], other: Reached) =>
+    other.commit >= index && (starts.at(-1)?.term ?? -1) >= other.term;
+  return hasTwoLeaders || overrules(theirs, we) || overrules(ours, they);
+}
+
+/** Whether our side is the one that began anew. The other one went on first, so it is the original. */
+export function isYounger({ ours: [our], theirs: [their] }: Fork): boolean {
+  if (our === undefined || their === undefined) return their === undefined;
+  return our.index === their.index ? our.id > their.id : our.index < their.index;
+}
+
+/** Whether a majority of the voters of `history` is left without the members in `lost`. */
+export function hasMajorityWithout({ voters }: History, lost: readonly Member[]): boolean {
+  const left = voters.filter((voter) => !lost.some((one) => isMember(voter, one)));
+  return left.length >= majority(voters.length);
+}
+
+/** Whether two histories could each have a majority at the same time. */
+export function canBothServe(one: History, other: History): boolean {
+  const shared =
+    one.voters.filter((voter) =>
+      other.voters.some((its) => isMember(voter, its) || isMember(its, voter))
+    ).length;
+  const needed = ({ voters }: History) =>
+    Math.max(0, majority(voters.length) - (voters.length - shared));
+  return needed(one) + needed(other) <= shared;
+}
+
+function isMember(voter: Member, node: Member): boolean {
+  return voter.id === node.id && (voter.directory === "" || voter.directory === node.directory);
+}
