@@ -12,6 +12,7 @@ import { SeededRandom } from "../support/seeded_random.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 import { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
+import { DamagedFiles } from "./damaged_files.ts";
 import { DenoKvClient } from "./deno_kv.ts";
 import { Drains } from "./drains.ts";
 import { Etcd } from "./etcd/etcd.ts";
@@ -113,6 +114,7 @@ class Run {
   readonly #drains: Drains;
   readonly #backups: Backups;
   readonly #nemesis: Nemesis;
+  readonly #damagedFiles: DamagedFiles;
   readonly #upgrades: Upgrades;
   readonly #members: MemberChanges;
   readonly #random: SeededRandom;
@@ -138,6 +140,7 @@ class Run {
       prepareDisk: (disk, clock) => ordinarySyncs(clock, disk, disks, swarm),
       onLog: (id, line) => {
         this.#trace.add(id, line);
+        this.#guard(() => this.#damagedFiles.logged(id, line));
         if (line.startsWith("cluster time taken from clocks")) this.#expiries.timeLost();
         if (WRONG_DATA.test(line) && id !== this.#invariants.wrongNode) {
           this.wrong(new Error(`${id}, whose data is right, says: ${line}`));
@@ -173,6 +176,7 @@ class Run {
       lastDurable: (id) => this.#audit.lastDurable(id),
       onWrong: (error) => this.wrong(error),
     });
+    this.#damagedFiles = new DamagedFiles({ ...parts, nemesis: this.#nemesis });
     this.#watchers = new Watchers({
       ...parts,
       random: random.fork(),
@@ -192,7 +196,7 @@ class Run {
     this.#audit = new Audit({
       cluster: () => this.#cluster,
       changesMembers: swarm.memberChanges,
-      isDamaged: (id) => this.#nemesis.damaged.has(id),
+      isDamaged: (id) => this.#nemesis.damaged.has(id) || this.#damagedFiles.isDamaged(id),
     });
     this.#invariants = new Invariants(this.#cluster);
     this.#expiries = new Expiries({ cluster: this.#cluster, swarm, random: random.fork() });
@@ -301,6 +305,7 @@ class Run {
       }
     }
     await this.#fullDisks();
+    await this.#damageFiles();
     endMs = cluster.clock.now() + LIVENESS_MS;
     const isComplete = this.#nemesis.lost.size === 0;
     if (isComplete) await this.#upgrade(endMs);
@@ -363,6 +368,13 @@ class Run {
     this.#invariants.wrongNode = null;
     await cluster.converged();
     assert.equal(new Set(cluster.digests()).size, 1, `the data of ${wrong} is still wrong`);
+  }
+
+  async #damageFiles(): Promise<void> {
+    if (!this.#swarm.damagesFiles) return;
+    await this.#damagedFiles.run((ms) => this.#advance(ms));
+    const endMs = this.#cluster.clock.now() + LIVENESS_MS;
+    await this.#until("a healthy cluster after repairs", endMs, () => this.#healthy());
   }
 
   async #fullDisks(): Promise<void> {

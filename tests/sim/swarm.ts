@@ -115,6 +115,8 @@ export type Swarm = {
   readonly replaceAfterMs: number;
   /** The number of clients of etcd's API. If there are any, there is also a watcher. */
   readonly etcdClients: number;
+  /** Whether files of running nodes are damaged after the cluster has healed. */
+  readonly damagesFiles: boolean;
   readonly limits: { readonly [name in keyof SwarmLimits]: number };
 };
 
@@ -164,7 +166,8 @@ export function drawSwarm(seed: number): Swarm {
   const replaceAfterMs = memberChanges ? pick([0, 0, 2 * electionTimeoutMs]) : 0;
   const etcdClients = pick([0, 0, 0, 1, 2, 2]);
   const all = { ...swarm.limits, turnBytesMax, ...drawEtcdLimits(pick) };
-  return { ...swarm, memberChanges, replaceAfterMs, etcdClients, limits: all };
+  const damagesFiles = random.chance(1, 2);
+  return { ...swarm, memberChanges, replaceAfterMs, etcdClients, damagesFiles, limits: all };
 }
 
 function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<EtcdLimit, number> {

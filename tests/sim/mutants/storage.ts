@@ -138,4 +138,23 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "        if (this.#lastLiveIndex(oldest) > through) return;",
     replace: "        if (this.#lastLiveIndex(oldest) > through + 5) return;",
   },
+  {
+    name: "open-segment-not-reread",
+    story:
+      "A node rereads only the closed segments, so damage in the open one stays until the start.",
+    ...of("scrub.ts", "sim"),
+    find: "of [...wal.segments])",
+    replace: "of wal.segments.slice(0, -1))",
+    suits: ({ damagesFiles }) => damagesFiles,
+    expects: /never repairs its files/,
+  },
+  {
+    name: "deleted-segment-acknowledged",
+    story: "A write is reported as stored although its segment has lost its name.",
+    ...of("wal.ts", "tests/node/scrubber_test.ts"),
+    only: "acknowledges nothing",
+    find: "if (this.checkPlace()) this.#stored(sealed);",
+    replace: "this.#stored(sealed);",
+    expects: /true[^]*unknown/,
+  },
 ];

@@ -1,0 +1,143 @@
+/**
+ * Damages the files of running nodes in a healthy cluster, which is idle or takes writes. Any number of
+ * nodes may be hit, because each must repair its files alone and in bounded time, and then start again.
+ */
+
+import assert from "node:assert/strict";
+import { nativeHash } from "../../src/platform/mod.ts";
+import { describeFault, openStoppedDirectory, readSideFile } from "../../src/storage/mod.ts";
+import { checkSnapshot } from "../../src/storage/recovery.ts";
+import { snapshotPosition } from "../../src/storage/snapshot_file.ts";
+import { SeededRandom } from "../support/seeded_random.ts";
+import type { SimCluster } from "../support/sim_cluster.ts";
+import type { SimDisk } from "../support/sim_disk.ts";
+import type { Nemesis } from "./nemesis.ts";
+import type { Swarm } from "./swarm.ts";
+import type { Trace } from "./trace.ts";
+
+export type DamagedFilesOptions = {
+  readonly cluster: SimCluster;
+  readonly swarm: Swarm;
+  readonly trace: Trace;
+  readonly nemesis: Nemesis;
+};
+
+const REPAIR_MS = 60_000;
+const LOOK_MS = 2_000;
+const HARMS = ["flip", "flip", "zero", "truncate", "extend", "remove"] as const;
+const SIDE_FILES = ["members", "peers"] as const;
+const hash = nativeHash();
+
+export class DamagedFiles {
+  readonly #options: DamagedFilesOptions;
+  readonly #random: SeededRandom;
+  /** The files that were damaged, by node. */
+  readonly #hit = new Map<string, string[]>();
+  #isOver = false;
+
+  constructor(options: DamagedFilesOptions) {
+    this.#options = options;
+    this.#random = new SeededRandom(options.swarm.seed).fork().fork();
+  }
+
+  /** Whether the disk of `id` may be unreadable now. */
+  isDamaged(id: string): boolean {
+    return !this.#isOver && this.#hit.has(id);
+  }
+
+  /** No other fault may be mistaken for damage. */
+  logged(id: string, line: string): void {
+    const isHit = this.#hit.has(id) || this.#options.nemesis.damaged.has(id);
+    assert.ok(
+      isHit || !line.startsWith("file damaged"),
+      `${id}, whose files are sound, says: ${line}`,
+    );
+  }
+
+  /** Afterwards the nodes that were hit are starting. */
+  async run(advance: (ms: number) => Promise<void>): Promise<void> {
+    const { cluster, nemesis } = this.#options;
+    const random = this.#random;
+    const ids = cluster.running.filter((_, at) => at === 0 || random.chance(1, 2));
+    for (const id of ids) for (let left = random.between(1, 3); left > 0; left--) this.#damage(id);
+    const isIdle = random.chance(1, 2);
+    const endMs = cluster.clock.now() + REPAIR_MS;
+    for (const id of ids) {
+      for (let fault; (fault = this.#faultOf(id)) !== null;) {
+        assert.ok(cluster.clock.now() < endMs, `${id} never repairs its files: ${fault}`);
+        if (!isIdle) await cluster.put(id, "during a repair", "x");
+        await advance(LOOK_MS);
+      }
+    }
+    this.#isOver = true;
+    for (const id of ids) nemesis.replaceProcess(id);
+  }
+
+  #damage(id: string): void {
+    const { cluster, trace, nemesis } = this.#options;
+    const random = this.#random;
+    const disk = cluster.disk(id);
+    const within = (folder: string, ending: string) =>
+      disk.list(`data/${folder}`).filter((name) => name.endsWith(ending)).map((name) =>
+        `data/${folder}/${name}`
+      );
+    const [segments, snapshots] = [within("wal", ".wal"), within("snapshots", ".snap")];
+    const small = ["identity", ...SIDE_FILES].map((name) => `data/${name}`).filter((path) =>
+      disk.exists(path)
+    );
+    const pick = <T>(choices: readonly T[]) => choices[random.below(choices.length)] as T;
+    const path = pick(
+      pick(
+        [segments, segments.slice(-1), snapshots, snapshots.slice(-1), small].filter(({ length }) =>
+          length > 0
+        ),
+      ),
+    );
+    const harm = pick(HARMS);
+    // Without its open segment, a node stops.
+    if (harm === "remove" && path === segments.at(-1)) return;
+    const file = disk.open(path, "write");
+    const size = file.size();
+    if (size === 0) return;
+    const offset = random.below(random.chance(1, 2) ? size : Math.min(size, 2_000));
+    if (harm === "flip") disk.corrupt(path, offset, 1 << random.below(8));
+    if (harm === "zero") file.writeAt(offset, new Uint8Array(Math.min(512, size - offset)));
+    if (harm === "truncate") file.truncate(offset);
+    if (harm === "extend") file.writeAt(size, random.bytes(100));
+    if (harm === "remove") disk.remove(path);
+    nemesis.injected++;
+    this.#hit.set(id, [...this.#hit.get(id) ?? [], path]);
+    trace.add("fault", `${harm} ${path} of ${id} at ${offset}`);
+  }
+
+  /** What a start would find wrong now, or null. */
+  #faultOf(id: string): string | null {
+    const { cluster } = this.#options;
+    const { lastIndex, damage } = cluster.node(id).status();
+    if ((damage?.unrepaired ?? 0) > 0) return `${damage?.reason}`;
+    const disk: SimDisk = cluster.disk(id).afterCrash("keep");
+    const place = { disk, hash, clock: cluster.clock, path: "data" };
+    const opened = openStoppedDirectory(place);
+    if (!opened.ok) return describeFault(opened.error);
+    const { recovered: { entries, snapshot }, snapshots } = opened.value;
+    // A log whose end is cut off looks sound.
+    const last = entries.at(-1)?.index ?? snapshot.position.index;
+    if (last < lastIndex) return `its log ends at ${last} instead of ${lastIndex}`;
+    if (snapshot.position.index < cluster.node(id).status().snapshotIndex) {
+      return "a snapshot is missing";
+    }
+    for (
+      const position of disk.list("data/snapshots").flatMap((name) => snapshotPosition(name) ?? [])
+    ) {
+      const checked = checkSnapshot(position, snapshots);
+      if (!checked.ok) return describeFault(checked.error);
+    }
+    const lost = SIDE_FILES.filter((name) => this.#hit.get(id)?.includes(`data/${name}`)).find(
+      (name) => {
+        const read = readSideFile(place, name);
+        return !read.ok || read.value === undefined;
+      },
+    );
+    return lost === undefined ? null : `data/${lost} cannot be read`;
+  }
+}
