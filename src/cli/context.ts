@@ -101,7 +101,7 @@ export type RunningNode = {
   /** A client that needs no connection, and may do everything. */
   client(): KevaClient;
   /** Reloads the authorised keys, the certificate and the policy from their files. Logs errors. */
-  reload(): void;
+  reload(options: { readonly background: true }): void;
   /** Transfers leadership, completes the running requests, and closes. */
   stop(): Promise<void>;
 };

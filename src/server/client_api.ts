@@ -82,13 +82,14 @@ export async function openClientApi(
   if (!tls.ok) return err({ reason: tls.error });
   const parts = { operator: operator.value, policy: policy.value, clusterTls: tls.value };
   const service = serviceOf(options, backend, parts);
-  const api = { ...parts, inProcess: new InProcessHttp({ service, log }) };
+  const hold = () => policy.value.reloading;
+  const api = { ...parts, inProcess: new InProcessHttp({ service, log, hold }) };
   if (options.http === false) {
     tls.value?.start(undefined);
     return ok({ ...api, http: undefined, certificate: undefined });
   }
   await backend.freePort();
-  const http = await serveClients(options, { ...backend, service, clusterTls: tls.value });
+  const http = await serveClients(options, { ...backend, service, hold, clusterTls: tls.value });
   return http.ok ? ok({ ...api, ...http.value }) : http;
 }
 
@@ -203,13 +204,13 @@ async function policyOf(
 
 async function serveClients(
   nodeOptions: KevaNodeOptions,
-  { node, service, connectionsMax, openFilesMax, threads, clusterTls }:
+  { node, service, hold, connectionsMax, openFilesMax, threads, clusterTls }:
     & Backend
     & Pick<ClientApi, "clusterTls">
-    & { service: Service },
+    & Required<Pick<HttpOptions, "service" | "hold">>,
 ): Promise<Result<Pick<ClientApi, "http" | "certificate">, StartError>> {
   const { config, ports, log, tls: nodeTls } = nodeOptions;
-  const options = { ...httpOptions(nodeOptions, { connectionsMax }), service };
+  const options = { ...httpOptions(nodeOptions, { connectionsMax }), service, hold };
   const tls = portTls(nodeOptions, clusterTls?.credentials);
   const network = new UserPort({ ports, log, tls });
   try {

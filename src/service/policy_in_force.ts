@@ -68,6 +68,7 @@ export class PolicyInForce {
   /** Increases when `changes` notifies its listeners. */
   #version = 0;
   #recordsVersion = -1;
+  #reloading: Promise<void> | null = null;
 
   private constructor(options: PolicyInForceOptions) {
     this.#options = options;
@@ -107,6 +108,19 @@ export class PolicyInForce {
   permissions(): Result<Permissions | null, ServiceError> {
     if (!this.exists) return ok(null);
     return this.#permissions === null ? LOADING : ok(this.#permissions);
+  }
+
+  /** Resolves when the last `reloadBeforeRequests` has ended. Null if it has. */
+  get reloading(): Promise<void> | null {
+    return this.#reloading;
+  }
+
+  /** Like `reload`, but servers let new requests wait for it, so that these meet the new rules. */
+  reloadBeforeRequests(): Promise<void> {
+    const reloading = this.reload().finally(() => {
+      if (this.#reloading === reloading) this.#reloading = null;
+    });
+    return this.#reloading = reloading;
   }
 
   /** Reads the files again. If there is an error, the previous rules stay in force. */

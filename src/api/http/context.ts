@@ -19,6 +19,9 @@ export interface Routing {
   handle(request: ArrivingRequest): Response | Promise<Response>;
 }
 
+/** What new requests must wait for before they are handled, or null. It takes seconds at most. */
+export type Hold = () => Promise<void> | null;
+
 export type ServerContext = {
   readonly clock: Clock;
   readonly date: DateHeader | undefined;
@@ -28,6 +31,7 @@ export type ServerContext = {
   readonly memory: BodyMemory;
   readonly http2: Http2Budget;
   readonly router: Routing;
+  readonly hold?: Hold | undefined;
   readonly counters: HttpCounters;
   /** True: every response closes its connection. */
   draining: boolean;

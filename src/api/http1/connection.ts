@@ -221,14 +221,19 @@ export class ServerConnection {
   /** Starts a request. If it returns a promise, the next request has to wait for it. */
   #dispatch(): Promise<void> | null {
     const safe = SAFE_METHODS.includes(this.#reader.method);
-    if (!safe && this.#pending.length > 0) return this.#dispatchAfterOthers();
+    const hold = this.#context.hold?.();
+    if (hold || (!safe && this.#pending.length > 0)) return this.#dispatchLater(hold);
     this.#handle();
     const mayGoOn = safe && this.#pending.length < this.#context.limits.pipelinedRequestsMax;
     return mayGoOn ? null : this.#flush();
   }
 
-  async #dispatchAfterOthers(): Promise<void> {
+  async #dispatchLater(hold: Promise<void> | null | undefined): Promise<void> {
     await this.#flush();
+    if (hold) {
+      this.#enter("serving");
+      await hold;
+    }
     if (this.#over) return;
     this.#handle();
     await this.#flush();

@@ -202,6 +202,8 @@ export class Stream implements Source {
     const { router, clock } = this.#owner.context;
     const startMs = clock.now();
     this.#isHandling = true;
+    const hold = this.#owner.context.hold?.();
+    if (hold) await hold;
     const answer = router.handle(this.#request);
     const { counter } = router;
     const response = await answer;

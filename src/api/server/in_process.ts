@@ -5,6 +5,7 @@
 
 import { type Log, utf8 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
+import type { Hold } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import type { Response as Answer, ResponseStream } from "../http/response.ts";
 import { Router } from "../http/router.ts";
@@ -15,12 +16,16 @@ export type InProcessFetch = (
   init?: RequestInit,
 ) => Promise<Response>;
 
+type InProcessOptions = { readonly service: Service; readonly log: Log; readonly hold?: Hold };
+
 export class InProcessHttp {
   readonly #router: Router;
   readonly #streams = new Set<ResponseStream>();
+  readonly #hold: Hold | undefined;
   #closed = false;
 
-  constructor({ service, log }: { readonly service: Service; readonly log: Log }) {
+  constructor({ service, log, hold }: InProcessOptions) {
+    this.#hold = hold;
     this.#router = new Router({ routes, service, log, counters: new HttpCounters() });
     service.outages.listen(() => {
       if (service.isOut) this.#endStreams();
@@ -35,6 +40,7 @@ export class InProcessHttp {
     const url = typeof input === "string" ? input : request.url;
     const target = utf8(url.replace(/^\w+:\/\/[^/]*/, ""));
     const body = new Uint8Array(await request.arrayBuffer());
+    await this.#hold?.();
     signal.throwIfAborted();
     const header = (name: string) => headers.get(name);
     const answer = await this.#router.handle({ method, target, body, header });

@@ -18,7 +18,7 @@ import { Http2Budget, type SharedBudget } from "../http/http2_budget.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyMemory } from "../http/body_memory.ts";
 import { ServerConnection } from "../http1/connection.ts";
-import type { Routing, ServerContext } from "../http/context.ts";
+import type { Hold, Routing, ServerContext } from "../http/context.ts";
 import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { Hosts } from "../http/hosts.ts";
 import { type HttpLimits, httpLimits, type SpecialPaths } from "../http/limits.ts";
@@ -46,6 +46,8 @@ export type HttpOptions = {
   readonly hosts: readonly string[];
   /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
   readonly dated?: boolean;
+  /** Client threads ignore it. */
+  readonly hold?: Hold;
 };
 
 export type HttpServer = {
@@ -78,7 +80,7 @@ export type ConnectionSettings = {
   };
 };
 
-type ConnectionParts = Pick<HttpOptions, "network" | "clock" | "log"> & {
+type ConnectionParts = Pick<HttpOptions, "network" | "clock" | "log" | "hold"> & {
   readonly address: ListenAddress;
   readonly router: Routing;
   readonly counters: HttpCounters;
@@ -130,7 +132,7 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
 
 export async function serveConnections(
   { limits, hosts, dated, paths, shared }: ConnectionSettings,
-  { network, address, clock, log, router, counters }: ConnectionParts,
+  { network, address, clock, log, router, hold, counters }: ConnectionParts,
 ): Promise<ConnectionServer> {
   const context: ServerContext = {
     clock,
@@ -141,6 +143,7 @@ export async function serveConnections(
     memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
     http2: new Http2Budget(limits.unsentBytesMax, shared?.http2),
     router,
+    hold,
     counters,
     draining: false,
   };

@@ -156,7 +156,7 @@ async function serve(context: Context, serving: Serving): Promise<void> {
     const started = await context.startNode({ ...options, autopilot: use.autopilot });
     if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
     const node = started.value;
-    reloader.start(() => node.reload());
+    reloader.start(() => node.reload({ background: true }));
     if (!use.isBrief) context.stdout.write(readyLine(config, node));
     if (!use.isBrief) void context.notifyReady(log);
     const observer = use.observe?.(node);
