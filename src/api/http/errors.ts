@@ -62,7 +62,7 @@ const TABLE = {
   tokenExists: row(
     409,
     "The name of the token is taken",
-    "Choose another name, or revoke the token that has it.",
+    "Choose another name. Revoking the token frees it, but shuts out whoever uses that token.",
   ),
   loginRefused: row(
     403,
@@ -73,7 +73,7 @@ const TABLE = {
   policyLocksOut: row(
     409,
     "The rule would shut out who adds it",
-    "With --force it is added anyway.",
+    "Add a rule for yourself first. With --force it is added anyway, and you cannot undo that.",
   ),
   policyMissing: row(
     404,
