@@ -356,4 +356,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",
   },
+  {
+    name: "own-command-unchecked",
+    story: "A leader appends its own commands without checking their limits.",
+    file: "src/node/writes/writes.ts",
+    net: "tests/node/writes/invalid_commands_test.ts",
+    expects: /invariant S1 broken: unreadable command/,
+    find: "checkCommand(command, this.#options.levelMax);",
+    replace:
+      'this.#options.raft.role === "leader" ? null : checkCommand(command, this.#options.levelMax);',
+  },
 ];
