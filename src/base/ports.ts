@@ -97,6 +97,8 @@ export interface Process {
   spareFiles(enough: number): number;
   /** Soon returns unused memory to the system. Costs a full garbage collection. */
   returnMemory?(): void;
+  /** Begins a full garbage collection, which runs in small steps. */
+  collectGarbage?(): void;
 }
 
 // --- Threads ----------------------------------------------------------------------------------

@@ -1,4 +1,7 @@
-/** Decides when memory goes back to the system: after many items were deleted, or replaced by a snapshot. */
+/**
+ * Decides when memory goes back to the system: after many items were deleted or replaced by a snapshot,
+ * and when little of it is left.
+ */
 
 import type { Clock, Process } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
@@ -10,7 +13,16 @@ const FREED_SHARE_MIN = 1 / 4;
 /** Further deletes usually follow. */
 const DELAY_MS = 2_000;
 
-type Ports = { readonly clock: Clock; readonly process: Pick<Process, "returnMemory"> };
+/**
+ * V8 knows nothing of the node's limit, and lets garbage take several times the heap. Collections delay
+ * requests, so they are forced only when less memory is left than such garbage could take.
+ */
+const TIGHT = { leftBytes: 192 * 1024 * 1024, garbageBytes: 12 * 1024 * 1024, garbageShare: 1 / 4 };
+const LOOK_MS = { tight: 100, usual: 1_000 };
+/** The limit rarely changes, and takes longer to read than the usage. */
+const LIMIT_KEPT_MS = 10_000;
+
+type Ports = { readonly clock: Clock; readonly process: Omit<Process, "spareFiles"> };
 
 export class MemoryReturn {
   readonly #ports: Ports;
@@ -18,9 +30,16 @@ export class MemoryReturn {
   #dueAt = Infinity;
   /** The log in memory may contain deleted values until a snapshot reaches this index. */
   #deletedAt: Index = Infinity;
+  readonly #memoryBytes: number | undefined;
+  #limit = { bytes: Infinity, until: 0 };
+  #lookAt = 0;
+  /** The smallest heap since the last forced collection. */
+  #liveHeapBytes = Infinity;
 
-  constructor(ports: Ports) {
+  /** `memoryBytes` takes the place of the system's limit. */
+  constructor(ports: Ports, memoryBytes?: number) {
     this.#ports = ports;
+    this.#memoryBytes = memoryBytes;
   }
 
   /** Without delay, because new data is about to take the place of these bytes. */
@@ -30,6 +49,7 @@ export class MemoryReturn {
 
   tick(state: Pick<KvState, "sizeBytes" | "applied" | "tidyHistory">, snapshot: Index): void {
     const { clock, process } = this.#ports;
+    if (clock.now() >= this.#lookAt) this.#collectIfTight(clock.now());
     this.#peakBytes = Math.max(this.#peakBytes, state.sizeBytes);
     const freedBytes = this.#peakBytes - state.sizeBytes;
     const hasShrunk = freedBytes >= Math.max(FREED_BYTES_MIN, FREED_SHARE_MIN * this.#peakBytes);
@@ -42,5 +62,21 @@ export class MemoryReturn {
     this.#dueAt = Infinity;
     state.tidyHistory();
     process.returnMemory?.();
+  }
+
+  #collectIfTight(nowMs: number): void {
+    const { process } = this.#ports;
+    if (nowMs >= this.#limit.until) {
+      const bytes = this.#memoryBytes ?? process.memoryLimitBytes?.() ?? Infinity;
+      this.#limit = { bytes, until: nowMs + LIMIT_KEPT_MS };
+    }
+    const { residentBytes, heapBytes } = process.usage();
+    const isTight = this.#limit.bytes - residentBytes < TIGHT.leftBytes;
+    this.#lookAt = nowMs + (isTight ? LOOK_MS.tight : LOOK_MS.usual);
+    const liveBytes = this.#liveHeapBytes = Math.min(this.#liveHeapBytes, heapBytes);
+    const garbageBytesMax = Math.max(TIGHT.garbageBytes, TIGHT.garbageShare * liveBytes);
+    if (!isTight || heapBytes - liveBytes < garbageBytesMax) return;
+    this.#liveHeapBytes = heapBytes;
+    process.collectGarbage?.();
   }
 }

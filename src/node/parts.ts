@@ -298,7 +298,7 @@ export class Parts {
       linearize: (deadlineAt) => loop.linearize(deadlineAt),
       execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
     });
-    this.memory = new MemoryReturn(options.ports);
+    this.memory = new MemoryReturn(options.ports, options.storage.memoryBytes);
     this.hangs = new Hangs(clock, tickMs);
   }
 }

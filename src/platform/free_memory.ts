@@ -42,7 +42,7 @@ export function returnMemory(process: Pick<Process, "spareFiles">): void {
 }
 
 /** The system never provides this memory, because nothing is written to it. */
-function beginCollection(): void {
+export function beginCollection(): void {
   const { rss, heapUsed } = Deno.memoryUsage();
   const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
   try {

@@ -5,7 +5,7 @@
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../base/mod.ts";
 import { controlGroupLimits } from "./control_group.ts";
-import { returnMemory } from "./free_memory.ts";
+import { beginCollection, returnMemory } from "./free_memory.ts";
 
 export const systemProcess: Process = {
   usage() {
@@ -21,6 +21,7 @@ export const systemProcess: Process = {
   },
   memoryLimitBytes,
   returnMemory: () => returnMemory(systemProcess),
+  collectGarbage: beginCollection,
   spareFiles: (enough) => tryFiles(enough).count,
 };
 

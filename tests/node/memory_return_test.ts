@@ -2,10 +2,20 @@ import assert from "node:assert/strict";
 import { MemoryReturn } from "../../src/node/memory_return.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
+const MIB = 2 ** 20;
+
+function usageOf(residentMib: number, heapMib: number) {
+  const [residentBytes, heapBytes] = [residentMib * MIB, heapMib * MIB];
+  return { cpuSeconds: 0, residentBytes, heapBytes, bufferBytes: 0, openFiles: undefined };
+}
+
 Deno.test("MemoryReturn acts once after many deletes, and again after the next snapshot", () => {
   const clock = new VirtualClock();
   let [returns, applied] = [0, 0];
-  const memory = new MemoryReturn({ clock, process: { returnMemory: () => returns++ } });
+  const memory = new MemoryReturn({
+    clock,
+    process: { usage: () => usageOf(0, 0), returnMemory: () => returns++ },
+  });
   /** The sizes of the state in MiB, a second apart. */
   const returnsAfter = (sizes: number[], snapshot = 0): number => {
     for (const mib of sizes) {
@@ -19,4 +29,26 @@ Deno.test("MemoryReturn acts once after many deletes, and again after the next s
   assert.equal(returnsAfter([10, 10, 10, 10]), 1);
   assert.equal(returnsAfter([10, 10, 10], applied), 2);
   assert.equal(returnsAfter([10, 10, 10], applied), 2);
+});
+
+Deno.test("MemoryReturn has garbage collected early, but only when little memory is left", () => {
+  const clock = new VirtualClock();
+  let [collections, usage] = [0, usageOf(0, 0)];
+  const process = {
+    usage: () => usage,
+    memoryLimitBytes: () => 512 * MIB,
+    collectGarbage: () => collections++,
+  };
+  const memory = new MemoryReturn({ clock, process });
+  const collectionsAfter = (residentMib: number, heaps: number[]): number => {
+    for (const heapMib of heaps) {
+      usage = usageOf(residentMib, heapMib);
+      clock.stall(1_000);
+      memory.tick({ sizeBytes: 0, applied: 0, tidyHistory() {} }, 0);
+    }
+    return collections;
+  };
+  assert.equal(collectionsAfter(300, [30, 60, 120, 30]), 0);
+  assert.equal(collectionsAfter(400, [30, 40, 45, 30]), 1);
+  assert.equal(collectionsAfter(400, [200, 200, 240, 200]), 2, "objects that stay cause only one");
 });

@@ -13,8 +13,10 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** A small node rarely fills its buffers, and must be able to store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** Unless a setting says otherwise, the history takes no more of the memory. */
-const HISTORY_SHARE_MAX = 0.25;
+/** The same two figures under full load and without a snapshot. They matter with little memory. */
+const LOADED = { baseBytes: 272 * MIB, perByte: 1.35 };
+/** Without a setting, the history takes at most half of the memory beyond `spareBytes`. */
+const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
 /** Less than this is part of `BASE_BYTES`. Small steps would add many entries to the log. */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /** Each buffer of items takes up to 4 % of its size on V8's heap, which ends at 4 GiB on any machine. */
@@ -36,12 +38,21 @@ export function ownQuotaBytes(
   if (settings.quotaBytes !== undefined) return settings.quotaBytes;
   const memoryBytes = memoryOf(settings, process);
   if (memoryBytes === undefined) return undefined;
-  const historyBytes = settings.historyBytes ??
-    Math.min(limits.extendedHistoryBytes, memoryBytes * HISTORY_SHARE_MAX);
-  const roomBytes = (memoryBytes - BASE_BYTES - historyBytes) / MEMORY_PER_BYTE -
-    Math.floor(uncountedBytes / UNCOUNTED_STEP_BYTES) * UNCOUNTED_STEP_BYTES;
-  const bytes = Math.max(roomBytes, memoryBytes * MEMORY_SHARE_MIN);
+  const freeBytes = memoryBytes - (settings.historyBytes ?? limits.extendedHistoryBytes);
+  const fittingBytes = Math.min(
+    (freeBytes - BASE_BYTES) / MEMORY_PER_BYTE,
+    (freeBytes - LOADED.baseBytes) / LOADED.perByte,
+  );
+  const roomBytes = Math.max(fittingBytes, memoryBytes * MEMORY_SHARE_MIN);
+  // Nobody can delete remembered requests, so they must not take all room from the items.
+  const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
+  const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
+}
+
+function historyBytesIn(memoryBytes: number): number {
+  const bytes = Math.max(HISTORY.bytesMin, (memoryBytes - HISTORY.spareBytes) / 2);
+  return Math.min(bytes, limits.extendedHistoryBytes);
 }
 
 function memoryOf(settings: MemorySettings, process: Process): number | undefined {
@@ -87,7 +98,7 @@ export class OwnQuota {
     if (clock.now() < this.#measureAt) return;
     this.#measureAt = clock.now() + MEASURE_MS;
     this.#bytes = ownQuotaBytes(storage, process, state().uncountedBytes);
-    this.#historyBytesMax = (memoryOf(storage, process) ?? Infinity) * HISTORY_SHARE_MAX;
+    this.#historyBytesMax = historyBytesIn(memoryOf(storage, process) ?? Infinity);
   }
 
   /** With this node's value, and without former members, as after a restore. Null: not known yet. */

@@ -169,7 +169,7 @@ Deno.test("the quota of a node follows from its settings, or else from its memor
   assert.equal(mibOf(8_192, { memoryBytes: 1_024 * MIB }), 279);
   assert.equal(mibOf(1_024, { historyBytes: 32 * MIB }), 376);
   assert.equal(mibOf(1_024, { quotaBytes: 2_000 * MIB }), 2_000);
-  assert.equal(mibOf(768), 195, "the history takes a quarter");
+  assert.equal(mibOf(384, { historyBytes: 16 * MIB }), 77, "the runtime takes more under load");
   assert.equal(mibOf(1_024 * 1_024), 64 * 1_024, "the heap has no room for more");
 });
 
@@ -188,17 +188,17 @@ Deno.test("remembered requests lower the quota, and the history fits into a smal
   const key = utf8("k");
   const value = new Uint8Array(MIB);
   await run({ checks: [], mutations: [{ kind: "put", key, value, contentType: "" }] });
-  assert.equal(node.metrics().status.ownQuotaBytes, 195 * MIB);
+  assert.equal(node.metrics().status.ownQuotaBytes, 167 * MIB);
   for (let count = 0; count < 33; count++) {
     await run({ request: `r${count}`, checks: [], steps: [{ kind: "get", key }], elseSteps: [] });
   }
-  await cluster.clock.until(() => node.metrics().status.ownQuotaBytes === 163 * MIB);
+  await cluster.clock.until(() => node.metrics().status.ownQuotaBytes === 135 * MIB);
 
-  await setMemory(16 * MIB);
-  for (let count = 0; count < 8; count++) {
+  await setMemory(256 * MIB);
+  for (let count = 0; count < 24; count++) {
     await run({ action: { kind: "set", key, value, lease: 0n, returnsPrevious: false } });
   }
-  assert.ok(node.state.history.sizeBytes <= 4 * MIB, `${node.state.history.sizeBytes}`);
+  assert.ok(node.state.history.sizeBytes <= 16 * MIB, `${node.state.history.sizeBytes}`);
 });
 
 Deno.test("the quota stays when the level is raised, and then has a record for each member", async () => {
