@@ -35,6 +35,8 @@ const CONNECTIONS_MIN = 8;
 const STOP_TIMEOUT_MS = 3_000;
 /** Longer, so that these answers are still sent. */
 const DRAIN_TIMEOUT_MS = 4_000;
+/** For a node that has halted, and only refuses requests. */
+const REFUSING_TIMEOUT_MS = 2_000;
 
 type Parts = {
   readonly config: Config;
@@ -160,12 +162,16 @@ export class KevaNode {
     }
     if (api.value.clusterTls) node.parts.directory.scrub.keep(api.value.clusterTls.file);
     options.autopilot?.tend(node);
-    void halted.promise.then(() => {
+    const done = halted.promise.then(async (reason) => {
       api.value.inProcess.close();
-      api.value.http?.close();
       void api.value.clusterTls?.stop();
+      // A node that is out of service, such as a removed one, can still refuse the requests that are
+      // on their way. Their clients would otherwise not know that they had no effect.
+      if (node.outage !== null) await api.value.http?.drain(REFUSING_TIMEOUT_MS);
+      else api.value.http?.close();
+      return reason;
     });
-    return ok(new KevaNode({ config, node, api: api.value, keyRing, halt }, halted.promise));
+    return ok(new KevaNode({ config, node, api: api.value, keyRing, halt }, done));
   }
 
   /** A client that uses only this node, without a connection, and may do everything. */

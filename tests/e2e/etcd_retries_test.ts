@@ -128,7 +128,7 @@ testWith("etcd's Go client finds the only node that can serve", GO, async () => 
 });
 
 testWith(
-  "etcd's Go client notices no restart and no node that is cut off",
+  "etcd's Go client notices no node that restarts, is cut off or is removed",
   GO,
   async () => {
     const [binary, mesh] = [await goClient(), new Mesh()];
@@ -163,13 +163,20 @@ testWith(
         await next(/paused/);
         const leader = await cluster.settledOnLeader();
         const cutOff = nodes.find((node) => node !== leader) as Node;
-        for (const { name } of nodes.filter((node) => node !== cutOff)) {
-          mesh.proxy(cutOff.name, name).close();
-        }
+        const proxies = nodes.filter((node) => node !== cutOff).map(({ name }) =>
+          mesh.proxy(cutOff.name, name)
+        );
+        for (const proxy of proxies) proxy.close();
         await until("the node notices", async () => !await cutOff.isReady());
         client.signal("SIGUSR2");
         await goesOn();
-        await cutOff.stop();
+
+        for (const proxy of proxies) await proxy.listen();
+        await cutOff.ready();
+        const removed = await cluster.keva(["member", "remove", cutOff.name, "--timeout", "60"]);
+        assert.equal(removed.code, 0, removed.stderr);
+        await cutOff.running.end();
+        await goesOn();
         client.signal("SIGUSR1");
         assert.equal((await client.end()).code, 0, client.text);
       } finally {
