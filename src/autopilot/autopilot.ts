@@ -156,9 +156,14 @@ export class Autopilot {
       name,
       process: this.#process,
       holds: hasData ? "data" : volume.memory.hasSeenCluster ? "memory" : "nothing",
-      hasLeader: node !== undefined && node.leader !== null && node.parts.outage.failure === null,
+      hasLeader: node !== undefined && node.leader !== null && isFit(node),
       book: node?.book ?? null,
       history: wantsHistory ? node?.parts.forks.own : undefined,
     };
   }
+}
+
+/** An objection does not count, or each of two clusters would serve whenever the other has stopped. */
+function isFit({ parts: { outage: { failure, objection } } }: Node): boolean {
+  return failure === null || failure.reason === objection;
 }

@@ -35,8 +35,8 @@ export async function joinReplicas(
   const { removal } = volume;
   if (removal !== null && removal.origin !== member.book.origin) {
     return err(
-      `${directory} has the data of an earlier cluster, from which ${self} was removed; empty it ` +
-        "if that data is not needed",
+      `${directory} has the data of an earlier cluster, from which ${self} was removed; move that ` +
+        "data aside",
     );
   }
   // A volume that cannot be written must not cost the cluster an invitation at each attempt.

@@ -6,7 +6,7 @@
  */
 
 import { limits, plainHost, sleep, type Timer } from "../base/mod.ts";
-import { type BookEntry, entryOf } from "../members/mod.ts";
+import { type Book, type BookEntry, entryOf } from "../members/mod.ts";
 import type { Node } from "../node/mod.ts";
 import { isVoter, type NodeId } from "../raft/mod.ts";
 import type { Channel } from "./channel.ts";
@@ -16,6 +16,9 @@ import type { AutopilotOptions } from "./options.ts";
 import { findAddresses, originOf, type Survey, survey } from "./survey.ts";
 
 const CHECK_INTERVAL_MS = 2_000;
+/** A healthy cluster has no other way to notice a second one behind its name. */
+const QUIET_INTERVAL_MS = 10_000;
+const LOOKING = "this replica looks for others before it serves";
 const RETRY_MS = 200;
 const REPEAT_MS = 60_000;
 /** Longer without a leader means that the other replicas are being stopped too. */
@@ -29,6 +32,7 @@ export class Tending {
   /** Since when members seem to be scaled away, by their data directories. */
   #goneSince = new Map<string, number>();
   #warnAt = 0;
+  #surveyAt = 0;
   #isBusy = false;
   #isStopped = false;
 
@@ -42,6 +46,9 @@ export class Tending {
       void this.#check().finally(() => this.#isBusy = false);
     };
     this.#timer = options.ports.clock.every(CHECK_INTERVAL_MS, check);
+    // A sole voter may run on a volume from before the cluster grew, and only the others know that.
+    const servesAlone = node.membership.voters.length === 1 && options.initialMembers.length === 1;
+    if (servesAlone) node.parts.outage.objection = LOOKING;
     check();
   }
 
@@ -73,29 +80,40 @@ export class Tending {
   async #check(): Promise<void> {
     const { node } = this;
     const unlinked = this.#unlinked();
-    // A sole voter may run on a volume from before the cluster grew, and only the others know that.
-    const isAlone = node.membership.voters.length === 1;
-    if (node.leader !== null && !isAlone && unlinked.length === 0) return this.#goneSince.clear();
+    const { outage, forks } = node.parts;
+    const now = this.#options.ports.clock.now();
+    const isQuiet = node.leader !== null && node.membership.voters.length > 1 &&
+      unlinked.length === 0 && outage.objection === null;
+    if (isQuiet && now < this.#surveyAt) return this.#goneSince.clear();
+    this.#surveyAt = now + QUIET_INTERVAL_MS;
     const surveyed = await survey(this.#options, this.#channel);
     if (this.#isStopped) return;
+    if (outage.objection === LOOKING) outage.objection = null;
     if (!surveyed.ok) return this.#goneSince.clear();
     // After a long absence, the node may know the key of no member.
     for (const { book, history } of surveyed.value.found) {
-      const contradicts = history !== undefined && node.parts.forks.received(history);
+      const contradicts = history !== undefined && forks.received(history);
       if (book !== null && !contradicts) node.learnBook(book);
     }
-    this.#warnOfOtherClusters(surveyed.value);
+    this.#noteOtherClusters(surveyed.value);
     await this.#removeGone(unlinked, surveyed.value);
   }
 
-  /** Replicas with data join nobody, so only an operator can end this. */
-  #warnOfOtherClusters({ found }: Survey): void {
-    const { self, ports: { clock, log } } = this.#options;
+  /**
+   * Replicas with data join nobody, so only an operator can end this. If two clusters could serve, the
+   * clients of one name would get answers from both, so neither does.
+   */
+  #noteOtherClusters({ found }: Survey): void {
+    const { self, initialMembers, ports: { clock, log } } = this.#options;
     const own = originOf(this.node.book);
     const others = found.filter(({ book }) => (originOf(book) ?? own) !== own);
+    const reason = differentClusters([self, ...others.map(({ name }) => name)]);
+    const couldServe = others.some(({ hasLeader, book }) =>
+      hasLeader && (initialMembers.length === 1 || (book as Book).entries.length > 1)
+    );
+    this.node.parts.outage.objection = own !== null && couldServe ? reason : null;
     if (own === null || others.length === 0 || clock.now() < this.#warnAt) return;
     this.#warnAt = clock.now() + REPEAT_MS;
-    const reason = differentClusters([self, ...others.map(({ name }) => name)]);
     log.warn("this replica waits", { reason });
   }
 

@@ -167,7 +167,6 @@ export class Forks {
       this.#reports.delete(this.#reports.keys().next().value as string);
     }
     this.#compare();
-    this.#judge();
     return report.contradicts;
   }
 
@@ -218,7 +217,6 @@ export class Forks {
       if (isForgotten || isRemoved(from)) this.#reports.delete(key);
     }
     this.#compare();
-    this.#judge();
     if (this.#verdict === null || now < this.#verdict.haltAt) return;
     halt(`${this.#verdict.reason}; ${forkRemedy(node)}`);
   }
@@ -240,6 +238,7 @@ export class Forks {
       this.connected(history.from.id);
     }
     this.#rivals = rivals;
+    this.#judge();
   }
 
   #judge(): void {

@@ -26,6 +26,7 @@ export class Outage {
   readonly changes = new ChangeNotifier();
   readonly #parts: OutageParts;
   readonly #needsTwoVoters: boolean;
+  #objection: string | null = null;
 
   constructor(parts: OutageParts, needsTwoVoters: boolean) {
     this.#parts = parts;
@@ -44,7 +45,19 @@ export class Outage {
     }
     if (members.isLeaving) return failures.leaving(leader);
     if (members.isJoining) return failures.joining(leader, members.trouble);
+    if (this.#objection !== null) return failures.joining(leader, this.#objection);
     return drain.isDrained ? failures.drained(leader) : null;
+  }
+
+  /** Why the autopilot keeps this node from serving, or null. */
+  get objection(): string | null {
+    return this.#objection;
+  }
+
+  set objection(reason: string | null) {
+    if (reason === this.#objection) return;
+    this.#objection = reason;
+    this.review();
   }
 
   /** Only clients are refused for this: the node must be able to admit the second voter. */

@@ -258,8 +258,8 @@ export class AddressBook {
     if (member === undefined) return `${id} is no member of this cluster`;
     if (member.directory === "" || member.directory === directory) return null;
     return `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +
-      `lost, or another process uses its name; see "keva member replace ${id}" and "A node lost ` +
-      `its data" in docs/runbooks.md`;
+      `lost, or it was started on the wrong directory, or another process uses its name; read "A node ` +
+      `lost its data" in docs/runbooks.md before you run "keva member replace ${id}"`;
   }
 
   /** Where the book differs from what the configuration says about other nodes. */

@@ -57,7 +57,9 @@ export function refuseNewcomer(book: StoredBook, { id: name, directory }: Member
   if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME}`;
   // The new entry would overwrite that of the owner.
   const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
-  if (known !== undefined) return `this is the data directory of ${known.id}; use an empty one`;
+  if (known !== undefined) {
+    return `this is the data directory of ${known.id}; name another, empty one`;
+  }
   const isFull = book.entries.filter(({ id }) => id !== name).length >= limits.nodesMax;
   return isFull ? `a cluster has at most ${limits.nodesMax} members` : null;
 }

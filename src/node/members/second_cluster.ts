@@ -61,8 +61,8 @@ export async function refuseSuccession(
 
 /** For a node that has made, or would make, a cluster beside the one that it was a member of. */
 export function twoClustersRemedy(self: NodeId): string {
-  return `to repair ${self}, run "keva member replace ${self}" there, and join with an empty data ` +
-    'directory; to give that cluster up, stop its nodes and delete the file "halted" in this one';
+  return `to repair ${self}, move its data aside, run "keva member replace ${self}" there, and join ` +
+    'again; to give that cluster up, stop its nodes and delete the file "halted" in this one';
 }
 
 /** Calls a member as a node of the old cluster. */

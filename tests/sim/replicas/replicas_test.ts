@@ -29,6 +29,51 @@ function untilWaits(fleet: Fleet, pod: Pod, reason: RegExp): Promise<void> {
   return fleet.clock.until(() => reason.test(pod.waitsFor ?? ""));
 }
 
+Deno.test("replicas: a sole voter on a volume from before the cluster grew never serves", async () => {
+  const fleet = new Fleet({ seed: 1, size: 1 });
+  const first = fleet.add(0);
+  fleet.start(first);
+  await untilVoters(fleet, "keva-0");
+  const copy = first.disk.afterCrash("drop");
+  for (const number of [1, 2]) fleet.start(fleet.add(number));
+  await untilVoters(fleet, THREE);
+  fleet.kill(first);
+  first.disk = copy;
+  fleet.dnsDelayMsMax = 2_000;
+  fleet.start(first);
+  await fleet.clock.until(() => {
+    assert.ok(first.node?.outage !== null || first.node.leader === null, "it serves clients");
+    return first.process === undefined;
+  });
+  assert.match(fleet.failures.join("\n"), /^keva-0: .*has gone on with other members[^\n]*$/);
+});
+
+Deno.test("replicas: one that the restored majority does not list keeps its volume", async () => {
+  const { fleet, pod } = started(3);
+  await untilVoters(fleet, THREE);
+  const copies = [0, 1, 2].map((number) => pod(number).disk.afterCrash("drop"));
+  fleet.start(fleet.add(3));
+  await untilVoters(fleet, `${THREE},keva-3`);
+  await fleet.clock.advance(1_000);
+  const revision = pod(3).node?.book?.revision as number;
+  const identity = pod(3).disk.read("data/identity", 4_096).slice(0, 64);
+  for (const one of fleet.pods) fleet.kill(one);
+  // Each new address is a change of the book, until that looks newer than the one of keva-3.
+  copies.forEach((disk, number) => pod(number).disk = disk);
+  while ((pod(0).node?.book?.revision ?? 0) <= revision) {
+    for (const one of fleet.pods.slice(0, 3)) {
+      fleet.kill(one);
+      one.address = fleet.newAddress();
+      fleet.start(one);
+    }
+    await fleet.clock.advance(15_000);
+  }
+  fleet.start(pod(3));
+  await fleet.clock.until(() => pod(3).process === undefined, 60_000);
+  assert.match(fleet.failures.join("\n"), /^keva-3: .*another history[^\n]*$/);
+  assert.deepEqual(pod(3).disk.read("data/identity", 4_096).slice(32, 64), identity.slice(32));
+});
+
 Deno.test("replicas: an address with another secret keeps the others from founding", async () => {
   const { fleet, pod } = started(0);
   const stranger = fleet.add(7);
@@ -162,6 +207,23 @@ Deno.test("replicas: beside two clusters, a new one joins neither, and the lone 
   fleet.start(fleet.add(3));
   await untilWaits(fleet, pod(3), /not all of one cluster/);
   assert.equal(pod(0).node?.memberList().members.length, 1);
+});
+
+Deno.test("replicas: two clusters behind one name serve nobody, until one is gone", async () => {
+  const other = await otherVolume();
+  const fleet = new Fleet({ seed: 1, size: 1 });
+  const pods = [0, 1, 2].map((number) => fleet.add(number));
+  pods.forEach((pod) => fleet.start(pod));
+  await untilVoters(fleet, THREE);
+  fleet.kill(pods[0] as Pod);
+  fleet.start(Object.assign(pods[0] as Pod, other));
+  await fleet.clock.advance(15_000);
+  for (let second = 0; second < 20; second++) {
+    for (const { node } of pods) assert.match(node?.outage?.reason ?? "", /not all of one cluster/);
+    await fleet.clock.advance(1_000);
+  }
+  fleet.kill(pods[0] as Pod);
+  await untilVoters(fleet, THREE);
 });
 
 Deno.test("replicas: data that is put into the volume of a waiting one is not discarded", async () => {
