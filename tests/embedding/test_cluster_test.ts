@@ -80,3 +80,16 @@ async function next(events: AsyncGenerator<WatchEvent>): Promise<WatchEvent> {
     if (value.kind !== "progress") return value;
   }
 }
+
+Deno.test("createTestCluster() resolves when every node is past the bootstrap", async () => {
+  const cluster = await createTestCluster(3);
+  const keva = cluster.client();
+  try {
+    assert.ok(cluster.names.every((name) => cluster.node(name).isFounded));
+    await cluster.stop(await cluster.leader());
+    await keva.put("still", "works", { timeoutMs: 60_000 });
+  } finally {
+    await keva.close();
+    await cluster.close();
+  }
+});

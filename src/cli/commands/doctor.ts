@@ -96,7 +96,8 @@ function unknown(context: Context, error: unknown): never {
 
 /** Commands get the flags of this one, or they could change another cluster. Never `--token`. */
 function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Finding {
-  if (!finding.command?.startsWith("keva ") || finding.kind === "notDirect") return finding;
+  const isLocal = finding.kind === "notDirect" || finding.kind === "fork";
+  if (!finding.command?.startsWith("keva ") || isLocal) return finding;
   const { endpoints, profile, tokenFile, cacert, cert, key } = options;
   const flags = Object.entries({ endpoints, profile, "token-file": tokenFile, cacert, cert, key })
     .flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, shellWord(value)]);

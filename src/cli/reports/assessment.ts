@@ -74,8 +74,10 @@ export class Assessment {
     if (members.find((member) => member.id === id)?.state !== "unreachable") {
       return [`${id} does not answer ${this.#status.answeredBy}, but other nodes reach it.`];
     }
-    const moved = findings.find(({ kind, nodes }) => kind === "wrongAddress" && nodes[0] === id);
-    if (moved !== undefined) return [`${moved.problem}. "keva doctor" says what to do.`];
+    const cause = findings.find(({ kind, nodes }) =>
+      (kind === "wrongAddress" || kind === "fork") && nodes[0] === id
+    );
+    if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
     return [
       role === "joining"
         ? `${id} has joined, but does not answer. Start it, or run "keva member remove ${
