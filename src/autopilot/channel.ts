@@ -8,6 +8,7 @@ import {
   ByteWriter,
   err,
   hostAndPort,
+  isNodeName,
   LEVELS,
   limits,
   type Listener,
@@ -55,7 +56,7 @@ export class Channel {
       const message = decodeMessage(body);
       const request = message.ok ? message.value : undefined;
       const isValid = request?.kind === "look" || request?.kind === "claim" ||
-        request?.kind === "apply";
+        (request?.kind === "apply" && isNodeName(request.name));
       return encodeMessage(isValid ? await answer(request) : refusal("the request is not valid"));
     };
     return this.#current.endpoint.listen({ host, port }, {
