@@ -20,6 +20,19 @@ const MIB = 2 ** 20;
 const FLOOD_BYTES = 128 * MIB;
 const pair = await (await Authority.make("CN=ca")).issue({ subject: "CN=a", names: LOCAL_NAMES });
 
+/** A panic of the runtime cannot be caught, so the tests with sockets run in another process. */
+const IS_CHILD = Deno.args.includes("child");
+
+if (!IS_CHILD) {
+  Deno.test("closing or flooding a socket neither ends the process nor fills it", async () => {
+    const args = ["test", "-A", "--no-check", import.meta.filename as string, "--", "child"];
+    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+    const [printed, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
+    const panic = /panicked at .*\n(.*)/.exec(errors as string)?.[1];
+    assert.ok(success, `${panic ? `the runtime panics: ${panic}` : "a test fails"}\n${printed}`);
+  });
+}
+
 type Accepted = {
   readonly near: RawSocket;
   readonly far: SocketConnection;
@@ -39,7 +52,7 @@ function handshakesOf(max: number): UnfinishedHandshakes {
 }
 
 function socketTest(says: string, run: (accepted: Accepted) => Promise<void>): void {
-  for (const port of ["nodes", "clients"]) {
+  for (const port of IS_CHILD ? ["nodes", "clients"] : []) {
     Deno.test(`on the port for ${port}, ${says}`, async () => {
       const handshakes = handshakesOf(1);
       const encrypted = Promise.withResolvers<[TLSSocket, SocketConnection]>();

@@ -118,4 +118,13 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     find: "  progress.round = response.round;",
     replace: "  progress.round = core.reads.round;",
   },
+  {
+    name: "closes-tcp-under-a-tls-write",
+    story: "A deadline closes the TCP socket, and leaves its TLS socket open for a deferred write.",
+    file: "src/platform/sockets.ts",
+    find: "socket.emit(DESTROYING);",
+    replace: "",
+    net: "tests/platform/sockets_test.ts",
+    expects: /the runtime panics: RefCell already/,
+  },
 ];
