@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { runAbuse } from "./abuse/run.ts";
 import { addressesOf, Attack, type AttackKind } from "./support/attack.ts";
 import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { RegularClients } from "./support/regular_clients.ts";
@@ -12,7 +13,7 @@ import { flood, FLOODS } from "./support/http2_floods.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
 import { knock, NOISE, SMUGGLING, talk } from "./support/noise.ts";
-import { areMet, LINUX } from "../support/needs.ts";
+import { areMet, LINUX, testWith } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
 
 const OPEN_FILES = 2_048;
@@ -175,6 +176,12 @@ for (const keyed of [true, false]) {
     assertFewLines(cluster);
   });
 }
+
+testWith(
+  "abuse: connections to all ports stall, close and reset at every stage, and no process ends",
+  [LINUX],
+  () => runAbuse({ durationMs: 21_000, busy: 0, say: console.log }),
+);
 
 /** A new client is accepted and served. */
 async function assertServes({ userPort, address }: Node): Promise<void> {

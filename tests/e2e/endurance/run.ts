@@ -59,7 +59,8 @@ to = "backups"
 every = "1m"
 keep = "3m"
 `;
-const SECURE = `${KEYED}[tls]\nauthority = "cluster"\ncertificate_lifetime = "10m"\n`;
+export const SECURE_SETTINGS =
+  `${SETTINGS}${KEYED}[tls]\nauthority = "cluster"\ncertificate_lifetime = "10m"\n`;
 /** Each kind of load has so many keys. A write that is late must not meet the next round on its key. */
 const KEYS = 100;
 const SAMPLES = 720;
@@ -68,16 +69,16 @@ const SNAPSHOTS_MIN = 3;
 const FILL = { batch: 100, share: 0.2, durationMsMin: 240_000 };
 
 export async function runEndurance(options: EnduranceOptions): Promise<Endurance> {
-  const settings = SETTINGS + (options.isPlain ? "" : SECURE);
+  const settings = options.isPlain ? SETTINGS : SECURE_SETTINGS;
   let result: Endurance | undefined;
   await withCluster({ settings, waitTime: 3 }, async ({ cluster }) => {
-    using run = new Run(cluster, await start(cluster, options), options);
+    using run = new Run(cluster, await startWithToken(cluster, options.isPlain), options);
     result = await run.run();
   });
   return result as Endurance;
 }
 
-async function start(cluster: Cluster, { isPlain }: EnduranceOptions): Promise<Access> {
+export async function startWithToken(cluster: Cluster, isPlain = false): Promise<Access> {
   Deno.mkdirSync(`${cluster.directory}/backups`);
   if (!isPlain) await keysFor(cluster);
   for (const node of cluster.nodes) node.start();
