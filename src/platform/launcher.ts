@@ -103,7 +103,7 @@ export class Launcher {
   }
 
   /** The launcher cannot pass on SIGKILL, so its end is detected by polling. */
-  #whenEnded(run: () => void): number {
+  #whenEnded(run: () => void): ReturnType<typeof setInterval> {
     const timer = setInterval(() => {
       if (Deno.ppid === this.#pid) return;
       clearInterval(timer);

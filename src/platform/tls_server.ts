@@ -37,6 +37,8 @@ export type TlsServer = {
 
 /** The oldest accepted version. */
 const VERSION = { minVersion: "TLSv1.3" } as const;
+/** `handshakes` has the deadlines. The timer of Deno 2.9 would keep a failed socket for two minutes. */
+const NO_TIMER = { handshakeTimeout: -1 } as const;
 
 export async function listenTls(
   address: ListenAddress,
@@ -45,7 +47,7 @@ export async function listenTls(
   // Loaded on demand. Otherwise a bundle would load them in every process.
   const [net, tls] = [await import("node:net"), await import("node:tls")];
   const serverWith = (more: TlsOptions) =>
-    tls.createServer({ ...context, ...settings, ...more, ...VERSION }, (socket) => {
+    tls.createServer({ ...context, ...settings, ...more, ...VERSION, ...NO_TIMER }, (socket) => {
       guardSocket(socket);
       encrypted(socket, remoteOf(socket));
     }).on("tlsClientError", () => {}); // the "close" event follows
