@@ -59,6 +59,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     member: async () => (await import("./commands/member.ts")).memberCommand,
     drain: async () => (await import("./commands/drain.ts")).drainCommand,
     upgrade: async () => (await import("./commands/upgrade.ts")).upgradeCommand,
+    clock: async () => (await import("./commands/clock.ts")).clockCommand,
     inspect: async () => (await import("./commands/inspect.ts")).inspectCommand,
   },
   "Back up and move data:": {

@@ -356,6 +356,15 @@ export class KevaClient {
   }
 
   /**
+   * Sets cluster time to the clocks of the machines, and says by how much. No lifetime gets shorter.
+   * Safe to repeat.
+   */
+  async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
+    const { byMs } = json(await this.#send({ method: "POST", target: "/v1/clock/sync" }, options));
+    return { byMs: Number(byMs) };
+  }
+
+  /**
    * Prepares a node for being stopped: it hands leadership over, finishes open requests and sends
    * clients to other nodes. Fails without an effect if writes would stop without this node. The
    * timeout includes the time for other nodes to catch up.

@@ -64,12 +64,18 @@ function clockOff(member: Member, usualMs: number): Finding[] {
     }];
   }
   if (!isOff) return [];
+  const [ends, others] = aheadMs > 0
+    ? ["late", " A restart of all nodes would shorten every ttl by as much."]
+    : ["early", ""];
   return [{
     kind: "clusterTime",
-    severity: "hint",
+    severity: Math.abs(aheadMs) >= thresholds.clusterTimeOffMs ? "warning" : "hint",
     ...common,
     problem: `the ${text}`,
-    cause: "Cluster time does not jump when clocks are set, so that items expire after their ttl.",
-    fix: HARMLESS,
+    cause: "The clocks are wrong, or were when the cluster started. Items that end at a given " +
+      `time, as with Keva-Expires and expireIn, expire ${ends} by the difference.${others}`,
+    fix: "If the clocks are wrong, synchronise them. If they are right, finish any upgrade, and " +
+      "set cluster time to them:",
+    command: "keva clock sync",
   }];
 }

@@ -21,6 +21,8 @@ export const thresholds = {
   connectionsFew: 1_000,
   /** Smaller differences can come from the duration of a request. */
   clockSkewMs: 2_000,
+  /** Between the clocks and cluster time, which falls behind a little at each change of the leader. */
+  clusterTimeOffMs: 10_000,
   /** How long it is worth knowing that a clock was set. */
   clockSetAgoMs: DAY_MS,
   /** For certificates that an operator renews. */

@@ -48,7 +48,7 @@ export function countsAfter(
 export class ReplicatedData {
   /** The index of the last applied entry. */
   applied = 0;
-  /** The cluster time: the highest time that a leader has written into a command. */
+  /** The cluster time: the highest time that a leader has written into a command, with corrections. */
   timeMs = 0;
   /** Clients of etcd's API cannot read or watch revisions before this one. */
   compacted = 0;
@@ -166,6 +166,18 @@ export class ReplicatedData {
   /** The keys of the first `countMax` expired items. */
   expiredKeys(countMax: number): Uint8Array[] {
     return this.#expiries.due(this.timeMs, countMax);
+  }
+
+  /** See {@link Expiries.beyond}. Change no item while reading them. */
+  *expiringBeyond(timeMs: number, isAscending: boolean): Generator<StoredItem> {
+    for (const slot of this.#expiries.beyond(timeMs, isAscending)) yield this.#items.at(slot);
+  }
+
+  /** Changes when an item expires. This is no write: its revision stays, and watches see nothing. */
+  moveExpiry(key: Uint8Array, moved: (expiresMs: number) => number): void {
+    const slot = this.#items.find(key);
+    this.#views.keep(slot, this.#items.at(slot));
+    this.#setLifetime(slot, key, moved(this.#items.expiresMs(slot)), undefined);
   }
 
   /** 16 hexadecimal digits over all data. All nodes have the same digest at the same index. */

@@ -11,7 +11,7 @@
 import type { Hash } from "../base/mod.ts";
 import { ItemsDigest } from "./digest.ts";
 import type { Items } from "./items.ts";
-import { KeyOrder, slotsUp } from "./key_order.ts";
+import { KeyOrder, slotsDown, slotsUp } from "./key_order.ts";
 import type { Slot } from "./slots.ts";
 import type { Lifetime } from "./types.ts";
 
@@ -68,6 +68,13 @@ export class Expiries {
       keys.push(this.#items.keyAt(slot));
     }
     return keys;
+  }
+
+  /** The items that expire after `timeMs` in ascending order, or those before it in descending order. */
+  beyond(timeMs: number, isAscending: boolean): Generator<Slot> {
+    const boundMs = isAscending ? timeMs + 1 : timeMs;
+    const compare = (slot: Slot) => boundMs > this.#items.expiresMs(slot) ? 1 : -1;
+    return (isAscending ? slotsUp : slotsDown)(this.#due.runs, compare);
   }
 
   /** The part for the digest of the whole state. */

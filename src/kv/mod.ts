@@ -39,5 +39,6 @@ export {
   withoutValue,
 } from "./query.ts";
 export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
+export { correctTimeCommand, noteJumpCommand, TIME_LEVEL, type TimeJump } from "./time_setting.ts";
 export type * from "./types.ts";
 export type { View } from "./views.ts";

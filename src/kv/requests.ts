@@ -114,6 +114,18 @@ export class Requests {
     }
   }
 
+  /** Changes the times of all requests. `moved` must keep their order. */
+  moveTimes(moved: (timeMs: number) => number): void {
+    const forgottenMs = this.#forgottenMs && moved(this.#forgottenMs);
+    for (let left = this.size; left > 0; left--) {
+      const request = this.#queue.at(this.#queue.first).slice();
+      const kept = readKept(request);
+      this.#forgetOldest();
+      this.add(nameOf(request), { ...kept, timeMs: moved(kept.timeMs) });
+    }
+    this.#forgottenMs = forgottenMs;
+  }
+
   /** Adds the next request from an image. */
   restore(request: Uint8Array): void {
     const name = nameOf(request);

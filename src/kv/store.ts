@@ -6,7 +6,7 @@
  * - S2 `applied` increases by one per entry. The revision of an item is the index of the entry that
  *   wrote it.
  * - S3 a command is applied completely or not at all.
- * - S4 `timeMs` never decreases, even when the leaders' clocks differ.
+ * - S4 `timeMs` never decreases, even when the leaders' clocks differ, except by a correction.
  */
 
 import {
@@ -40,6 +40,13 @@ import { planOperation } from "./operation.ts";
 import { type Past, Pasts } from "./past.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
+import {
+  followTimeSetting,
+  moveItems,
+  TIME_RECORD,
+  type TimeSetting,
+  timeSettingOf,
+} from "./time_setting.ts";
 import { planSteps } from "./transaction.ts";
 import type {
   Action,
@@ -76,6 +83,7 @@ export class KvState {
   #work = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
+  #timeSetting: TimeSetting;
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
@@ -86,6 +94,7 @@ export class KvState {
     this.#pasts = new Pasts(data, this.#history);
     data.isCounting = this.level >= ACTIONS_LEVEL;
     this.#followQuota();
+    this.#timeSetting = this.#readTimeSetting();
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
       this.#history.add(at, item, previous);
@@ -100,9 +109,13 @@ export class KvState {
     return this.#data.applied;
   }
 
-  /** The cluster time: the highest time that a leader has written into a command. */
+  /** The cluster time: the highest time that a leader has written into a command, with corrections. */
   get timeMs(): number {
     return this.#data.timeMs;
+  }
+
+  get timeSetting(): TimeSetting {
+    return this.#timeSetting;
   }
 
   /** The level of the cluster: what its nodes write in the log, files and messages. */
@@ -271,7 +284,8 @@ export class KvState {
     // Only commands that pass `checkCommand` enter the log, so the log is damaged or from a newer version.
     invariant("S1", command.ok, () => `unreadable command at ${index}`);
     this.#advance(index);
-    this.#data.timeMs = Math.max(this.#data.timeMs, command.value.timeMs);
+    const timeMs = command.value.timeMs + this.#timeSetting.correctionMs;
+    this.#data.timeMs = Math.max(this.#data.timeMs, timeMs);
     const { named } = command.value;
     return named === undefined
       ? this.#execute(command.value)
@@ -336,6 +350,7 @@ export class KvState {
     if (this.recordsVersion === this.applied) {
       this.#followLevel();
       this.#followQuota();
+      this.#timeSetting = followTimeSetting(this.#data, this.#readTimeSetting());
     }
     return { kind: "applied", revision: this.applied, existed };
   }
@@ -444,6 +459,10 @@ export class KvState {
     this.#quotaBytes = Math.min(...this.#quotas.values());
   }
 
+  #readTimeSetting(): TimeSetting {
+    return timeSettingOf(this.record(TIME_RECORD.of, TIME_RECORD.name)?.body);
+  }
+
   /** The position of the first check that fails, or -1. */
   #firstFailed(checks: readonly Check[]): number {
     return checks.findIndex((check) => !this.#holds(check));
@@ -481,6 +500,11 @@ export class KvState {
         this.#work++;
         return this.#data.delete(mutation.key);
       case "expire": {
+        if (this.#timeSetting.move !== null) {
+          this.#work += mutation.countMax;
+          this.#timeSetting = moveItems(this.#data, this.#timeSetting, mutation.countMax);
+          return false;
+        }
         const keys = this.#data.expiredKeys(mutation.countMax);
         this.#work += keys.length;
         for (const key of keys) this.#data.delete(key);

@@ -89,7 +89,7 @@ export type Mutation =
     readonly lifetime?: Lifetime;
   }
   | { readonly kind: "delete"; readonly key: Uint8Array }
-  /** Deletes expired items, at most `countMax`. */
+  /** Deletes expired items, at most `countMax`. After a correction of the time, it first moves them. */
   | { readonly kind: "expire"; readonly countMax: number }
   | {
     readonly kind: "setRecord";

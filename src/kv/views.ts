@@ -37,6 +37,7 @@ export class Views {
   keep(slot: Slot, stored: StoredItem): void {
     const newest = this.#open.at(-1);
     if (newest === undefined || stored.revision > newest.revision) return;
+    if (newest.kept.has(slot)) return; // its expiry time was moved, which leaves the revision
     // Older views find their items in newer ones (S13).
     if (this.#open.length === 1 && newest.hasPassed(stored)) return;
     newest.kept.set(slot, this.#items.copyAt(slot, this.#copies));

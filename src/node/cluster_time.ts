@@ -6,40 +6,55 @@
  * become leader. After a restart of all nodes, nobody knows it. The leader then takes the median of
  * the clocks of all nodes, so that a single wrong clock does not let items expire.
  *
+ * What is counted here, and written into commands, is steady time: cluster time without the corrections
+ * of `time_correction.ts`.
+ *
  * Invariant N8: it is never behind the time of a command that this node has applied.
  */
 
-import type { Clock, Log } from "../base/mod.ts";
-import type { KvState } from "../kv/mod.ts";
-import type { NodeId } from "../raft/mod.ts";
+import { assert, type Clock, type Log } from "../base/mod.ts";
+import { type KvState, TIME_LEVEL, type TimeJump } from "../kv/mod.ts";
+import { majority, type NodeId, type Raft } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 
 export type ClusterTimeOptions = {
   readonly clock: Clock;
   readonly log: Log;
   readonly state: () => KvState;
-  readonly leader: () => NodeId | null;
+  readonly raft: Raft;
   readonly self: NodeId;
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
+  readonly ask: (member: NodeId, timeoutMs?: number) => Promise<NodeStatus | undefined>;
 };
 
-export type ClockStatus = Pick<NodeStatus, "clusterTimeMs" | "wallTimeMs" | "clockSet">;
+export type ClockStatus = Pick<
+  NodeStatus,
+  "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
+>;
 
 /** How often a follower asks. Within this time, two machines differ by less than a millisecond. */
 const ASK_INTERVAL_MS = 10_000;
 const ASK_RETRY_MS = 500;
-/** How often the clock of this machine is checked, and which difference counts as a change. */
+/** How long a node that needs the clocks of others waits for them. */
+export const CLOCKS_WAIT_MS = 2_000;
+/** How often the clock of this machine is checked. */
 const LOOK_INTERVAL_MS = 1_000;
-const SET_MS_MIN = 2_000;
+/** Clocks that differ by less agree, and a smaller change of a clock is not reported. */
+export const CLOCK_SKEW_MS = 2_000;
+/** A smaller jump is not worth an entry in the log. */
+const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
+  /** The jump that this node has made as leader, until it is stored. */
+  jump: TimeJump | null = null;
   readonly #options: ClusterTimeOptions;
-  /** Cluster time minus monotonic time. Null until this node knows the cluster time. */
+  /** Steady time minus monotonic time. Null until this node knows it. */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
-  /** The same for the clocks of other nodes. */
-  readonly #othersAheadMs = new Map<NodeId, number>();
+  /** The same for the clocks of other nodes; null for an older version, which does not report it. */
+  readonly #othersAheadMs = new Map<NodeId, number | null>();
+  /** Since when this node leads without knowing the time. */
+  #waitingSince: number | null = null;
   #askAt = 0;
   #asked: NodeId | null = null;
   #lookAt = 0;
@@ -57,42 +72,73 @@ export class ClusterTime {
   }
 
   get status(): ClockStatus {
-    const { clock } = this.#options;
+    const { clock, state } = this.#options;
+    const { correctionMs } = state().timeSetting;
     return {
       wallTimeMs: clock.wallTime(),
-      ...this.#aheadMs !== null && { clusterTimeMs: this.#advance(this.#aheadMs) },
+      ...this.#aheadMs !== null && { clusterTimeMs: this.nowMs() },
+      ...correctionMs !== 0 && { timeCorrectionMs: correctionMs },
       ...this.#set !== null && {
-        clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#steadyMs() - this.#set.at) },
+        clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#monotonicMs() - this.#set.at) },
       },
     };
   }
 
-  /** Cluster time, as leader. */
+  /** Until then, a leader appends no command. */
+  get isKnown(): boolean {
+    return this.#aheadMs !== null;
+  }
+
+  /** Cluster time, which must be known. */
   nowMs(): number {
-    return this.#advance(this.#aheadMs ?? this.#fromClocks());
+    return this.steadyNowMs() + this.#options.state().timeSetting.correctionMs;
+  }
+
+  steadyNowMs(): number {
+    assert(this.#aheadMs !== null, "the time is known");
+    const { timeMs, timeSetting: { correctionMs } } = this.#options.state();
+    const [appliedMs, monotonicMs] = [timeMs - correctionMs, this.#monotonicMs()];
+    this.#aheadMs = Math.max(this.#aheadMs, appliedMs - monotonicMs);
+    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));
   }
 
   /** Cluster time on any node. Until it is known, what this node would choose as leader. */
   get estimateMs(): number {
-    if (this.#aheadMs !== null) return this.#advance(this.#aheadMs);
+    if (this.#aheadMs !== null) return this.nowMs();
     const { timeMs } = this.#options.state();
-    return Math.max(timeMs, Math.floor(this.#steadyMs() + this.#medianAheadMs()));
+    return Math.max(timeMs, Math.floor(this.#monotonicMs() + medianOf(this.#clocksAheadMs)));
   }
 
   tick(): void {
-    const { clock, leader, self } = this.#options;
+    const { clock, raft: { leader, membership }, self } = this.#options;
     const now = clock.now();
     if (now >= this.#lookAt) {
       this.#lookAt = now + LOOK_INTERVAL_MS;
       this.#lookAtWall();
     }
-    const leading = leader();
-    if (leading === self) this.nowMs(); // sets the time, so that others can ask for it
-    if (leading === null || leading === self) return;
-    if (leading === this.#asked && now < this.#askAt) return;
-    this.#asked = leading;
+    if (leader !== self) this.#waitingSince = null;
+    if (leader === null || (leader === self && this.#settle())) return;
+    if (leader === this.#asked && now < this.#askAt) return;
+    this.#asked = leader;
     this.#askAt = now + ASK_RETRY_MS;
-    void this.#ask(leading);
+    if (leader !== self) return void this.#ask(leader);
+    for (const { id } of membership.voters) if (id !== self) void this.#ask(id);
+  }
+
+  /**
+   * As leader: takes the time from the clocks if no node knows it, as soon as the state is up to date
+   * and enough clocks are known. Returns whether the time is known.
+   */
+  #settle(): boolean {
+    if (this.#aheadMs !== null) return true;
+    const { clock, raft, state, self } = this.#options;
+    const { voters } = raft.membership;
+    this.#waitingSince ??= clock.now();
+    const hasClocks = agreedMs(this.#clocksAheadMs, voters.length) !== null ||
+      voters.every(({ id }) => id === self || this.#othersAheadMs.has(id)) ||
+      clock.now() >= this.#waitingSince + CLOCKS_WAIT_MS;
+    if (hasClocks && raft.termAt(state().applied) === raft.term) this.#takeFromClocks();
+    return this.isKnown;
   }
 
   /**
@@ -103,40 +149,39 @@ export class ClusterTime {
   }
 
   async #ask(member: NodeId): Promise<void> {
-    const { clock, ask, leader, self } = this.#options;
-    const status = await ask(member);
-    if (status?.wallTimeMs === undefined) return; // no answer, or an older version
-    this.#othersAheadMs.set(member, status.wallTimeMs - this.#steadyMs());
-    const isLeader = member === leader();
-    if (isLeader) this.#askAt = clock.now() + ASK_INTERVAL_MS;
-    if (status.clusterTimeMs === undefined || leader() === self) return;
+    const { clock, ask, raft } = this.#options;
+    // A late answer is inexact, but better than none.
+    const status = await ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
+    if (status === undefined) return;
+    const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
+    const monotonicMs = this.#monotonicMs();
+    this.#othersAheadMs.set(member, wallTimeMs === undefined ? null : wallTimeMs - monotonicMs);
+    if (wallTimeMs === undefined) return;
+    const isLeader = member === raft.leader;
+    if (isLeader) this.#askAt = clock.now() + (clusterTimeMs === undefined ? 0 : ASK_INTERVAL_MS);
+    if (clusterTimeMs === undefined || !(isLeader || this.#aheadMs === null)) return;
     // The answer took some time. So this node is slightly behind the other one, but never ahead.
-    if (isLeader || this.#aheadMs === null) this.#aheadMs = status.clusterTimeMs - this.#steadyMs();
+    this.#aheadMs = clusterTimeMs - timeCorrectionMs - monotonicMs;
   }
 
-  #advance(aheadMs: number): number {
-    const { timeMs } = this.#options.state();
-    const steadyMs = this.#steadyMs();
-    this.#aheadMs = Math.max(aheadMs, timeMs - steadyMs);
-    return Math.max(timeMs, Math.floor(steadyMs + this.#aheadMs));
-  }
-
-  #fromClocks(): number {
+  #takeFromClocks(): void {
     const { log, state } = this.#options;
-    const middle = this.#medianAheadMs();
-    const behindMs = Math.round(state().timeMs - (this.#steadyMs() + middle));
-    log.info("cluster time taken from clocks", { clocks: 1 + this.#othersAheadMs.size });
-    if (behindMs > SET_MS_MIN) {
+    const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
+    const clocks = this.#clocksAheadMs;
+    const toMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
+    this.#aheadMs = medianOf(clocks) - timeSetting.correctionMs;
+    log.info("cluster time taken from clocks", { clocks: clocks.length });
+    if (fromMs - toMs > CLOCK_SKEW_MS) {
       log.warn("clocks are behind the cluster's time, which goes on from where it was", {
-        behindMs,
+        behindMs: fromMs - toMs,
       });
     }
-    return middle;
+    const isJump = level >= TIME_LEVEL && fromMs > 0 && toMs - fromMs >= JUMP_MS_MIN;
+    if (isJump) this.jump = { revision, fromMs, toMs };
   }
 
-  #medianAheadMs(): number {
-    const clocks = [this.#readWall(), ...this.#othersAheadMs.values()].sort((a, b) => a - b);
-    return clocks[Math.floor((clocks.length - 1) / 2)] as number;
+  get #clocksAheadMs(): number[] {
+    return [this.#readWall(), ...this.#othersAheadMs.values()].filter((ms) => ms !== null);
   }
 
   /** Logs when the clock of this machine was changed. */
@@ -144,21 +189,33 @@ export class ClusterTime {
     const aheadMs = this.#readWall();
     const byMs = Math.round(aheadMs - this.#wallAheadMs);
     this.#wallAheadMs = aheadMs;
-    if (Math.abs(byMs) < SET_MS_MIN) return;
+    if (Math.abs(byMs) < CLOCK_SKEW_MS) return;
     this.#timesSet++;
-    this.#set = { byMs, at: this.#steadyMs() };
+    this.#set = { byMs, at: this.#monotonicMs() };
     this.#options.log.warn("the clock of this machine was set; the cluster's time goes on", {
       byMs,
     });
   }
 
   #readWall(): number {
-    return this.#options.clock.wallTime() - this.#steadyMs();
+    return this.#options.clock.wallTime() - this.#monotonicMs();
   }
 
   /** Sleep of the machine counts, so that lifetimes continue. */
-  #steadyMs(): number {
+  #monotonicMs(): number {
     const { clock } = this.#options;
     return clock.now() + (clock.sleptMs?.() ?? 0);
   }
+}
+
+/** The median of `times` if as many as a majority of `voters` are close to it, or else null. */
+export function agreedMs(times: readonly number[], voters: number): number | null {
+  const median = medianOf(times);
+  const close = times.filter((ms) => Math.abs(ms - median) < CLOCK_SKEW_MS);
+  return close.length >= majority(voters) ? median : null;
+}
+
+/** Of two in the middle it is the earlier one, which lets nothing expire too soon. */
+function medianOf(times: readonly number[]): number {
+  return times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)] ?? NaN;
 }

@@ -60,7 +60,7 @@ export class ClusterView {
   }
 
   /** The status of another member, or undefined if it did not answer in time. Never rejects. */
-  ask(member: NodeId): Promise<NodeStatus | undefined> {
+  ask(member: NodeId, timeoutMs = this.#options.timeoutMs): Promise<NodeStatus | undefined> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
       const answer = (status?: NodeStatus) => {
@@ -68,7 +68,7 @@ export class ClusterView {
         timer.cancel();
         resolve(status);
       };
-      const timer = this.#options.clock.after(this.#options.timeoutMs, () => answer());
+      const timer = this.#options.clock.after(timeoutMs, () => answer());
       this.#questions.set(id, { to: member, timer, answer });
       if (!this.#options.ask(member, id)) answer();
     });

@@ -9,75 +9,83 @@
 
 import { type Clock, limits, type Result } from "../base/mod.ts";
 import type { Command, LeaseId, Outcome } from "../kv/mod.ts";
-import type { Raft } from "../raft/mod.ts";
-import type { Applier } from "./applier.ts";
-import type { ClusterTime } from "./cluster_time.ts";
+import { LeaseGrace, type LeaseGraceOptions } from "./lease_grace.ts";
+import type { TimeCorrection } from "./time_correction.ts";
 import type { Failure } from "./types.ts";
 
-export type ExpirerOptions = {
+export type ExpirerOptions = LeaseGraceOptions & {
   readonly clock: Clock;
-  readonly time: ClusterTime;
-  readonly raft: Raft;
-  readonly applier: Applier;
+  readonly correction: TimeCorrection;
+  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
   readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
 };
 
 export class Expirer {
   readonly #options: ExpirerOptions;
+  readonly #grace: LeaseGrace;
   #busy = false;
-  /** The term in which this node leads, and since when. */
-  #leading = { term: 0, since: 0 };
 
   constructor(options: ExpirerOptions) {
     this.#options = options;
+    this.#grace = new LeaseGrace(options);
   }
 
   /** After a failure, the next tick tries again. */
   tick(): void {
-    const { raft, clock } = this.#options;
-    if (raft.role !== "leader") return;
-    if (raft.term !== this.#leading.term) this.#leading = { term: raft.term, since: clock.now() };
-    if (!this.#busy) void this.#removeAll();
+    if (this.#review() && !this.#busy) void this.#removeAll();
+  }
+
+  /** Returns whether this node leads, and has applied what earlier leaders have written. */
+  #review(): boolean {
+    const { time, raft, state } = this.#options;
+    const leads = raft.role === "leader" && raft.termAt(state().applied) === raft.term;
+    if (!leads || !time.isKnown) return false;
+    this.#grace.review();
+    return true;
   }
 
   async #removeAll(): Promise<void> {
-    const { clock, execute } = this.#options;
+    const { clock, linearize, execute } = this.#options;
     this.#busy = true;
-    for (let due = this.#due(); due.length > 0; due = this.#due()) {
+    do {
       const deadlineAt = clock.now() + limits.requestTimeoutMs;
+      // The majority may just have become unreachable, and with it the way of the renewals.
+      const endsLeases = this.#dueLeases().length > 0;
+      if (endsLeases && !((await linearize(deadlineAt)).ok && this.#review())) break;
+      const due = this.#due(endsLeases);
+      if (due.length === 0) break;
       const outcomes = await Promise.all(due.map((command) => execute(command, deadlineAt)));
       if (!outcomes.every(({ ok }) => ok)) break;
-    }
+    } while (this.#review());
     this.#busy = false;
   }
 
-  #due(): Command[] {
-    const { time, raft, applier: { kv } } = this.#options;
-    if (raft.role !== "leader" || raft.term !== this.#leading.term) return [];
+  #due(endsLeases: boolean): Command[] {
+    const { time, correction, state } = this.#options;
+    const kv = state();
     const commands: Command[] = [];
-    if (kv.nextExpiryMs !== Infinity && kv.nextExpiryMs <= time.nowMs()) {
+    const hasExpired = kv.nextExpiryMs <= time.nowMs() && !correction.holds(kv.nextExpiryMs);
+    if (hasExpired || kv.timeSetting.move !== null) {
       const batch = { kind: "expire", countMax: limits.expiriesPerCommandMax } as const;
       commands.push({ checks: [], mutations: [batch] });
     }
-    const ids = kv.leases.size === 0 ? [] : this.#dueLeases();
+    const ids = endsLeases ? this.#dueLeases() : [];
     if (ids.length > 0) commands.push({ action: { kind: "expireLeases", ids } });
-    return commands;
+    const served = ids.length > 0 ? null : this.#grace.takeCommand();
+    return served === null ? commands : [...commands, served];
   }
 
-  /**
-   * Nobody could renew a lease while there was no leader, so their holders get some time after an
-   * election. A whole new time to live would keep leases forever if elections are frequent.
-   */
   #dueLeases(): LeaseId[] {
-    const { clock, time, applier: { kv: { leases } } } = this.#options;
-    const ledMs = clock.now() - this.#leading.since;
+    const { time, correction, state } = this.#options;
+    const { leases } = state();
     const ids: LeaseId[] = [];
     let items = 0;
-    for (const { id, ttlMs } of leases.due(time.nowMs())) {
-      if (ledMs < Math.min(limits.leaseGraceMs, ttlMs / 2)) continue;
-      items += leases.itemCount(id);
+    for (const lease of leases.due(time.nowMs())) {
+      if (this.#grace.spares(lease)) continue;
+      if (correction.holds(lease.expiresMs)) break;
+      items += leases.itemCount(lease.id);
       if (ids.length > 0 && items > limits.expiriesPerCommandMax) break;
-      if (ids.push(id) === limits.leasesPerCommandMax) break;
+      if (ids.push(lease.id) === limits.leasesPerCommandMax) break;
     }
     return ids;
   }

@@ -167,6 +167,7 @@ export class Loop implements LoopControl {
     parts.snapshots.tick(to);
     parts.scrubber.tick();
     parts.time.tick();
+    parts.timeCorrection.tick();
     this.input(() => parts.fullDisk.tick());
     parts.expirer.tick();
     parts.backups?.tick();

@@ -66,6 +66,10 @@ export class Node implements Replica {
     return this.execute(raiseLevelCommand(this.state.records("setting"), level), deadlineAt);
   }
 
+  correctTime(deadlineAt: number): Promise<Result<number, string | Failure>> {
+    return this.parts.timeCorrection.correct(deadlineAt);
+  }
+
   get state(): KvState {
     return this.parts.applier.kv;
   }

@@ -26,6 +26,7 @@ import { Outage } from "./outage.ts";
 import { Reads } from "./reads.ts";
 import { Scrubber } from "./scrubber.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import { TimeCorrection } from "./time_correction.ts";
 import type { Failure } from "./types.ts";
 import { Writes } from "./writes/writes.ts";
 
@@ -72,6 +73,7 @@ export class Parts {
   readonly fullDisk: FullDisk;
   readonly cluster: ClusterView;
   readonly time: ClusterTime;
+  readonly timeCorrection: TimeCorrection;
   readonly members: Members;
   readonly collector: NodeMetricsCollector;
   readonly expirer: Expirer;
@@ -180,9 +182,18 @@ export class Parts {
       clock,
       log: options.ports.log,
       state: () => this.applier.kv,
-      leader: () => this.raft.leader,
+      raft: this.raft,
       self: options.self,
-      ask: (member) => this.cluster.ask(member),
+      ask: (member, timeoutMs) => this.cluster.ask(member, timeoutMs),
+    });
+    this.timeCorrection = new TimeCorrection({
+      ...options.ports,
+      self: options.self,
+      raft: this.raft,
+      time: this.time,
+      state: () => this.applier.kv,
+      ask: (member, timeoutMs) => this.cluster.ask(member, timeoutMs),
+      execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
     });
     this.writes = new Writes({
       lacksVoters: () => this.outage.lackOfVoters !== null,
@@ -226,7 +237,7 @@ export class Parts {
       level,
       forks: this.forks,
       state: () => this.applier.kv,
-      clusterTimeMs: () => this.time.estimateMs,
+      steadyTimeMs: () => this.time.estimateMs - this.applier.kv.timeSetting.correctionMs,
       ask: (member) => this.cluster.check(member),
       linearize: (deadlineAt) => loop.linearize(deadlineAt),
       execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
@@ -279,8 +290,13 @@ export class Parts {
     this.expirer = new Expirer({
       clock,
       time: this.time,
+      correction: this.timeCorrection,
       raft: this.raft,
-      applier: this.applier,
+      state: () => this.applier.kv,
+      isRefusing: () =>
+        (this.fullDisk.refusal ?? this.outage.failure ?? this.outage.lackOfVoters) !== null,
+      interruptionMs: options.timing.electionTimeoutMs / 2,
+      linearize: (deadlineAt) => loop.linearize(deadlineAt),
       execute: (command, deadlineAt) => loop.execute(command, deadlineAt),
     });
     const { backup: plan } = options;

@@ -103,6 +103,11 @@ export interface Replica {
   readonly reachesLeader: boolean;
   /** The time by which items and leases expire, as far as this node knows it. */
   readonly clusterTimeMs: number;
+  /**
+   * Sets cluster time to the clocks of the voters. Returns by how much, or why not: as a sentence, or
+   * the failure of the write. The state must be up to date, and of level 4.
+   */
+  correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
   /** The highest level that each member supports; null while it cannot be reached. */
   levels(): ReadonlyMap<NodeId, number | null>;
   /** Raises the level of the cluster, which all its members must support. */

@@ -1,6 +1,7 @@
 /** What operators ask of a node and its cluster: status, metrics, keys, tokens and the policy. */
 
 import { assert, type Clock, err, ok, printableText, type Result } from "../base/mod.ts";
+import { TIME_LEVEL } from "../kv/mod.ts";
 import type { Backup, NodeMetrics, Replica } from "../node/mod.ts";
 import type {
   ClusterView,
@@ -17,7 +18,8 @@ import type {
 } from "../wire/mod.ts";
 import type { Access, Caller } from "./access.ts";
 import type { AdminAction, AdminGate, AdminOptions } from "./admin_gate.ts";
-import { type Answer, readFailure, refusal, type ServiceError } from "./errors.ts";
+import { refuseLevel } from "./commands.ts";
+import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "./errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "./linearize.ts";
 import type { InviteRequest, LoginRequest, Logins, NewInvitation } from "./logins.ts";
@@ -80,6 +82,21 @@ export class Administration {
     const { gate, access, deadline } = this.#options;
     const options = { ...this.#options, refuse: () => access.refuse(caller, "admin") };
     return gate.run(caller, { action: "upgrade finish" }, () => finishUpgrade(options, deadline()));
+  }
+
+  /** Sets cluster time to the clocks of the voters, and says by how much. */
+  syncClock(caller: Caller): Answer<{ readonly byMs: number }> {
+    const { replica, gate, access, deadline } = this.#options;
+    return gate.run(caller, { action: "clock sync" }, async () => {
+      const deadlineAt = deadline();
+      const refused = await refuseLevel(this.#options, TIME_LEVEL, deadlineAt) ??
+        access.refuse(caller, "admin");
+      if (refused !== null) return err(refused);
+      const corrected = await replica.correctTime(deadlineAt);
+      if (corrected.ok) return ok({ byMs: corrected.value });
+      const { error } = corrected;
+      return err(typeof error === "string" ? refusal("clockRefused", error) : writeFailure(error));
+    });
   }
 
   /**

@@ -44,6 +44,7 @@ export const retryAfterSeconds = {
   keysAbsent: null,
   keysInvalid: null,
   upgradeIncomplete: null,
+  clockRefused: null,
   nodeElsewhere: null,
   memberUnknown: null,
   memberRefused: null,

@@ -3,7 +3,7 @@
  *
  * ```
  * body   a record of a token as bytes, whose hash is that of the secret; origin: text;
- *        expiry u64 (cluster time); has author u8, then its name: text, and its revision u64
+ *        expiry u64 (steady time); has author u8, then its name: text, and its revision u64
  * ```
  *
  * Invariant: no name has both a token and such a record.
@@ -68,7 +68,12 @@ export function endOf({ origin, expiresMs, author }: Login, replica: Replica): s
   if (author !== null && isRevoked(replica.state, author)) {
     return "was made with a certificate or token that was revoked";
   }
-  return replica.clusterTimeMs < expiresMs ? null : "has expired";
+  return steadyTimeMs(replica) < expiresMs ? null : "has expired";
+}
+
+/** Cluster time without its corrections, which therefore neither prolong nor revive an invitation. */
+export function steadyTimeMs({ clusterTimeMs, state }: Replica): number {
+  return clusterTimeMs - state.timeSetting.correctionMs;
 }
 
 function loginOf({ name, revision, body }: StateRecord): StoredLogin {

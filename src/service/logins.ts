@@ -9,7 +9,7 @@
  */
 
 import { assert, err, limits, ok, type Secret, sleep } from "../base/mod.ts";
-import type { Check, Mutation } from "../kv/mod.ts";
+import type { Check, KvState, Mutation } from "../kv/mod.ts";
 import { authorCheck } from "../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../wire/mod.ts";
 import type { Caller } from "./access.ts";
@@ -24,6 +24,7 @@ import {
   type Login,
   LOGIN_LEVEL,
   openLogins,
+  steadyTimeMs,
   type StoredLogin,
   storedLogin,
   storedLogins,
@@ -78,7 +79,7 @@ export class Logins {
     const { replica } = this.#options;
     const failed = await linearize(replica, deadlineAt);
     if (failed !== null) return err(failed);
-    return ok(openLogins(replica).map((login) => invitationView(login.name, login)));
+    return ok(openLogins(replica).map((login) => invitationView(replica.state, login.name, login)));
   }
 
   /** Replaces an earlier invitation for the name. */
@@ -112,7 +113,7 @@ export class Logins {
     const login: Login = {
       check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
       origin,
-      expiresMs: Math.floor(replica.clusterTimeMs) + ttlMs,
+      expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
       author: author.value,
     };
     const checks = [
@@ -133,7 +134,7 @@ export class Logins {
       ...await settled(this.#options, revision),
       ...rulesOfName(this.#options, name),
     };
-    return ok({ ...invitationView(name, login), ...change, origin, secret });
+    return ok({ ...invitationView(replica.state, name, login), ...change, origin, secret });
   }
 
   /** For callers that are not known yet. */
@@ -219,7 +220,9 @@ export class Logins {
   }
 }
 
-function invitationView(name: string, { check, expiresMs, author }: Login): OpenInvitation {
+function invitationView(state: KvState, name: string, login: Login): OpenInvitation {
+  const { check, author } = login;
+  const expiresMs = login.expiresMs + state.timeSetting.correctionMs;
   return { ...tokenView(name, check), expiresMs, ...author !== null && { author: author.name } };
 }
 

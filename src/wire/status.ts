@@ -35,6 +35,8 @@ export type NodeStatus = {
    * it.
    */
   readonly clusterTimeMs?: number;
+  /** The sum of the corrections that `clusterTimeMs` contains. Absent: 0. */
+  readonly timeCorrectionMs?: number;
   /** The clock of this node's machine. Older versions do not report it. */
   readonly wallTimeMs?: number;
   /** When that clock was last changed, and by how much. Absent: not since the start. */

@@ -210,6 +210,7 @@ for (const name of scripts) {
  * service/authority_test.ts and server/cluster_tls_test.ts, and the quota is in quota_test.ts.
  */
 const ELSEWHERE: ErrorCode[] = [
+  "clockRefused",
   ...["authorityMissing", "authorityPending", "rotationRefused"] as const,
   ...["certificateInvalid", "certificateMissing"] as const,
   "tooManyConnections",

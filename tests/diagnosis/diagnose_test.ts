@@ -198,8 +198,16 @@ Deno.test("diagnose: the clock that differs from the others is wrong, also if it
   const behind = { wallTimeMs: NOW_MS - 60_000 };
   assert.equal(
     found(clusterOf({ n2: behind, n3: behind })),
-    "warning clockSkew n1, hint clusterTime n2, hint clusterTime n3",
+    "warning clockSkew n1, warning clusterTime n2, warning clusterTime n3",
   );
+});
+
+Deno.test("diagnose: cluster time that is ten seconds off the clocks is a warning", () => {
+  const cases = [[1_999, ""], [9_999, "hint"], [10_000, "warning"], [-10_000, "warning"]] as const;
+  for (const [offMs, severity] of cases) {
+    const text = found(clusterOf(everywhere({ wallTimeMs: NOW_MS + offMs })));
+    assert.equal(text.split(" ")[0], severity);
+  }
 });
 
 Deno.test("diagnose: backups", () => {

@@ -1,4 +1,4 @@
-/** Leases on whole nodes: they end on time, and their holders can renew them after an election. */
+/** Leases on whole nodes: they end on time, and their holders can renew them after an interruption. */
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../src/base/mod.ts";
@@ -70,6 +70,74 @@ Deno.test("leases: elections do not give them a new time to live", async () => {
   for (let count = 0; count < 3; count++) await outage(cluster, 10_000);
   assertSoonAfter(await endOf(cluster, 1n) - grantedAt, 60_000);
 });
+
+/** Each begins an interruption of a cluster of so many nodes, and returns how to end it. */
+const INTERRUPTIONS: Record<string, [number, (cluster: SimCluster, leader: string) => () => void]> =
+  {
+    "a frozen sole node": [1, (cluster) => freeze(cluster, cluster.ids)],
+    "frozen nodes": [3, (cluster) => freeze(cluster, cluster.ids)],
+    "frozen followers": [3, (cluster, id) => freeze(cluster, cluster.ids.filter((o) => o !== id))],
+    "a stalled disk": [1, stallDisks],
+    "stalled disks": [3, stallDisks],
+    "a full disk": [1, (cluster, id) => {
+      const disk = cluster.disk(id);
+      disk.faults.capacityBytes = disk.usedBytes;
+      void cluster.offer(id, "large", "x".repeat(1_000_000));
+      return () => disk.faults.capacityBytes = Infinity;
+    }],
+  };
+
+function freeze(cluster: SimCluster, ids: readonly string[]): () => void {
+  for (const id of ids) cluster.host(id).pause();
+  return () => ids.forEach((id) => cluster.host(id).resume());
+}
+
+function stallDisks(cluster: SimCluster, leader: string): () => void {
+  for (const id of cluster.ids) cluster.disk(id).holdSyncs();
+  void cluster.offer(leader, "a", "1");
+  return () => cluster.ids.forEach((id) => cluster.disk(id).releaseSyncs());
+}
+
+for (const [name, [nodes, interrupt]] of Object.entries(INTERRUPTIONS)) {
+  Deno.test(`leases: after ${name} their holders can renew them`, async () => {
+    const cluster = await SimCluster.started({ nodes });
+    for (const id of [1n, 2n]) await act(cluster, { kind: "grant", id, ttlMs: 8_000 });
+    const resume = interrupt(cluster, await cluster.leader());
+    await cluster.clock.advance(20_000);
+    resume();
+    await cluster.clock.advance(3_500);
+    await act(cluster, { kind: "renew", ids: [1n] });
+    await cluster.clock.advance(4_000);
+    const { leases } = cluster.node("n1").state;
+    assert.deepEqual([1n, 2n].map((id) => leases.get(id) !== undefined), [true, false]);
+  });
+}
+
+Deno.test("leases: a short loss of the majority spares one that expires in it", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const leader = await cluster.leader();
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 4_000 });
+  await cluster.clock.advance(3_900);
+  cluster.network.partition([leader], cluster.ids.filter((id) => id !== leader));
+  await cluster.clock.advance(400);
+  assert.equal(cluster.node(leader).consensus.last.index, cluster.node(leader).applied);
+});
+
+for (const how of ["freezes", "restarts"]) {
+  Deno.test(`leases: a dead holder's ends although the node ${how} again and again`, async () => {
+    const cluster = await SimCluster.started({ nodes: 1 });
+    await act(cluster, { kind: "grant", id: 1n, ttlMs: 20_000 });
+    await outage(cluster, 30_000);
+    let rounds = 0;
+    while (cluster.node("n1").state.leases.size > 0 && ++rounds < 20) {
+      const resume = how === "freezes" ? freeze(cluster, cluster.ids) : () => outage(cluster, 0);
+      await cluster.clock.advance(how === "freezes" ? 1_000 : 0);
+      await resume();
+      await cluster.clock.advance(2_200);
+    }
+    assert.equal(rounds, 5);
+  });
+}
 
 Deno.test("leases: many that expire at once end in several entries, each with all its items", async () => {
   await withLimits({ leasesPerCommandMax: 3, expiriesPerCommandMax: 2 }, async () => {

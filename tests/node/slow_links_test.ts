@@ -36,7 +36,7 @@ async function slowCluster(options: Partial<SimClusterOptions> = {}): Promise<Sl
     leader,
     follower,
     throttle(bytesPerMs) {
-      for (const route of cluster.network.routes) route.set({ bytesPerMs });
+      cluster.network.set({ bytesPerMs });
       for (const lines of cluster.logged.values()) lines.length = 0;
       [sentBytes, term] = [0, cluster.node(leader).term];
     },

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { hex, limits, type Result, utf8 } from "../../src/base/mod.ts";
+import { correctTimeCommand } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { setCertificate } from "../../src/service/authority_records.ts";
 import {
@@ -174,6 +175,17 @@ Deno.test("a name has a token or an invitation, and ended invitations are delete
   await create("ann");
   await invite("eve");
   assert.deepEqual(replica.state.records("login").map(({ name }) => name), ["eve"]);
+});
+
+Deno.test("setting cluster time back leaves an invitation the time that it had", async () => {
+  const { invite, logins, replica } = await setUp();
+  replica.clusterTimeMs = 10 * limits.loginMs;
+  const login = await invite("ann");
+  replica.change(...correctTimeCommand(replica.state, -replica.clusterTimeMs).mutations);
+  replica.clusterTimeMs = limits.loginMs - 1;
+  assert.deepEqual(valueOf(await logins.list(LATER)).map((one) => one.expiresMs), [limits.loginMs]);
+  replica.clusterTimeMs++;
+  assert.match(errorOf(await logins.redeem(login, LATER)).detail, /has expired/);
 });
 
 Deno.test("a late request neither replaces a newer invitation nor brings one back", async () => {

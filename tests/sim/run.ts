@@ -20,6 +20,7 @@ import { NO_CHECKS, type Tally } from "./etcd/parts.ts";
 import { Expiries } from "./expiries.ts";
 import { bearFullDisks } from "./full_disks.ts";
 import { Invariants } from "./invariants.ts";
+import { bearSlowLinks, bearWrongClocks } from "./links_and_clocks.ts";
 import { MemberChanges } from "./member_changes.ts";
 import { Nemesis, ordinarySyncs } from "./nemesis.ts";
 import { runRestores } from "./restores.ts";
@@ -250,6 +251,7 @@ class Run {
   }
 
   async safety(): Promise<void> {
+    this.#cluster.network.set({ bytesPerMs: this.#swarm.bytesPerMs });
     for (const id of this.#cluster.ids) this.#nemesis.restart(id);
     this.#clients.start();
     this.#watchers.start();
@@ -268,6 +270,7 @@ class Run {
 
   async liveness(): Promise<void> {
     this.#trace.add("sim", "everything heals");
+    this.#cluster.network.set({ bytesPerMs: Infinity });
     this.#upgrades.finish();
     this.#nemesis.calm();
     this.#clients.finish();
@@ -325,6 +328,7 @@ class Run {
     this.#counters.assertExact(cluster.running[0] as string);
     this.#tellers.assertBalanced(cluster.node(cluster.running[0] as string).state);
     await this.#watched(endMs);
+    if (isComplete) await this.#linksAndClocks();
     await this.#wrongData();
     this.#throwBroken();
     await this.#backups.restore(cluster.node(cluster.running[0] as string).applied);
@@ -349,6 +353,16 @@ class Run {
     await this.#until("a new backup", endMs, () => haveBackup(cluster, applied));
     const digestAt = (index: number) => this.#invariants.digestAt(index);
     assert.ok(await checkBackups({ cluster, digestAt }) > 0);
+  }
+
+  async #linksAndClocks(): Promise<void> {
+    const { bytesPerMs, wrongClocks } = this.#swarm;
+    const cluster = this.#cluster;
+    const served = (what: string, attempt: () => Promise<boolean>) =>
+      this.#served(what, cluster.clock.now() + LIVENESS_MS, attempt);
+    const options = { cluster, random: this.#random, nemesis: this.#nemesis, served };
+    if (bytesPerMs < Infinity) await bearSlowLinks(options, bytesPerMs);
+    if (wrongClocks) await bearWrongClocks(options);
   }
 
   /** Only if the other nodes are a majority. */

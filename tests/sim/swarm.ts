@@ -75,6 +75,10 @@ export type Swarm = {
   readonly electionTimeoutMs: number;
   readonly delayMsMax: number;
   readonly fragment: boolean;
+  /** The bandwidth of each link while there are faults. */
+  readonly bytesPerMs: number;
+  /** Whether the healed cluster is started with wrong clocks. */
+  readonly wrongClocks: boolean;
   readonly syncMsMax: number;
   readonly snapshotEntries: number;
   readonly segmentBytes: number;
@@ -167,7 +171,18 @@ export function drawSwarm(seed: number): Swarm {
   const etcdClients = pick([0, 0, 0, 1, 2, 2]);
   const all = { ...swarm.limits, turnBytesMax, ...drawEtcdLimits(pick) };
   const damagesFiles = random.chance(1, 2);
-  return { ...swarm, memberChanges, replaceAfterMs, etcdClients, damagesFiles, limits: all };
+  const bytesPerMs = pick([Infinity, Infinity, Infinity, 100, 400]);
+  const wrongClocks = random.chance(1, 3);
+  return {
+    ...swarm,
+    bytesPerMs,
+    wrongClocks,
+    memberChanges,
+    replaceAfterMs,
+    etcdClients,
+    damagesFiles,
+    limits: all,
+  };
 }
 
 function drawEtcdLimits(pick: (choices: readonly number[]) => number): Record<EtcdLimit, number> {

@@ -77,6 +77,10 @@ export class FakeReplica implements Replica {
     return this.memberLevels;
   }
 
+  correctTime(): Promise<Result<number, string>> {
+    return Promise.resolve(ok(0));
+  }
+
   raiseLevel(level: number, deadlineMs: number): Promise<Result<Outcome, Failure>> {
     return this.execute(raiseLevelCommand(this.state.records("setting"), level), deadlineMs);
   }

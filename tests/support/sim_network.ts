@@ -23,7 +23,7 @@ type Listening = { readonly host: string; accept(connection: Connection): void }
 export class SimNetwork {
   readonly #clock: Clock;
   readonly #random: SeededRandom;
-  readonly #conditions: Conditions;
+  #conditions: Conditions;
   readonly #listening = new Map<string, Listening>();
   readonly #routes = new Map<string, Route>();
   #connections: SimConnection[] = [];
@@ -59,6 +59,12 @@ export class SimNetwork {
       this.#routes.set(name, route);
     }
     return route;
+  }
+
+  /** Changes all routes, also those that are not used yet. */
+  set(conditions: Partial<Conditions>): void {
+    this.#conditions = { ...this.#conditions, ...conditions };
+    for (const route of this.#routes.values()) route.set(conditions);
   }
 
   get routes(): Iterable<Route> {

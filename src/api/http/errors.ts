@@ -131,6 +131,7 @@ const TABLE = {
     "Not all nodes have the new version",
     "Start all nodes with the new version, then finish the upgrade again.",
   ),
+  clockRefused: row(409, "Cluster time cannot be set now", "Nothing was changed."),
   memberUnknown: row(404, "There is no such member", "Nothing was changed."),
   memberRefused: row(409, "The members cannot be changed in this way", "Nothing was changed."),
   outdated: row(

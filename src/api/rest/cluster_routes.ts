@@ -38,6 +38,7 @@ const statusFields = () => ({
   syncedAgoMs: ms.optional(),
   isDiskUnproven: z.boolean().optional(),
   clusterTimeMs: ms.optional(),
+  timeCorrectionMs: z.number().optional(),
   wallTimeMs: ms.optional(),
   clockSet: z.looseObject({ byMs: ms, agoMs: ms }).optional(),
   drained: z.boolean().optional(),
@@ -143,6 +144,23 @@ export const clusterRoutes: readonly Route[] = [
       json(() => z.strictObject({ level: count, pending: z.array(text) })),
     ),
     errors: [...RECORD_ERRORS, "upgradeIncomplete"],
+  },
+  {
+    method: "POST",
+    path: "/v1/clock/sync",
+    id: "syncClock",
+    summary: "Set cluster time to the clocks",
+    description:
+      "Sets the time by which items expire to the one on which the clocks of a majority of the " +
+      "voters agree. No lifetime gets shorter.",
+    permission: "admin",
+    handle: async (_request, service, caller) =>
+      resultResponse(await service.admin.syncClock(caller)),
+    responses: success(
+      "By how much it was changed.",
+      json(() => z.strictObject({ byMs: z.number() })),
+    ),
+    errors: [...RECORD_ERRORS, "upgradeIncomplete", "clockRefused"],
   },
   {
     method: "GET",

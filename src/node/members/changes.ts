@@ -195,7 +195,7 @@ export class MemberChanges implements MemberOperations {
 
   /** Adds a new node and uses up its invitation, in one command. */
   async admit(caller: Called, application: Application): MemberAnswer<Book> {
-    const { node: { ports, self, clusterName }, clusterTimeMs } = this.#parts;
+    const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
     const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
@@ -213,7 +213,7 @@ export class MemberChanges implements MemberOperations {
       const used = book.invitations.find((one) => one.hash === usedHash);
       const isRepeated = used?.usedBy?.directory === directory && lists(book, caller);
       if (isRepeated) return ok(null); // the first answer was lost
-      const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
+      const refusal = refuseInvitation(invitation, steadyTimeMs()) ??
         refuseNewcomer(book, caller) ??
         refuseSmall(this.#parts.state(), id, application.quotaBytes);
       if (refusal !== null) return refused(refusal);
@@ -240,7 +240,7 @@ export class MemberChanges implements MemberOperations {
 
   /** Adds a node that had joined the old cluster, and was restored from the same backup. */
   readmit(caller: Called, { location, book: theirs }: Introduction): MemberAnswer<Book> {
-    const { node: { ports: { clock, hash }, self }, clusterTimeMs } = this.#parts;
+    const { node: { ports: { clock, hash }, self }, steadyTimeMs } = this.#parts;
     const { id, key } = caller;
     return this.#change(clock.now() + limits.requestTimeoutMs, (book) => {
       const invitation = book.invitations.find((one) => one.hash === returnHash(hash, id));
@@ -249,7 +249,7 @@ export class MemberChanges implements MemberOperations {
         return refused(`${self} does not expect ${id} with this key; ${inviteAgain(id)}`);
       }
       if (lists(book, caller)) return ok(null); // the first answer was lost
-      const refusal = refuseInvitation(invitation, clusterTimeMs()) ??
+      const refusal = refuseInvitation(invitation, steadyTimeMs()) ??
         refuseNewcomer(book, caller) ?? conflictOf(book, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
       const isSpare = entryOf(theirs, id)?.goal === "spare";
@@ -265,7 +265,7 @@ export class MemberChanges implements MemberOperations {
     { deadlineAt, asOf, author, count }: MemberTerms & { readonly count?: number },
     plan: (book: StoredBook) => Plan | Promise<Plan>,
   ): MemberAnswer<Invited> {
-    const { node, era, clusterTimeMs, state } = this.#parts;
+    const { node, era, steadyTimeMs, state } = this.#parts;
     const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
     const secret = random.bytes(SECRET_BYTES);
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
@@ -289,7 +289,7 @@ export class MemberChanges implements MemberOperations {
             "0.0.0.0 into network.listen",
         );
       }
-      expiresMs = Math.floor(clusterTimeMs()) + limits.invitationMs;
+      expiresMs = Math.floor(steadyTimeMs()) + limits.invitationMs;
       const invitation = { ...stored, expiresMs, ...count !== undefined && { count } };
       const ended = [...planned.value?.invitations ?? [], ...this.#withdrawn(book, name)];
       return ok({ ...planned.value, invitations: [...ended, invitation] });
@@ -297,6 +297,7 @@ export class MemberChanges implements MemberOperations {
     if (!changed.ok) return changed;
     const contacts = this.#contacts(changed.value);
     const text = invitationText(hash, { clusterName, name, era, secret, contacts, settings });
+    expiresMs += state().timeSetting.correctionMs;
     return ok({ name, invitation: new Secret(text), expiresMs });
   }
 

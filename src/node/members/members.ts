@@ -94,15 +94,15 @@ export class Members {
   }
 
   get list(): MemberList {
-    const { node, raft, book, clusterTimeMs } = this.#parts;
-    const open = book.applied === null ? [] : openInvitations(book.applied, clusterTimeMs());
+    const { node, raft, book, state, steadyTimeMs } = this.#parts;
+    const open = book.applied === null ? [] : openInvitations(book.applied, steadyTimeMs());
     return {
       cluster: node.clusterName,
       leader: raft.leader,
       members: this.#listed,
       invitations: open.map(({ name, expiresMs, count }) => ({
         name,
-        expiresMs,
+        expiresMs: expiresMs + state().timeSetting.correctionMs,
         ...count !== undefined && { count },
       })),
     };

@@ -19,7 +19,7 @@ export type MemberParts = {
   readonly level: Levels;
   readonly forks: Forks;
   readonly state: () => KvState;
-  readonly clusterTimeMs: () => number;
+  readonly steadyTimeMs: () => number;
   /** The status of any member, also of this one. Undefined without an answer in time. */
   readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
   readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;

@@ -168,7 +168,7 @@ export class Reconciler {
     });
     const founders = entries.map(({ id }) => id);
     const old = inheritedBook(state(), cluster);
-    const expiresMs = Math.floor(this.#parts.clusterTimeMs()) + limits.returnMs;
+    const expiresMs = Math.floor(this.#parts.steadyTimeMs()) + limits.returnMs;
     const invitations = returningTo(founders, old).map(({ id, keys }) => {
       const inFiles = configured.find((one) => one.id === id)?.keys.slice(-FOUNDER_KEYS_MAX) ?? [];
       const all = [...keys, ...inFiles];

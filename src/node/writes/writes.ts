@@ -182,7 +182,8 @@ export class Writes {
     const full = diskFull();
     if (full !== null) return err(failures.diskFull(full, this.#leader));
     if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
-    const timeMs = time.nowMs();
+    if (!time.isKnown) return "notLeader";
+    const timeMs = time.steadyNowMs();
     for (const { command } of submissions) stampCommand(command, timeMs);
     const first = raft.propose(submissions.map(({ command }) => command));
     if (!first.ok) return "notLeader";

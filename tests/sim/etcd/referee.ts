@@ -90,9 +90,11 @@ export class Referee {
       `entry ${state.applied} is of level 3, but the cluster has level ${model.level}`,
     );
     const leases = [...model.leases.keys()];
+    const wasCounting = model.level >= ACTIONS_LEVEL;
     const expected = model.apply(command, command.timeMs);
     // The model does not know the items of other clients.
-    if (raises && model.level === ACTIONS_LEVEL && state.size > 0) model.compacted = model.applied;
+    const isCounting = model.level >= ACTIONS_LEVEL;
+    if (isCounting && !wasCounting && state.size > 0) model.compacted = model.applied;
     assert.deepEqual(expectedOf(outcome), expected, `entry ${model.applied} has a wrong outcome`);
     assertSame(state, model, RANGE);
     const [text, entry] = [textOf(payload), { revision: model.applied, expected }];

@@ -108,8 +108,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "time-from-the-wall",
     story: "Cluster time jumps with the clock of the leader's machine.",
     ...of("node/cluster_time.ts"),
-    find: "    return Math.max(timeMs, Math.floor(steadyMs + this.#aheadMs));",
-    replace: "    return Math.max(timeMs, this.#options.clock.wallTime());",
+    find: "    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));",
+    replace: "    return Math.max(appliedMs, this.#options.clock.wallTime());",
   },
   {
     name: "old-node-gets-new-command",

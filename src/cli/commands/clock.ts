@@ -1,0 +1,53 @@
+/** `keva clock`: compares the clocks of the machines with cluster time, and sets it to them. */
+
+import { Argument } from "@commander-js/extra-typings";
+import { printableText } from "../../base/mod.ts";
+import type { ClusterStatus } from "../../client/mod.ts";
+import { spanText } from "../../diagnosis/mod.ts";
+import { connect } from "../setup/connect.ts";
+import type { Context } from "../context.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+
+const EPILOGUE = `
+Items, leases and invitations expire by cluster time, which does not follow a clock that is set. If
+the clocks are right and cluster time is not, "keva clock sync" sets it to them. No lifetime gets
+shorter by that. It needs a majority of clocks that agree, and the permission admin.
+
+Examples:
+  keva clock
+  keva clock sync`;
+
+export function clockCommand(context: Context) {
+  return clientCommand("clock")
+    .summary("compare the clocks with cluster time, or set it to them")
+    .description("Shows the clock of each node and cluster time, or sets that to the clocks.")
+    .addArgument(new Argument("[step]", "set cluster time to the clocks").choices(["sync"]))
+    .addOption(timeoutOption())
+    .addHelpText("after", EPILOGUE)
+    .action(async (step, options) => {
+      const client = await connect(context, options);
+      if (step === undefined) return void context.stdout.write(describe(await client.status()));
+      const { byMs } = await client.syncClock();
+      context.stdout.write(
+        byMs === 0
+          ? "Cluster time agrees with the clocks.\n"
+          : `Cluster time was set ${byMs > 0 ? "forward" : "back"} by ${spanText(byMs)}.\n`,
+      );
+    });
+}
+
+function describe({ members }: ClusterStatus): string {
+  const rows = members.map(({ id, status }) => [
+    printableText(id),
+    timeText(status?.wallTimeMs),
+    timeText(status?.clusterTimeMs),
+  ]);
+  return table([["NODE", "CLOCK", "CLUSTER TIME"], ...rows]);
+}
+
+function timeText(timeMs: number | undefined): string {
+  if (timeMs === undefined) return "-";
+  return Temporal.Instant.fromEpochMilliseconds(Math.floor(timeMs))
+    .toString({ smallestUnit: "second" });
+}

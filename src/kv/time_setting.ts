@@ -1,0 +1,152 @@
+/**
+ * Corrections of cluster time (level 4), in the setting `time`. Leaders write steady time into commands,
+ * which is never corrected, so commands that are under way cannot undo a correction. Cluster time is
+ * steady time plus the sum of all corrections.
+ *
+ * ```
+ * setting  sum of corrections i64 (ms), count u16, then jumps, is moving u8, then a move
+ * jump     revision u64, from u64 (ms), to u64 (ms)
+ * move     by i64 (ms), after revision u64, since u64 (ms), until revision u64, reached u64 (ms)
+ * ```
+ */
+
+import { type ByteReader, ByteWriter, decode } from "../base/mod.ts";
+import type { ReplicatedData } from "./data.ts";
+import { readMany, writeBoolean, writeMany } from "./item_codec.ts";
+import type { RecordSource, Revision, Write } from "./types.ts";
+
+export const TIME_LEVEL = 4;
+
+/** After the entry at `revision` all nodes were down, and their clocks then moved cluster time on. */
+export type TimeJump = {
+  readonly revision: Revision;
+  readonly fromMs: number;
+  readonly toMs: number;
+};
+
+/**
+ * A correction moves expiry times by `byMs`, so that lifetimes keep their length. It leaves out what is
+ * older than the jump that it undoes, which gets its original lifetime back.
+ */
+type Move = {
+  readonly byMs: number;
+  readonly afterRevision: Revision;
+  readonly sinceMs: number;
+  /** The revision of the correction; 0 in its command. */
+  readonly untilRevision: Revision;
+  /** Items are moved in batches, in the order of their expiry times. The last one had this time. */
+  readonly reachedMs: number;
+};
+
+export type TimeSetting = {
+  readonly correctionMs: number;
+  /** Since the last correction, oldest first. */
+  readonly jumps: readonly TimeJump[];
+  /** Null when all items are moved. No item expires before that. */
+  readonly move: Move | null;
+};
+
+export const TIME_RECORD = { of: "setting", name: "time" } as const;
+
+const JUMPS_MAX = 16;
+/** The items that a correction moves at once. Commands that expire items move the others. */
+const FIRST_BATCH_ITEMS = 1_000;
+const NEVER_SET: TimeSetting = { correctionMs: 0, jumps: [], move: null };
+
+export function timeSettingOf(body: Uint8Array | undefined): TimeSetting {
+  const setting = body && decode(body, readSetting);
+  return setting?.ok ? setting.value : NEVER_SET;
+}
+
+export function noteJumpCommand(state: RecordSource, jump: TimeJump): Write {
+  return changeCommand(state, (old) => ({ ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) }));
+}
+
+/** `undone` is the jump that has made cluster time wrong, if one is known. No move may be under way. */
+export function correctTimeCommand(state: RecordSource, byMs: number, undone?: TimeJump): Write {
+  const { revision: afterRevision = 0, toMs: sinceMs = 0 } = undone ?? {};
+  const reachedMs = byMs < 0 ? sinceMs : Number.MAX_SAFE_INTEGER;
+  const move = { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs };
+  return changeCommand(
+    state,
+    (old) => ({ correctionMs: old.correctionMs + byMs, jumps: [], move }),
+  );
+}
+
+/** The command has no effect if another one was faster, or if it is repeated. */
+function changeCommand(state: RecordSource, change: (old: TimeSetting) => TimeSetting): Write {
+  const record = state.record(TIME_RECORD.of, TIME_RECORD.name);
+  const body = encodeSetting(change(timeSettingOf(record?.body)));
+  return {
+    checks: [{ kind: "record", ...TIME_RECORD, revision: record?.revision ?? 0 }],
+    mutations: [{ kind: "setRecord", ...TIME_RECORD, body }],
+  };
+}
+
+/** Carries out a correction that the present entry has written, and returns the setting after it. */
+export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): TimeSetting {
+  if (setting.move?.untilRevision !== 0) return setting;
+  const { byMs, sinceMs } = setting.move;
+  const moved = (timeMs: number) => timeMs < sinceMs ? timeMs : movedBy(byMs, timeMs);
+  data.timeMs = movedBy(byMs, data.timeMs);
+  data.requests.moveTimes(moved);
+  for (const lease of data.leases.frozen()) {
+    if (lease.expiresMs - lease.ttlMs < sinceMs) continue;
+    data.leases.set({ ...lease, expiresMs: moved(lease.expiresMs) });
+  }
+  const move = { ...setting.move, untilRevision: data.applied };
+  return moveItems(data, { ...setting, move }, FIRST_BATCH_ITEMS);
+}
+
+/** Looks at about `count` more items, and returns the setting after it. */
+export function moveItems(data: ReplicatedData, setting: TimeSetting, count: number): TimeSetting {
+  if (setting.move === null) return setting;
+  const { byMs, afterRevision, untilRevision } = setting.move;
+  let { reachedMs } = setting.move;
+  let isDone = true;
+  const keys: Uint8Array[] = [];
+  // They move towards those that were passed, so none is found twice.
+  for (const { key, revision, expiresMs } of data.expiringBeyond(reachedMs, byMs < 0)) {
+    isDone = count-- > 0 || expiresMs === reachedMs;
+    if (!isDone) break;
+    reachedMs = expiresMs;
+    if (revision > afterRevision && revision < untilRevision) keys.push(key);
+  }
+  for (const key of keys) data.moveExpiry(key, (expiresMs) => movedBy(byMs, expiresMs));
+  const next = { ...setting, move: isDone ? null : { ...setting.move, reachedMs } };
+  const { of: kind, name } = TIME_RECORD;
+  data.records.set({ kind, name, body: encodeSetting(next), revision: data.applied });
+  return next;
+}
+
+function movedBy(byMs: number, timeMs: number): number {
+  return Math.min(Math.max(1, timeMs + byMs), Number.MAX_SAFE_INTEGER);
+}
+
+function encodeSetting({ correctionMs, jumps, move }: TimeSetting): Uint8Array {
+  const writer = new ByteWriter().i64(BigInt(correctionMs));
+  writeMany(writer, jumps, (_, { revision, fromMs, toMs }) => {
+    writer.u64(revision).u64(fromMs).u64(toMs);
+  });
+  writeBoolean(writer, move !== null);
+  if (move === null) return writer.finish();
+  writer.i64(BigInt(move.byMs)).u64(move.afterRevision).u64(move.sinceMs);
+  return writer.u64(move.untilRevision).u64(move.reachedMs).finish();
+}
+
+function readSetting(reader: ByteReader): TimeSetting {
+  const correctionMs = Number(reader.i64());
+  const jumps = readMany(
+    reader,
+    () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() }),
+  );
+  if (!reader.flag()) return { correctionMs, jumps, move: null };
+  const move = {
+    byMs: Number(reader.i64()),
+    afterRevision: reader.u64(),
+    sinceMs: reader.u64(),
+    untilRevision: reader.u64(),
+    reachedMs: reader.u64(),
+  };
+  return { correctionMs, jumps, move };
+}

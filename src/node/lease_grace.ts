@@ -1,0 +1,105 @@
+/**
+ * Spares expired leases whose holders the cluster has kept from renewing them. Whatever the cause is,
+ * the leader sees it in one of four ways: its term is new, it has not run, it refuses writes, or they
+ * take long.
+ *
+ * A lease ends when the cluster has then worked for the time of its grace. Further interruptions do not
+ * start that time again, or a dead holder's lease could live for ever. For the same reason it is stored
+ * in the setting `grace` (level 4), from which the next leader continues:
+ *
+ * ```
+ * setting  steady time u64 (ms) at which the leases had expired, time u64 (ms) that they have had
+ * ```
+ */
+
+import { ByteWriter, decode, limits } from "../base/mod.ts";
+import { type KvState, type Lease, TIME_LEVEL, type Write } from "../kv/mod.ts";
+import type { Raft } from "../raft/mod.ts";
+import type { ClusterTime } from "./cluster_time.ts";
+
+export type LeaseGraceOptions = {
+  readonly time: ClusterTime;
+  readonly raft: Raft;
+  readonly state: () => KvState;
+  /** Whether this leader refuses writes. */
+  readonly isRefusing: () => boolean;
+  /** A longer pause of this process, or a longer wait for a commit, is an interruption. */
+  readonly interruptionMs: number;
+};
+
+/** The leases that had expired at `dueMs` have had `servedMs` of a working cluster since then. */
+type Served = { readonly dueMs: number; servedMs: number; storedMs: number };
+
+const RECORD = { of: "setting", name: "grace" } as const;
+const STORE_INTERVAL_MS = 1_000;
+
+/** All times are steady times. */
+export class LeaseGrace {
+  readonly #options: LeaseGraceOptions;
+  #term = 0;
+  #tickedMs = 0;
+  #interruptedMs = 0;
+  /** The last applied entry and its time, and an entry whose way through the log is being timed. */
+  #applied = { index: 0, atMs: 0 };
+  #timed = { index: 0, atMs: 0 };
+  #served: Served | null = null;
+
+  constructor(options: LeaseGraceOptions) {
+    this.#options = options;
+  }
+
+  /** Called at each tick of a leader that is up to date, and before it ends leases. */
+  review(): void {
+    const { time, raft, state, isRefusing, interruptionMs } = this.#options;
+    const nowMs = time.steadyNowMs();
+    const { applied } = state();
+    const { last, term } = raft.status;
+    const isNew = term !== this.#term;
+    if (isNew) this.#takeOver(term);
+    if (applied > this.#applied.index || applied === last.index) {
+      this.#applied = { index: applied, atMs: nowMs };
+    }
+    const idleMs = nowMs - Math.min(this.#tickedMs, this.#applied.atMs);
+    const isWorking = !isNew && idleMs <= interruptionMs && !isRefusing();
+    if (!isWorking || nowMs - this.#timed.atMs > interruptionMs) this.#interruptedMs = nowMs;
+    if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
+    if (isWorking && this.#served !== null) this.#served.servedMs += nowMs - this.#tickedMs;
+    this.#tickedMs = nowMs;
+    const [first] = state().leases.due(time.nowMs());
+    if (first === undefined) this.#served = null;
+    else if (!this.#isServed(first)) this.#served = { dueMs: nowMs, servedMs: 0, storedMs: 0 };
+  }
+
+  /** Whether `lease`, which has expired, stays for now. */
+  spares(lease: Lease): boolean {
+    const servedMs = this.#isServed(lease) ? this.#served?.servedMs ?? 0 : 0;
+    const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);
+    return Math.max(servedMs, this.#tickedMs - this.#interruptedMs) < graceMs;
+  }
+
+  /** The command that stores how much of their grace the leases have had, if it is time for one. */
+  takeCommand(): Write | null {
+    const served = this.#served;
+    if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
+    if (this.#options.state().level < TIME_LEVEL) return null;
+    served.storedMs = served.servedMs;
+    const body = new ByteWriter().u64(served.dueMs).u64(served.servedMs).finish();
+    return { checks: [], mutations: [{ kind: "setRecord", ...RECORD, body }] };
+  }
+
+  #isServed({ expiresMs }: Lease): boolean {
+    const { correctionMs } = this.#options.state().timeSetting;
+    return this.#served !== null && expiresMs - correctionMs <= this.#served.dueMs;
+  }
+
+  #takeOver(term: number): void {
+    this.#term = term;
+    const body = this.#options.state().record(RECORD.of, RECORD.name)?.body;
+    const stored = body && decode(body, (reader) => [reader.u64(), reader.u64()] as const);
+    if (!stored?.ok) return;
+    const [dueMs, servedMs] = stored.value;
+    const own = this.#served;
+    const isOwnNewer = own !== null && (own.dueMs - dueMs || own.servedMs - servedMs) > 0;
+    if (!isOwnNewer) this.#served = { dueMs, servedMs, storedMs: servedMs };
+  }
+}
