@@ -45,7 +45,7 @@ export type StoredInvitation = {
   /** SHA-256 of its secret, in hexadecimal. */
   readonly hash: string;
   readonly name: NodeId;
-  /** In cluster time; 0 if it was withdrawn. */
+  /** In steady time, which is cluster time without its corrections; 0 if it was withdrawn. */
   readonly expiresMs: number;
   /** The public key that belongs to its secret; none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
