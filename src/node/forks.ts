@@ -95,10 +95,14 @@ export class Forks {
 
   /** An id needs level 4, which a new cluster gets anyway if its nodes support it. */
   get #mayIdentify(): boolean {
-    const { raft: { termStarts, membership }, links, level, levelMax } = this.#options;
+    const { raft, self, links, level, levelMax } = this.#options;
+    const { termStarts, membership } = raft;
     if (termStarts.length > 0 || level() >= HISTORY_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < HISTORY_LEVEL) return false;
-    return memberIds(membership).every((id) => (links.levelOf(id) ?? levelMax) >= HISTORY_LEVEL);
+    // A node without a link may be older, which matters only if the cluster waits for it.
+    const absent = raft.bootstrapsWithMajority ? levelMax : 0;
+    return memberIds(membership)
+      .every((id) => id === self.id || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
   }
 
   /** Why this node is about to stop; null while its history may go on. */

@@ -177,8 +177,12 @@ export class Raft {
     if (core.leadership?.transfer === null && !hasId) appendOwn(core, "noop", [id]);
   }
 
-  /** Lets a majority bootstrap the cluster, or takes that back (R12). */
-  bootstrapWithMajority(isAllowed: boolean): void {
+  /** Whether a majority may bootstrap the cluster (R12). */
+  get bootstrapsWithMajority(): boolean {
+    return this.#core.mayBootstrapWithMajority;
+  }
+
+  set bootstrapsWithMajority(isAllowed: boolean) {
     this.#core.mayBootstrapWithMajority = isAllowed;
   }
 

@@ -113,8 +113,9 @@ export class SnapshotStream {
     this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
   }
 
-  head(head: SnapshotHead): Chunks {
-    return this.#encode({ kind: "head", head });
+  /** Leaves out the ids of terms, by which members prove themselves to each other. */
+  head({ ref: { position, membership }, ...rest }: SnapshotHead): Chunks {
+    return this.#encode({ kind: "head", head: { ...rest, ref: { position, membership } } });
   }
 
   *blocks(blocks: Iterable<readonly Uint8Array[]>): Chunks {

@@ -218,6 +218,7 @@ export interface SnapshotWriter {
 }
 
 export interface SnapshotReader {
+  readonly head: SnapshotHead;
   readonly ref: SnapshotRef;
   readonly sizeBytes: number;
   /**

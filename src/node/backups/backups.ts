@@ -109,7 +109,7 @@ export class Backups {
     });
     const nowMs = () => this.#nowMs();
     const parts = { clock, log, keeper: this.#keeper, snapshots, linearize };
-    this.#maker = new BackupMaker({ ...parts, nowMs, pause });
+    this.#maker = new BackupMaker({ ...parts, hash: options.node.ports.hash, nowMs, pause });
   }
 
   get status(): BackupStatus {

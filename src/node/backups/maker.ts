@@ -4,13 +4,14 @@
  */
 
 import { type Keeper, type StoredBackup, StoreError } from "../../backup/mod.ts";
-import { type Clock, err, limits, type Log, type Result } from "../../base/mod.ts";
-import { describeStorageError, type SnapshotReader } from "../../storage/mod.ts";
+import { type Clock, err, type Hash, limits, type Log, type Result } from "../../base/mod.ts";
+import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
 import type { Failure } from "../types.ts";
 
 export type BackupMakerOptions = {
   readonly clock: Clock;
+  readonly hash: Hash;
   readonly log: Log;
   readonly keeper: Keeper;
   readonly snapshots: Pick<Snapshots, "upToDate">;
@@ -64,12 +65,20 @@ export class BackupMaker {
   }
 
   async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
-    for (let offset = 0; offset < reader.sizeBytes;) {
-      const part = reader.readRaw(offset, limits.snapshotChunkBytes);
-      if (!part.ok) throw new StoreError(describeStorageError(part.error));
-      yield part.value;
-      offset += part.value.length;
+    for (const chunk of chunksOf(reader, this.#options.hash)) {
+      yield chunk.slice(); // the stream reuses its buffer
       await this.#options.pause();
     }
+  }
+}
+
+function* chunksOf(reader: SnapshotReader, hash: Hash): Generator<Uint8Array, void, undefined> {
+  const file = new SnapshotStream(hash);
+  yield* file.head(reader.head);
+  while (true) {
+    const block = reader.next();
+    if (!block.ok) throw new StoreError(describeStorageError(block.error));
+    if (block.value === undefined) return yield* file.trailer(reader.digest as string);
+    yield* file.blocks([[block.value]]);
   }
 }

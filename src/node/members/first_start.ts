@@ -23,7 +23,7 @@ export class FirstStart {
   }
 
   /** Whether the nodes that are here may bootstrap the cluster if they are a majority. */
-  get isMajorityEnough(): boolean {
+  get #isMajorityEnough(): boolean {
     const { node, links, book } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
     // A refusal or an address book comes from a cluster that exists already.
@@ -50,7 +50,7 @@ export class FirstStart {
 
   tick(): void {
     const { raft } = this.#parts;
-    raft.bootstrapWithMajority(isBootstrapping(raft.membership) && this.isMajorityEnough);
+    raft.bootstrapsWithMajority = isBootstrapping(raft.membership) && this.#isMajorityEnough;
   }
 
   get #hint(): string {

@@ -80,7 +80,7 @@ export class Members {
     this.#discovery = new Discovery(parts, () => this.#twinFound());
     this.#firstStart = new FirstStart(parts);
     this.#foreignBook = new ForeignBook(parts);
-    this.#reconciler = new Reconciler(parts, this.#firstStart);
+    this.#reconciler = new Reconciler(parts);
     this.founderKeys = new FounderKeys(parts);
     this.#ownEntry = new OwnEntry(parts);
     this.ownQuota = new OwnQuota(parts);

@@ -35,7 +35,6 @@ import {
 } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import { lackOf } from "../cluster_view.ts";
-import type { FirstStart } from "./first_start.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
@@ -45,7 +44,6 @@ const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
   readonly #parts: MemberParts;
-  readonly #firstStart: FirstStart;
   #isBusy = false;
   #retryAt = 0;
   /**
@@ -57,8 +55,7 @@ export class Reconciler {
   readonly #silentSince = new Map<NodeId, number>();
   readonly #finishingSince = new Map<string, number>();
 
-  constructor(parts: MemberParts, firstStart: FirstStart) {
-    this.#firstStart = firstStart;
+  constructor(parts: MemberParts) {
     this.#parts = parts;
   }
 
@@ -104,7 +101,7 @@ export class Reconciler {
     const voters = raft.membership.voters.map((voter) => this.#bound(voter));
     const founded = { voters, learners: raft.membership.learners };
     const present = voters.filter(({ directory }) => directory !== "");
-    const needed = this.#firstStart.isMajorityEnough ? majority(voters.length) : voters.length;
+    const needed = raft.bootstrapsWithMajority ? majority(voters.length) : voters.length;
     const others = present.filter(({ id }) => id !== node.self);
     const common = Math.min(level.max, ...others.map(({ id }) => links.levelOf(id) ?? 0));
     if (present.length < needed || common === 0 || this.#isBusy) return;

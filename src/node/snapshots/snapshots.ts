@@ -189,8 +189,7 @@ export class Snapshots {
   backup(): Omit<Backup, "origin"> | null {
     if (!this.#hasPlace()) return null;
     const { applier, directory, node, raft } = this.#options;
-    // A restored cluster begins a history of its own.
-    const { termStarts: _, ...ref } = raft.snapshotAt(applier.applied);
+    const ref = raft.snapshotAt(applier.applied);
     const image = applier.kv.freeze();
     const head = { cluster: directory.identity.cluster, ref, level: image.level };
     return {

@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { checkBackup } from "../../../src/backup/file.ts";
 import { parseBackupName } from "../../../src/backup/name.ts";
+import { hex } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { LastBackup } from "../../../src/wire/mod.ts";
 import { BACKUPS, SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
+import { valueOf } from "../../support/value_of.ts";
 
 /** Short, because every virtual hour takes a minute. */
 const EVERY_MS = 120_000;
@@ -44,6 +46,23 @@ async function agreed(cluster: SimCluster, after?: LastBackup): Promise<LastBack
   }, 2 * EVERY_MS);
   return known(cluster)[0] as LastBackup;
 }
+
+Deno.test("backups: none has the id of a term, with which its reader could pose as a member", async () => {
+  const cluster = await started();
+  const { by, path } = await agreed(cluster);
+  const scheduled = hex(cluster.disk(by).read(path, 1e6));
+  const requested = valueOf(cluster.node(by).backup());
+  const ids = cluster.node(by).parts.raft.termStarts.map(({ id }) => id);
+  assert.ok(ids.length > 0);
+  for (
+    const bytes of [
+      scheduled,
+      Iterator.from(requested.frames).map((one) => hex(one)).toArray().join(""),
+    ]
+  ) {
+    assert.deepEqual(ids.filter((id) => bytes.includes(id)), []);
+  }
+});
 
 Deno.test("backups: a follower makes one per interval, and all nodes know it", async () => {
   const cluster = await started();
