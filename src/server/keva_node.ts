@@ -214,10 +214,13 @@ export class KevaNode {
   /**
    * Reloads the keys of nodes, the server certificate and the policy, and resolves when they are in
    * force. Errors are logged. A file that hangs counts as an error, and is reloaded when it answers.
+   *
+   * New requests wait for the policy, for some seconds if a file hangs. With `background` they do not.
    */
-  async reload(): Promise<void> {
+  async reload({ background = false }: { readonly background?: boolean } = {}): Promise<void> {
     const { keyRing, api } = this.#parts;
-    await Promise.all([keyRing?.reload(), api.certificate?.reload(), api.policy.reload()]);
+    const policy = background ? api.policy.reload() : api.policy.reloadBeforeRequests();
+    await Promise.all([keyRing?.reload(), api.certificate?.reload(), policy]);
   }
 
   /** Transfers leadership, finishes pending requests, and closes. */

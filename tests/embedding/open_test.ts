@@ -1,6 +1,7 @@
 /** Embedded nodes on a real disk. */
 
 import assert from "node:assert/strict";
+import { connect } from "node:http2";
 import { KevaClient, KevaNode } from "../../src/mod.ts";
 import { freePort } from "../support/ports.ts";
 
@@ -73,4 +74,49 @@ Deno.test("KevaNode.open() accepts a configuration, and its client needs a token
     await assert.rejects(wrong, /config:1: unknown key x/);
     const nobody = KevaNode.open({ directory, config, identity: "b" });
     await assert.rejects(nobody, /no \[\[node\]\] has the identity "b"/);
+  }));
+
+Deno.test("a request after reload() meets the new policy, also if nobody waits for the reload", () =>
+  inDirectory(async (directory) => {
+    const [port, path] = [freePort(), `${directory}/policy.csv`];
+    const allow = (prefix: string) => Deno.writeTextFileSync(path, `p, ann, ${prefix}, read\n`);
+    allow("0");
+    const config = `[access]\nclients = "authenticated"\npolicy = [${JSON.stringify(path)}]\n` +
+      `[[node]]\nidentity = "a"\naddress = "127.0.0.1"\nkeva_port = ${freePort()}\n` +
+      `user_port = ${port}\nwait_time = 0.2\n`;
+    const node = await KevaNode.open({ directory: `${directory}/data`, config, identity: "a" });
+    const session = connect(`http://127.0.0.1:${port}`);
+    try {
+      const headers = { authorization: `Bearer ${(await node.client().createToken("ann")).token}` };
+      const ways: Record<string, (target: string) => Promise<unknown>> = {
+        "HTTP/1.1": async (target) => {
+          const response = await fetch(`http://127.0.0.1:${port}${target}`, { headers });
+          await response.body?.cancel();
+          return response.status;
+        },
+        "HTTP/2": (target) =>
+          new Promise((resolve) => {
+            session.request({ ":path": target, ...headers })
+              .on("response", (fields) => resolve(fields[":status"])).resume().end();
+          }),
+        "in process": async (target) => {
+          const { rules } = await node.client().policy();
+          return rules[0]?.rule.includes(` ${target.split("/").at(-1)},`) ? 204 : 403;
+        },
+      };
+      let allowed = 0;
+      for (const [way, read] of Object.entries(ways)) {
+        for (let round = 0; round < 5; round++) {
+          allow(String(++allowed));
+          const reloaded = node.reload();
+          const keys = [allowed, allowed - 1];
+          const answers = await Promise.all(keys.map((key) => read(`/v1/storage/key/${key}`)));
+          assert.deepEqual(answers, [204, 403], way);
+          await reloaded;
+        }
+      }
+    } finally {
+      await new Promise<void>((resolve) => session.close(resolve));
+      await node.stop();
+    }
   }));
