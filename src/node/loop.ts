@@ -261,7 +261,9 @@ export class Loop implements LoopControl {
       clone: "leave the original as it is, and do not start this copy again",
       // After all nodes were restored, this directory may be among the best that are left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
-        `aside; if the other nodes have a leader, run "keva member replace ${self}", and ` +
+        `aside; if the other nodes have a leader, run "keva member replace ${
+          shellWord(self)
+        }", and ` +
         'otherwise see "A node has stopped for good" in docs/runbooks.md',
     };
     this.haltForGood(`${finding}; ${remedies[damage]}`);

@@ -5,7 +5,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { pathIn, SUFFIX } from "../../backup/mod.ts";
-import { listText, printableText } from "../../base/mod.ts";
+import { listText, printableText, shellPath } from "../../base/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
 import { countOf, sizeText } from "../io/counter.ts";
@@ -186,7 +186,9 @@ async function toFile(
   const path = printableText(pathIn(place.store, place.name));
   context.stdout.write(
     `Wrote ${path} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
-      `Restore it for all nodes of the new cluster: keva restore ${path}\n`,
+      `Restore it for all nodes of the new cluster: keva restore ${
+        shellPath(pathIn(place.store, place.name))
+      }\n`,
   );
 }
 
@@ -219,6 +221,8 @@ async function toDirectory(
       countOf(restored.size)
     } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +
       `Its revisions continue after ${restored.revision}.\n` +
-      `If keva.toml lists other nodes, remove them. Then start ${node} with --working-directory ${path}\n`,
+      `If keva.toml lists other nodes, remove them. Then start ${node} with --working-directory ${
+        shellPath(directory)
+      }\n`,
   );
 }

@@ -17,6 +17,7 @@ import {
   locationText,
   peerAddressOf,
   type PublicKeyBytes,
+  shellWord,
 } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import {
@@ -259,7 +260,7 @@ export class AddressBook {
     if (member.directory === "" || member.directory === directory) return null;
     return `${id} is bound to data directory ${member.directory}, not ${directory}: its data was ` +
       `lost, or it was started on the wrong directory, or another process uses its name; read "A node ` +
-      `lost its data" in docs/runbooks.md before you run "keva member replace ${id}"`;
+      `lost its data" in docs/runbooks.md before you run "keva member replace ${shellWord(id)}"`;
   }
 
   /** Where the book differs from what the configuration says about other nodes. */

@@ -7,6 +7,7 @@ import {
   limits,
   type Location,
   NODE_NAME,
+  shellWord,
 } from "../../base/mod.ts";
 import { type KvState, QUOTA_LEVEL } from "../../kv/mod.ts";
 import {
@@ -41,7 +42,7 @@ export function refuseInvitation(invitation: StoredInvitation, nowMs: number): s
   const { name, usedBy, count, expiresMs } = invitation;
   if (usedBy !== null) {
     return `this invitation was already used for ${name} by ${usedBy.host}; if that was not you, ` +
-      `run "keva member remove ${name}"`;
+      `run "keva member remove ${shellWord(name)}"`;
   }
   if (count === 0) {
     return `this invitation has admitted all nodes that it was made for; ${inviteAgain(name)}`;
@@ -97,9 +98,11 @@ export function conflictOf(
 
 export function nameTaken(name: NodeId): string {
   return `${name} is a member already; choose another name with --node-identity, or run ` +
-    `"keva member replace ${name}" if that node is lost`;
+    `"keva member replace ${shellWord(name)}" if that node is lost`;
 }
 
 export function inviteAgain(name: NodeId): string {
-  return `"keva member invite ${name === ANY_NAME ? "--count N" : name}" makes a new one`;
+  return `"keva member invite ${
+    name === ANY_NAME ? "--count N" : shellWord(name)
+  }" makes a new one`;
 }

@@ -21,6 +21,7 @@ import {
   peerAddressOf,
   type Result,
   Secret,
+  shellWord,
   sleep,
 } from "../../base/mod.ts";
 import {
@@ -93,7 +94,9 @@ export class MemberChanges implements MemberOperations {
     return this.#invite(name, terms, (book) => {
       if (stayingEntry(book, name) === undefined) return ok(null);
       return refused(
-        `${name} is a member already; choose another name, or run "keva member replace ${name}"`,
+        `${name} is a member already; choose another name, or run "keva member replace ${
+          shellWord(name)
+        }"`,
       );
     });
   }
@@ -136,7 +139,9 @@ export class MemberChanges implements MemberOperations {
       if (!this.#isNewSuccessor(book, entry)) return await this.#planRemoval(book, name);
       return refused(
         `${name} was replaced already, and its successor has joined; start that node, or, if it is ` +
-          `lost too, run "keva member remove ${name}" and "keva member invite ${name}"`,
+          `lost too, run "keva member remove ${shellWord(name)}" and "keva member invite ${
+            shellWord(name)
+          }"`,
       );
     });
     if (!invited.ok) return invited;

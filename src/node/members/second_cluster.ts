@@ -8,6 +8,7 @@ import {
   listText,
   NetworkError,
   peerAddressOf,
+  shellWord,
 } from "../../base/mod.ts";
 import {
   BOOK_LEVEL,
@@ -61,7 +62,9 @@ export async function refuseSuccession(
 
 /** For a node that has made, or would make, a cluster beside the one that it was a member of. */
 export function twoClustersRemedy(self: NodeId): string {
-  return `to repair ${self}, move its data aside, run "keva member replace ${self}" there, and join ` +
+  return `to repair ${self}, move its data aside, run "keva member replace ${
+    shellWord(self)
+  }" there, and join ` +
     'again; to give that cluster up, stop its nodes and delete the file "halted" in this one';
 }
 

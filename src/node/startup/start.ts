@@ -12,6 +12,7 @@ import {
   ok,
   peerAddressOf,
   type Result,
+  shellWord,
   utf8,
 } from "../../base/mod.ts";
 import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../../members/mod.ts";
@@ -167,7 +168,9 @@ function membershipMismatch(
 ): string | null {
   if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
     return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
-      `key of another node; copy that file from another member, or run "keva member replace ${self}"`;
+      `key of another node; copy that file from another member, or run "keva member replace ${
+        shellWord(self)
+      }"`;
   }
   const recovered = latestMembership(directory);
   // Then there is a book in the log or on other nodes, and only its file is missing.
