@@ -112,7 +112,7 @@ const tables = {
     }),
     history_bytes: optionalSetting(
       wholeNumber("a whole number of bytes", { min: MIB, max: 4 * GIB }),
-      "32 MiB, and 256 MiB once etcd's API is used; less with little memory",
+      "32 MiB, and 256 MiB once etcd's API is used",
       { unit: "bytes", allowed: `${MIB} to ${4 * GIB}` },
     ),
     memory_bytes: optionalSetting(

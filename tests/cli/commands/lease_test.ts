@@ -103,6 +103,7 @@ Deno.test("lock says when it waits behind a key that will not go by itself", () 
     await printed(cluster, "put users/ann x");
     const waiting = started(cluster, "lock users --ttl 3600");
     await waiting.untilWritten("waiting behind users/ann; it has no lease");
+    assert.doesNotMatch(waiting.stderr(), /delete/, "the key is somebody's data");
     waiting.raise("SIGINT");
     assert.equal(await waiting.ended, 130);
   }));

@@ -39,8 +39,8 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     name: "quota-forgotten-by-snapshots",
     story: "A node that has loaded a snapshot accepts writes that the others refuse.",
     ...of("kv/store.ts"),
-    find: "this.#followQuota();\n    data.onChange",
-    replace: "data.onChange",
+    find: ">= ACTIONS_LEVEL;\n    this.#followQuota();",
+    replace: ">= ACTIONS_LEVEL;",
   },
   {
     name: "autopilot-half-discarded-data",

@@ -213,9 +213,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "clock-in-apply",
     story: "Each node applies a command with the time of its own clock.",
     ...of("kv/store.ts"),
-    find: "    this.#data.timeMs = Math.max(this.#data.timeMs, command.value.timeMs);",
-    replace: "    this.#data.timeMs = Math.max(this.#data.timeMs, command.value.timeMs +\n" +
-      "      Math.floor(performance.now() % 100));",
+    find: "const timeMs = command.value.timeMs +",
+    replace: "const timeMs = Math.floor(performance.now() % 100) + command.value.timeMs +",
   },
   {
     name: "revision-counts-per-key",
