@@ -157,6 +157,9 @@ clusterTest("kube-apiserver: creates, lists in pages, watches, and accepts the m
   await api.ready();
   await api.call("POST", "/api/v1/namespaces", { metadata: { name: "test" } });
   await createListAndWatch(api, "/api/v1/namespaces/test/configmaps");
+  // Its client of etcd is newer than Debian's, and must pass a drained node by too.
+  const drained = await cluster.keva(["drain", "n1", "--timeout", "60"]);
+  assert.equal(drained.code, 0, drained.stderr);
   await createListAndWatch(api, "/api/v1/namespaces/test/secrets");
   await applyManifests(api);
 });
