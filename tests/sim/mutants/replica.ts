@@ -13,11 +13,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "applied-taken-for-stored",
     story: "A leader treats entries that a follower with a full disk has applied as stored.",
     ...of("node/full_disk.ts"),
-    find: "    this.#options.raft.sendCommitted(from, applied as Index);",
+    find: "    if (!this.#options.links.isBusy(from)) this",
     replace: `    const { self: to, raft } = this.#options;
     const { term } = raft.status;
     raft.step({ kind: "accepted", from, to, term, matched: applied as Index });
-    raft.sendCommitted(from, applied as Index);`,
+    if (!this.#options.links.isBusy(from)) this`,
   },
   {
     name: "forward-sent-again",
