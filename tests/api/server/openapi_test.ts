@@ -152,7 +152,7 @@ Deno.test("the document has every status of the table of errors", async () => {
 Deno.test("a client that uses the document gets the responses that it describes", async () => {
   const harness = await Harness.start({ authenticated: true, authority: true });
   const { replica } = harness;
-  replica.memberLevels = new Map([["n1", 3]]); // or finishing the upgrade would lower the level
+  replica.memberLevels = new Map([["n1", 4]]); // some routes need the finished upgrade
   const status = replica.status();
   replica.members = [
     { id: "n1", peerAddress: "h:1", clientAddress: "h:2", reachable: true, status },
