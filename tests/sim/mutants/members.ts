@@ -81,8 +81,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "member-book-not-stored",
     story: "A node reports an address book that is not on its disk.",
     ...of("storage/side_files.ts"),
-    find: "writeDurably(disk, `${path}/${name}`, sideFileBytes(hash, content))",
-    replace: "Promise.resolve()",
+    find: "this.write(sideFileBytes(this.#hash, content))",
+    replace: "Promise.resolve(ok())",
   },
   {
     name: "member-older-book-taken",

@@ -94,8 +94,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "wrong-data-unnoticed",
     story: "A node goes on although a majority has other data.",
     ...of("node/digests.ts"),
-    find: "    if (right === own) return;",
-    replace: '    if (right !== "") return;',
+    find: "    if (right === own) return onChange();",
+    replace: '    if (right !== "") return onChange();',
   },
   {
     name: "wrong-data-kept",
