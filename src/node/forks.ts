@@ -294,6 +294,7 @@ export class Forks {
 
 /** For a node that may be the only one with some acknowledged writes. */
 export function forkRemedy({ self, directory }: NodeOptions): string {
-  return `${self} keeps its data, which "keva recover ${shellWord(directory)} --to FILE" saves ` +
-    'while it is stopped; see "Nodes have different histories" in docs/runbooks.md';
+  const command = `keva recover ${shellWord(directory)} --to FILE.snap`;
+  return `${self} keeps its data, which "${command}" saves while it is stopped; ` +
+    'see "Nodes have different histories" in docs/runbooks.md';
 }
