@@ -161,7 +161,8 @@ export class AddressBook {
 
   /** Takes `book` if it is newer (M1), and returns whether it was. */
   learn(book: Book): boolean {
-    return book.revision !== this.#rejectedRevision && this.#take(book);
+    // A provisional book is only its owner's guess, and a founder that took it would wait for itself.
+    return !isProvisional(book) && book.revision !== this.#rejectedRevision && this.#take(book);
   }
 
   #take(book: Book): boolean {
@@ -310,7 +311,7 @@ export class AddressBook {
       return ports.log.warn("file ignored", { path: read.error.path, reason: read.error.reason });
     }
     const book = read.value && decodeBook(read.value);
-    if (book?.ok && this.learn(book.value)) this.#storedRevision = book.value.revision;
+    if (book?.ok && this.#take(book.value)) this.#storedRevision = book.value.revision;
   }
 }
 

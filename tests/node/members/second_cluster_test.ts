@@ -72,6 +72,21 @@ for (const isKeyed of [false, true]) {
     await assertOneCluster(cluster);
   });
 
+  Deno.test(`a restored founder does not take the book of a returning node, ${kind}`, async () => {
+    const cluster = await grown({ nodes: 3, isKeyed }, []);
+    cluster.scrap("n3");
+    await cluster.clock.advance(limits.linkSilenceMsMax);
+    await cluster.grow("n3", "n1", "replace");
+    const backup = StoredBackup.of(cluster, "n1");
+    for (const id of cluster.ids) cluster.crash(id);
+    for (const id of cluster.ids) await restore(cluster, backup, id);
+    for (const id of ["n3", "n1"]) await cluster.start(id);
+    await cluster.clock.advance(LONG_MS);
+    assert.doesNotMatch(cluster.node("n1").status().trouble ?? "", /to admit it again/);
+    await cluster.start("n2");
+    await assertOneCluster(cluster);
+  });
+
   Deno.test(`a cluster whose founders have all left is restored as one, ${kind}`, async () => {
     const cluster = await grown({ nodes: 1, isKeyed }, ["n2", "n3"]);
     const removal = cluster.node("n2").memberOperations.remove("n1", cluster.terms());
