@@ -53,7 +53,7 @@ class World {
     }
     const value = new Uint8Array(length).fill(number);
     const type = ["", "text/plain", "ä"][number % 3] as string;
-    if (slot === NO_SLOT) this.items.stamp(this.items.add(key, value, type), number, {}, undefined);
+    if (slot === NO_SLOT) this.items.stamp(this.items.add(key, value, type), number, {});
     else this.items.rewrite(slot, key, value, type);
     this.expected.set(hex(key), { key, value, type });
   }
