@@ -19,6 +19,7 @@ const CHECK_INTERVAL_MS = 2_000;
 /** A healthy cluster has no other way to notice a second one behind its name. */
 const QUIET_INTERVAL_MS = 10_000;
 const LOOKING = "this replica looks for others before it serves";
+const BEGUN = "its removal has begun, and the leader completes it";
 const RETRY_MS = 200;
 const REPEAT_MS = 60_000;
 /** Longer without a leader means that the other replicas are being stopped too. */
@@ -66,11 +67,12 @@ export class Tending {
     await this.node.endDrain();
     let [ledAt, reason] = [clock.now(), "there is no leader"];
     while (clock.now() < Math.min(deadlineAt, ledAt + LEADERLESS_MS_MAX) && !this.#isStopped) {
-      if (this.node.leader !== null) {
+      if (this.node.leader !== null || this.node.isRemoved) {
         const stays = await this.#remove(self, Infinity, deadlineAt);
         if (stays === null) return log.info("this replica has left the cluster");
         reason = stays;
-        if (this.node.leader !== null) ledAt = clock.now();
+        // A removed member loses its leader before it hears of its removal.
+        if (this.node.leader !== null || stays === BEGUN) ledAt = clock.now();
       }
       await sleep(clock, RETRY_MS);
     }
@@ -152,6 +154,7 @@ export class Tending {
   async #remove(name: NodeId, asOf: number, deadlineAt: number): Promise<string | null> {
     const { node } = this;
     const { initialMembers, ports: { clock } } = this.#options;
+    if (node.isRemoved && name === node.id) return null;
     const left = node.membership.voters
       .filter(({ id }) => id !== name && entryOf(node.book, id)?.goal === "voter").length;
     if (isVoter(node.membership, name) && left < initialMembers.length) {
@@ -165,6 +168,6 @@ export class Tending {
     });
     if (node.isRemoved) return name === node.id ? null : "this node was removed";
     if (!removed.ok) return removed.error.reason;
-    return removed.value.isComplete ? null : "its removal has begun, and the leader completes it";
+    return removed.value.isComplete ? null : BEGUN;
   }
 }
