@@ -73,7 +73,7 @@ export function recoverCommand(context: Context) {
         await interruption.during("nothing was recovered", async () => {
           const { signal } = interruption;
           if (file !== undefined) return await toFile(context, loaded, { ...file, signal });
-          const node = recovery.found[0].id || (recovery.voters[0] as string);
+          const node = recovery.found[0].id || (recovery.voterIds[0] as string);
           await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
         });
         context.stdout.write(
@@ -88,7 +88,7 @@ export function recoverCommand(context: Context) {
 
 function report(
   { stdout }: Context,
-  { found, unusable, voters, missing, isComplete }: Recovery,
+  { found, unusable, voterIds: voters, absent, isComplete }: Recovery,
   { state, itemsLost }: RecoveredState,
 ): void {
   const [used] = found;
@@ -105,21 +105,21 @@ function report(
     );
   }
   const losses = [
-    ...missing.length > 0
-      ? [`Acknowledged writes that only ${missing.join(" and ")} had are lost.`]
+    ...absent.length > 0
+      ? [`Acknowledged writes that only ${absent.join(" and ")} had are lost.`]
       : [],
-    ...found.some(({ isDoubtful }) => isDoubtful) || missing.length === 0
-      ? [`${missing.length > 0 ? "Others" : "Acknowledged writes"} may be missing.`]
+    ...found.some(({ isDoubtful }) => isDoubtful) || absent.length === 0
+      ? [`${absent.length > 0 ? "Others" : "Acknowledged writes"} may be missing.`]
       : [],
   ];
   const isWhole = isComplete(state);
   const halted = found.filter(({ isHalted }) => isHalted).map(({ id }) => id);
   const except = halted.length > 0 ? `, unless ${listText(halted)} had another history` : "";
   lines.push(
-    `This is the data of ${voters.length - missing.length} of ${voters.length} nodes. ` +
+    `This is the data of ${voters.length - absent.length} of ${voters.length} nodes. ` +
       (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
   );
-  if (missing.length > 0 && (used.isHalted || used.damage !== undefined)) {
+  if (absent.length > 0 && (used.isHalted || used.damage !== undefined)) {
     lines.push(
       "If the other nodes still serve clients, leave them running and do not restore this: " +
         '"keva backup print" shows the items of a backup, and "keva import" stores those you need.',

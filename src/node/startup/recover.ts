@@ -66,9 +66,12 @@ export type Recovery = {
   readonly found: readonly [FoundNode, ...FoundNode[]];
   /** One sentence for each damaged directory of which nothing can be used. */
   readonly unusable: readonly string[];
-  /** The voters that the cluster had. */
-  readonly voters: readonly NodeId[];
+  /** How many voters the cluster had. */
+  readonly voters: number;
+  readonly voterIds: readonly NodeId[];
   /** The voters whose data directory is not among those found. */
+  readonly absent: readonly NodeId[];
+  /** These, and the voters whose data directory is doubtful. */
   readonly missing: readonly NodeId[];
   /**
    * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
@@ -139,8 +142,10 @@ export function openRecovery(options: RecoveryOptions): Result<Recovery, StartEr
   return ok({
     found: [used, ...others],
     unusable,
-    voters,
-    missing: missingIn(opened, directory),
+    voters: voters.length,
+    voterIds: voters,
+    absent: missingIn(opened, directory),
+    missing: missingIn(sound, directory),
     isComplete: (state) => {
       if (used.isDoubtful) return false;
       const lacking = missingIn(sound, directory).length;

@@ -61,7 +61,7 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
     assert.ok(
       best.last.term > (other?.last.term ?? 0) && best.last.index < (other?.last.index ?? 0),
     );
-    assert.deepEqual([recovery.voters.length, recovery.missing.length], [3, 1]);
+    assert.deepEqual([recovery.voters, recovery.missing.length], [3, 1]);
     assert.equal(await isComplete(recovery), true);
     assert.equal(await digestOf(recovery), expected);
     recovery.close();
@@ -218,5 +218,5 @@ Deno.test("recovery prefers a sound majority to a halted node with a longer log"
   const alone = open(stopped(cluster), [`/${leader}`]);
   const loaded = await alone.load(() => Promise.resolve());
   assert.ok(loaded.ok && loaded.value.state.size === 1 && !alone.isComplete(loaded.value.state));
-  assert.deepEqual(alone.missing, others);
+  assert.deepEqual(alone.absent, others);
 });
