@@ -3,7 +3,8 @@
  *
  * ```
  * introduction  kind u8 (1), location, flag u8, book if the flag is 1; between nodes that support
- *               level 4 perhaps the history
+ *               level 4 perhaps the history, and then perhaps a receipt
+ * receipt       number u64, proof (32 bytes)
  * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; to a member that
  *               supports level 3 perhaps the quota u64
  * admission     kind u8 (3), book
@@ -40,7 +41,12 @@ export type Introduction = {
   readonly book: Book | null;
   /** A book counts only if this does not contradict the history of its reader. */
   readonly history?: History | undefined;
+  /** Only with a history. */
+  readonly receipt?: Receipt | undefined;
 };
+
+/** Made by the node that is called; see `node/members/receipts.ts`. */
+export type Receipt = { readonly number: number; readonly proof: Uint8Array };
 
 /** A new node asks to join. Its name and data directory are in the greeting of the call. */
 export type Application = Pick<BookEntry, "location" | "keys" | "version"> & {
@@ -65,6 +71,7 @@ export type CallMessage =
 const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4, conflict: 5 } as const;
 /** What is in an application must fit into a record. */
 const APPLICATION_BYTES_MAX = 1024;
+const PROOF_BYTES = 32;
 
 export function encodeCall(message: CallMessage): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
@@ -72,7 +79,9 @@ export function encodeCall(message: CallMessage): Uint8Array {
     case "introduction":
       writeLocation(writer, message.location).u8(Number(message.book !== null));
       if (message.book !== null) writeBook(writer, message.book);
-      return (message.history ? writeHistory(writer, message.history) : writer).finish();
+      if (message.history === undefined) return writer.finish();
+      writeHistory(writer, message.history);
+      return (message.receipt ? writeReceipt(writer, message.receipt) : writer).finish();
     case "application":
       writeLocation(writer.raw(message.secret).u8(Number(message.isSpare)), message.location);
       writeKeys(writer, message.keys).text(message.version);
@@ -90,13 +99,22 @@ export function decodeCall(bytes: Uint8Array): Result<CallMessage, string> {
   return decode(bytes, readCall);
 }
 
+export function writeReceipt(writer: ByteWriter, { number, proof }: Receipt): ByteWriter {
+  return writer.u64(number).raw(proof);
+}
+
+export function readReceipt(reader: ByteReader): Receipt {
+  return { number: reader.u64(), proof: reader.raw(PROOF_BYTES) };
+}
+
 function readCall(reader: ByteReader): CallMessage {
   switch (reader.tag(Object.values(KINDS), "kind of call")) {
     case KINDS.introduction: {
       const location = readLocation(reader);
       const book = reader.flag() ? readBook(reader) : null;
-      const rest = reader.remaining > 0 && { history: readHistory(reader) };
-      return { kind: "introduction", location, book, ...rest };
+      const history = reader.remaining > 0 && { history: readHistory(reader) };
+      const receipt = reader.remaining > 0 && { receipt: readReceipt(reader) };
+      return { kind: "introduction", location, book, ...history, ...receipt };
     }
     case KINDS.application:
       if (reader.remaining > APPLICATION_BYTES_MAX) throw new DecodeError("application too long");

@@ -72,6 +72,8 @@ export type NodeOptions = {
   readonly keys?: {
     readonly endpoint: SecureEndpoint;
     readonly own: PublicKeyBytes;
+    /** The private key that is in use, in any form of text. */
+    readonly privateKey: () => string;
     readonly authorised: Authorised;
     /** For the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;

@@ -92,6 +92,7 @@ export class KevaNode {
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
     const files = affordable(config.limits.connectionsMax, reserved, ports.process, log);
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
+    let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
     const loading = new Loading({
       clock: ports.clock,
@@ -120,6 +121,7 @@ export class KevaNode {
         keys: {
           endpoint,
           own: keys.own.bytes,
+          privateKey: () => privateKey,
           authorised: byNode(authorised.value),
           publicKeyOf: (secret) => ed25519.publicKey(privateKeyPem(secret)),
           endpointOf: (secret) => ports.secureNetwork.as(privateKeyPem(secret)),
@@ -146,7 +148,7 @@ export class KevaNode {
     loading.follow(node);
     const keyRing = keys && endpoint && new KeyRing({
       ...keys,
-      endpoint,
+      endpoint: { use: (pem) => endpoint.use(privateKey = pem) },
       isKeyInBook: isKeyInBook(config),
       replica: node,
       hash: ports.hash,

@@ -1,7 +1,9 @@
 /** Nodes that return on copies of different ages never serve two histories, and discard none. */
 
 import assert from "node:assert/strict";
+import { ByteReader } from "../../src/base/mod.ts";
 import { diagnose } from "../../src/diagnosis/mod.ts";
+import { readReceipt, type Receipt } from "../../src/members/mod.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../support/sim_cluster.ts";
 import type { SimDisk } from "../support/sim_disk.ts";
@@ -176,6 +178,57 @@ for (const isKeyed of [false, true]) {
     assert.equal(await cluster.get("n5", "grown0", 20_000), "x");
   });
 }
+
+/** Three founders with keys have grown to seven, and return on copies from before that. */
+async function foundersReturn(prepare?: (cluster: SimCluster) => Promise<void>) {
+  const founders = ["n1", "n2", "n3"];
+  const joined = ["n4", "n5", "n6", "n7"];
+  const cluster = await SimCluster.started({ nodes: 3, isKeyed: true });
+  await prepare?.(cluster);
+  await write(cluster, "common", 1);
+  const old = copies(cluster, founders);
+  for (const id of joined) await cluster.grow(id, "n1");
+  await write(cluster, "grown", 1);
+  cluster.network.partition(founders, joined);
+  await restore(cluster, old);
+  await write(cluster, "alone", 1);
+  cluster.network.heal();
+  await cluster.clock.until(() => cluster.halted.size > 0);
+  await cluster.clock.advance(20_000);
+  assert.deepEqual([...cluster.halted.keys()].sort(), founders);
+  assert.equal(await cluster.get("n7", "grown0", 20_000), "x");
+}
+
+Deno.test("forks: several founders give way to members whose keys they have forgotten", () =>
+  foundersReturn());
+
+Deno.test("forks: founders give way also if they had removed a member before", () =>
+  foundersReturn(async (cluster) => {
+    await cluster.grow("former", "n1");
+    const removal = cluster.node("n1").memberOperations.remove("former", cluster.terms());
+    assert.ok((await cluster.wait(removal)).ok);
+    await cluster.clock.until(() => cluster.halted.delete("former"));
+  }));
+
+Deno.test("forks: a receipt counts only with a node that has made and forgotten it", async () => {
+  const cluster = await SimCluster.started({ nodes: 1, isKeyed: true });
+  const old = copies(cluster, ["n1"]);
+  await cluster.grow("n2", "n1");
+  await cluster.clock.advance(1_000);
+  const [own, foreign] = ["n1", "n2"].map((id) => {
+    const { applier, book } = cluster.node(id).parts;
+    const record = applier.kv.record("setting", `receipt/${book.self.directory}`);
+    return readReceipt(new ByteReader(record?.body as Uint8Array));
+  }) as [Receipt, Receipt];
+  const counts = (receipt: Receipt) =>
+    cluster.node("n1").parts.members.receipts.isForgotten(receipt);
+  assert.ok(!counts(own), "as from a node that was removed");
+  assert.ok(!counts({ ...own, number: own.number + 1 }));
+  cluster.crash("n2");
+  await restore(cluster, old);
+  assert.ok(counts(own));
+  assert.ok(!counts(foreign));
+});
 
 Deno.test("forks: a former sole voter of level 3 notices by the address book", async () => {
   const cluster = new SimCluster({ nodes: 1 });

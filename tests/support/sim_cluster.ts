@@ -195,6 +195,7 @@ export class SimCluster {
         keys: {
           endpoint: simEndpoint(network, this.keyOf(id)),
           own: this.keyOf(id),
+          privateKey: () => this.keyOf(id).toHex(),
           authorised: this.keysInFiles.get(id) ??
             new Map(founders.map((one) => [one, [firstKey(one)]])),
           publicKeyOf: (secret) => hash.sha256(secret),

@@ -6,12 +6,10 @@
 
 import {
   type Address,
-  bytesEqual,
   hostAndPort,
   type Location,
   peerAddressOf,
   printableText,
-  type PublicKeyBytes,
 } from "../../base/mod.ts";
 import {
   type Book,
@@ -22,13 +20,14 @@ import {
   entryOf,
   type Introduction,
   lists,
+  type Receipt,
   successionNotice,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
-import { callAsForgottenMember } from "./forgotten_members.ts";
 import type { MemberParts } from "./parts.ts";
+import type { Receipts } from "./receipts.ts";
 import { Seeds } from "./seeds.ts";
 
 /** The pause between two searches. It doubles while members stay away. */
@@ -37,6 +36,7 @@ const PAUSE_MS_MAX = 4_000;
 
 export class Discovery {
   readonly seeds: Seeds;
+  readonly #receipts: Receipts;
   readonly #parts: MemberParts;
   readonly #onTwin: () => void;
   /** The addresses that are being called. */
@@ -50,14 +50,13 @@ export class Discovery {
   #givesWay = false;
   /** Why the last member that answered has not admitted this node again after a restore. */
   refusal: string | null = null;
-  /** See `forgotten_members.ts`. */
-  forgottenKeys: readonly PublicKeyBytes[] = [];
 
   /** `onTwin`: another cluster of the same name calls this node as one of its members. */
-  constructor(parts: MemberParts, onTwin: () => void) {
+  constructor(parts: MemberParts, receipts: Receipts, onTwin: () => void) {
     this.#parts = parts;
     this.#onTwin = onTwin;
     this.#youngUntil = parts.node.ports.clock.now() + 3 * PAUSE_MS_MAX;
+    this.#receipts = receipts;
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
@@ -94,12 +93,12 @@ export class Discovery {
   ): Promise<Member & { readonly location: Location } | undefined> {
     const { book, links, level, isStopped } = this.#parts;
     if (isStopped()) return undefined;
-    const request = (levelMax: number) =>
-      encodeCall(this.#introduce(book.newest, Math.min(levelMax, level.max) >= HISTORY_LEVEL));
+    const request = (levelMax: number, receipt?: Receipt) => {
+      const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
+      return encodeCall({ ...this.#introduce(book.newest, withHistory), receipt });
+    };
     let answer = await links.call({ peers, address }, request);
-    if (!answer.ok && !isStopped()) {
-      answer = await callAsForgottenMember(this.#parts, { peers, address }, request);
-    }
+    if (!answer.ok && !isStopped()) answer = await this.#receipts.call({ peers, address }, request);
     if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
     if (!message.ok) return undefined;
@@ -118,7 +117,7 @@ export class Discovery {
     const introduce = (own: Book | null) =>
       this.#introduce(own, introduction.history !== undefined);
     const isAuthorised = links.isAuthorised(caller);
-    const isForgotten = this.forgottenKeys.some((key) => caller.key && bytesEqual(key, caller.key));
+    const isForgotten = this.#receipts.isForgotten(introduction.receipt);
     if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
       if (theirs !== null && lists(theirs, caller)) this.#checkTwin(theirs);
       return introduce(null);

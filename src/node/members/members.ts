@@ -27,11 +27,11 @@ import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
 import { FirstStart } from "./first_start.ts";
 import { ForeignBook } from "./foreign_book.ts";
-import { keysOfForgottenMembers } from "./forgotten_members.ts";
 import { FounderKeys } from "./founder_keys.ts";
 import { OwnEntry } from "./own_entry.ts";
 import { OwnQuota } from "./own_quota.ts";
 import type { MemberParts } from "./parts.ts";
+import { Receipts } from "./receipts.ts";
 import { Reconciler } from "./reconciler.ts";
 
 /** The time that other nodes have to start before their absence is logged. */
@@ -49,6 +49,7 @@ export class Members {
   readonly operations: MemberChanges;
   readonly founderKeys: FounderKeys;
   readonly ownQuota: OwnQuota;
+  readonly receipts: Receipts;
   /** Notifies its listeners when `list` may have changed. */
   readonly changes = new ChangeNotifier();
   /** Since the start. */
@@ -77,7 +78,8 @@ export class Members {
   constructor(parts: MemberParts) {
     const { node, raft, book } = parts;
     this.#parts = parts;
-    this.#discovery = new Discovery(parts, () => this.#twinFound());
+    this.receipts = new Receipts(parts);
+    this.#discovery = new Discovery(parts, this.receipts, () => this.#twinFound());
     this.#firstStart = new FirstStart(parts);
     this.#foreignBook = new ForeignBook(parts);
     this.#reconciler = new Reconciler(parts);
@@ -194,6 +196,7 @@ export class Members {
     this.#reconciler.tick();
     this.#foreignBook.tick();
     this.#discovery.tick();
+    this.receipts.tick();
     this.#ownEntry.tick();
     this.ownQuota.tick();
     this.founderKeys.tick();
@@ -248,8 +251,7 @@ export class Members {
 
   #authorise(): void {
     const { book, links } = this.#parts;
-    const forgotten = this.#discovery.forgottenKeys = keysOfForgottenMembers(this.#parts);
-    links.authorise(book.authorised, [...book.guests, ...forgotten]);
+    links.authorise(book.authorised, [...book.guests, ...this.receipts.guests]);
   }
 
   /** The note keeps this node from serving when the other cluster does not call for a while. */

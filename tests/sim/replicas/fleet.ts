@@ -190,6 +190,7 @@ export class Fleet {
       keys: {
         endpoint: simEndpoint(ports.network, pod.key),
         own: pod.key,
+        privateKey: () => pod.key.toHex(),
         authorised: new Map(),
         publicKeyOf: (secret) => this.#hash.sha256(secret),
         endpointOf: (secret) => simEndpoint(ports.network, this.#hash.sha256(secret)),

@@ -1,0 +1,142 @@
+/**
+ * Lets members reach a voter that has returned on a copy from before they joined. It knows none of
+ * their keys, and could go on as a second cluster.
+ *
+ * Whenever the members change, each voter stores a numbered receipt, which only its private key can
+ * make. A caller that shows a higher number than the voter has stored proves that the voter has lost
+ * data. So a node that was removed, or whose key was revoked, can do nothing with its receipts.
+ *
+ * A record `receipt/DIRECTORY` has the receipt, and the private key with which to call.
+ */
+
+import {
+  type Address,
+  bytesEqual,
+  ByteWriter,
+  decode,
+  err,
+  limits,
+  NetworkError,
+  type PublicKeyBytes,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
+import type { Mutation, Write } from "../../kv/mod.ts";
+import { entryOf, readReceipt, type Receipt, writeReceipt } from "../../members/mod.ts";
+import { call, type Called, KeyedTransport } from "../../peers/mod.ts";
+import { HISTORY_LEVEL, isVoter, type NodeId } from "../../raft/mod.ts";
+import type { MemberParts } from "./parts.ts";
+
+const PREFIX = "receipt/";
+const HASH_BYTES = 32;
+const LOOK_INTERVAL_MS = 100;
+/** Room for records comes back only when somebody deletes one, and each try is a log entry. */
+const FULL_RETRY_MS = 10_000;
+
+/** `stamp` tells for which members, and with which private key, the receipt was made. */
+type Stored = { receipt: Receipt; callerSecret: Uint8Array; stamp: Uint8Array };
+
+export class Receipts {
+  readonly #parts: MemberParts;
+  #lookAt = 0;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+  }
+
+  /** The key with which members that this node has forgotten may call it. */
+  get guests(): PublicKeyBytes[] {
+    const { keys } = this.#parts.node;
+    return keys === undefined ? [] : [keys.publicKeyOf(this.#derive("caller"))];
+  }
+
+  /** Whether this node has made `receipt`, and has lost the data in which it is stored. */
+  isForgotten(receipt: Receipt | undefined): boolean {
+    const { node: { keys, ports: { hash } }, book } = this.#parts;
+    if (keys === undefined || receipt === undefined) return false;
+    return receipt.number > (this.#stored(book.self.directory)?.receipt.number ?? 0) &&
+      hash.equal(receipt.proof, this.#derive(`receipt ${receipt.number}`));
+  }
+
+  /** Calls `address` with the receipt of the node that is there, after a usual call has failed. */
+  async call(
+    { peers, address }: { readonly peers: readonly NodeId[]; readonly address: Address },
+    request: (levelMax: number, receipt: Receipt) => Uint8Array,
+  ): Promise<Result<Called, string>> {
+    const { node: { ports, self, keys }, book, links } = this.#parts;
+    for (const peer of peers) {
+      const stored = this.#stored(entryOf(book.newest, peer)?.directory ?? "");
+      if (keys === undefined || stored === undefined) continue;
+      const endpoint = keys.endpointOf(stored.callerSecret);
+      const transport = new KeyedTransport({ endpoint, self, authorised: book.authorised });
+      try {
+        const dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
+        const side = { ports, self: links.self };
+        const answer = await call(side, dialed, (level) => request(level, stored.receipt));
+        return answer.ok ? answer : err(answer.error.reason);
+      } catch (error) {
+        if (!(error instanceof NetworkError)) throw error;
+        if (error.code !== "denied") return err(error.reason);
+      }
+    }
+    return err("there is no receipt of that node");
+  }
+
+  tick(): void {
+    const { node: { keys, ports: { clock } }, raft, execute } = this.#parts;
+    if (keys === undefined || clock.now() < this.#lookAt || raft.leader === null) return;
+    this.#lookAt = clock.now() + LOOK_INTERVAL_MS;
+    const command = this.#nextReceipt();
+    if (command === null) return;
+    this.#lookAt = Infinity;
+    void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
+      const isFull = outcome.ok && outcome.value.kind === "recordsFull";
+      this.#lookAt = clock.now() + (isFull ? FULL_RETRY_MS : LOOK_INTERVAL_MS);
+    });
+  }
+
+  /** Also deletes the receipts of former members. Null if no new one is needed. */
+  #nextReceipt(): Write | null {
+    const { book: { applied, self }, raft, state } = this.#parts;
+    if (applied === null || state().level < HISTORY_LEVEL) return null;
+    const stored = this.#stored(self.directory);
+    const isNeeded = isVoter(raft.membership, self.id, self.directory) &&
+      applied.entries.some(({ isFounder }) => !isFounder);
+    if (!isNeeded && stored === undefined) return null;
+    const directories = applied.entries.map(({ directory }) => directory);
+    const stamp = this.#derive(`members ${directories}`);
+    if (stored !== undefined && bytesEqual(stored.stamp, stamp)) return null;
+    const number = (stored?.receipt.number ?? 0) + 1;
+    const receipt = { number, proof: this.#derive(`receipt ${number}`) };
+    const body = writeReceipt(new ByteWriter(), receipt).raw(this.#derive("caller")).raw(stamp);
+    const own = { of: "setting", name: PREFIX + self.directory } as const;
+    const deletions = state().records("setting")
+      .filter(({ name }) => name.startsWith(PREFIX))
+      .filter(({ name }) => !directories.includes(name.slice(PREFIX.length)))
+      .map(({ name }): Mutation => ({ kind: "deleteRecord", of: "setting", name }));
+    return {
+      checks: [
+        { kind: "record", ...own, revision: state().record(own.of, own.name)?.revision ?? 0 },
+        { kind: "record", of: "setting", name: "members", revision: applied.revision },
+      ],
+      mutations: [...deletions, { kind: "setRecord", ...own, body: body.finish() }],
+    };
+  }
+
+  #stored(directory: string): Stored | undefined {
+    const record = this.#parts.state().record("setting", PREFIX + directory);
+    const read = record && decode(record.body, (reader) => ({
+      receipt: readReceipt(reader),
+      callerSecret: reader.raw(HASH_BYTES),
+      stamp: reader.raw(HASH_BYTES),
+    }));
+    return read?.ok ? read.value : undefined;
+  }
+
+  /** Bytes that only this node can compute. The outer hash keeps others from extending the text. */
+  #derive(purpose: string): Uint8Array {
+    const { node: { keys, ports: { hash } }, book } = this.#parts;
+    const text = utf8(`${keys?.privateKey()} ${book.self.directory} ${purpose}`);
+    return hash.sha256(hash.sha256(text));
+  }
+}
