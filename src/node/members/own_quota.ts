@@ -13,8 +13,6 @@ const BASE_BYTES = 128 * MIB;
 const MEMORY_PER_BYTE = 2.3;
 /** A small node rarely fills its buffers, and must be able to store something. */
 const MEMORY_SHARE_MIN = 0.2;
-/** The same two figures under full load and without a snapshot. They matter with little memory. */
-const LOADED = { baseBytes: 272 * MIB, perByte: 1.35 };
 /** Without a setting, the history takes at most half of the memory beyond `spareBytes`. */
 const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
 /** Less than this is part of `BASE_BYTES`. Small steps would add many entries to the log. */
@@ -38,12 +36,9 @@ export function ownQuotaBytes(
   if (settings.quotaBytes !== undefined) return settings.quotaBytes;
   const memoryBytes = memoryOf(settings, process);
   if (memoryBytes === undefined) return undefined;
-  const freeBytes = memoryBytes - (settings.historyBytes ?? limits.extendedHistoryBytes);
-  const fittingBytes = Math.min(
-    (freeBytes - BASE_BYTES) / MEMORY_PER_BYTE,
-    (freeBytes - LOADED.baseBytes) / LOADED.perByte,
-  );
-  const roomBytes = Math.max(fittingBytes, memoryBytes * MEMORY_SHARE_MIN);
+  const freeBytes = memoryBytes - BASE_BYTES -
+    (settings.historyBytes ?? limits.extendedHistoryBytes);
+  const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
   // Nobody can delete remembered requests, so they must not take all room from the items.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);

@@ -169,7 +169,7 @@ Deno.test("the quota of a node follows from its settings, or else from its memor
   assert.equal(mibOf(8_192, { memoryBytes: 1_024 * MIB }), 279);
   assert.equal(mibOf(1_024, { historyBytes: 32 * MIB }), 376);
   assert.equal(mibOf(1_024, { quotaBytes: 2_000 * MIB }), 2_000);
-  assert.equal(mibOf(384, { historyBytes: 16 * MIB }), 77, "the runtime takes more under load");
+  assert.equal(mibOf(384, { historyBytes: 16 * MIB }), 105, "as in released versions");
   assert.equal(mibOf(1_024 * 1_024), 64 * 1_024, "the heap has no room for more");
 });
 
