@@ -20,8 +20,8 @@ export type NetworkUnderTest = {
   readonly network: Network;
   /** The address to listen on, with port 0. */
   readonly local: Address;
-  /** An address where nothing answers. */
-  readonly nowhere: Address;
+  /** An address where nothing answers. Absent: a port of this machine. */
+  readonly nowhere?: Address;
   pass<T>(promise: Promise<T>): Promise<T>;
   /** Whether the other direction can still be read after `closeWrite`. */
   readonly halfClose: boolean;
@@ -33,6 +33,14 @@ type Link = { readonly near: Connection; readonly far: Connection; readonly list
  * A closed port refuses connections. A port that is just closing may accept and then reset them.
  */
 const CLOSED = ["refused", "reset"];
+
+/** A port whose queue of connections is full, so that the system ignores further ones. */
+async function silentPort(stack: DisposableStack): Promise<Address> {
+  const host = "127.0.0.1";
+  const { port } = stack.use(Deno.listen({ hostname: host, port: 0, tcpBacklog: 1 })).addr;
+  for (let count = 0; count < 2; count++) stack.use(await Deno.connect({ hostname: host, port }));
+  return { host, port };
+}
 
 export function networkSuite(name: string, make: () => NetworkUnderTest): void {
   function test(says: string, run: (under: NetworkUnderTest) => Promise<void>): void {
@@ -81,7 +89,15 @@ export function networkSuite(name: string, make: () => NetworkUnderTest): void {
 
   test("dial() gives up in time when nobody answers", async (under) => {
     const reasons = ["timeout", "unreachable", "refused"];
-    await rejects(under.pass(under.network.dial(under.nowhere, 50)), reasons);
+    using stack = new DisposableStack();
+    const nowhere = under.nowhere ?? await silentPort(stack);
+    await rejects(under.pass(under.network.dial(nowhere, 50)), reasons);
+    if (under.nowhere !== undefined) return;
+    // The runtime cannot cancel every dial, so wait until the system has refused a later one.
+    const later = Deno.connect({ hostname: nowhere.host, port: nowhere.port });
+    await new Promise((resolve) => setTimeout(resolve));
+    stack.dispose();
+    await later.then((connection) => connection.close(), () => {});
   });
 
   linkTest("read() ends with null after closeWrite(), and the way back stays open", async (

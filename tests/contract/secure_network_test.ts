@@ -47,7 +47,6 @@ networkSuite("secureNetwork", () => ({
     dial: (address, timeoutMs) => b.endpoint.dial(address, timeoutMs, a.key),
   },
   local: LOCAL,
-  nowhere: { host: "192.0.2.1", port: 9 }, // TEST-NET-1: routed to nobody
   pass: (promise) => promise,
   halfClose: false,
 }));

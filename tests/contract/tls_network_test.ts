@@ -96,7 +96,6 @@ networkSuite("tlsNetwork", () => ({
     },
   },
   local: LOCAL,
-  nowhere: { host: "192.0.2.1", port: 9 }, // TEST-NET-1: routed to nobody
   pass: (promise) => promise,
   halfClose: false,
 }));
