@@ -133,6 +133,7 @@ function hasWideName(der: Uint8Array): boolean {
 /** What `client_chain.ts` needs to know of a certificate. */
 export type ChainLink = {
   readonly parsed: X509Certificate;
+  readonly commonNames: readonly string[];
   /** SHA-256, in hexadecimal. */
   readonly fingerprint: string;
   readonly subject: string;
@@ -154,16 +155,34 @@ const NAME_CONSTRAINTS = "2.5.29.30";
 const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
 const RSA_BITS = { min: 2_048, max: 4_096 };
 
+/** Parsing and verifying take longer than a handshake, and the same clients come again and again. */
+const recentLinks = new Map<string, ChainLink>();
+const RECENT_LINKS_MAX = 64;
+
 /** From PEM or DER. Undefined if it is damaged. */
 export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undefined {
+  const digest = createHash("sha256").update(certificate).digest("hex");
+  const link = recentLinks.get(digest) ?? parseLink(certificate);
+  if (link === undefined) return undefined;
+  recentLinks.delete(digest);
+  recentLinks.set(digest, link);
+  if (recentLinks.size > RECENT_LINKS_MAX) {
+    recentLinks.delete(recentLinks.keys().next().value as string);
+  }
+  return link;
+}
+
+function parseLink(certificate: string | Uint8Array): ChainLink | undefined {
   try {
     const parsed = new X509Certificate(certificate.slice());
     const { subject, issuer, notBefore, notAfter, extensions } = parsed;
     const der = new Uint8Array(parsed.rawData);
     const constraints = parsed.getExtension(BasicConstraintsExtension);
     const purposes = parsed.getExtension(ExtendedKeyUsageExtension)?.usages;
+    const verdicts = new WeakMap<ChainLink, boolean | "unknown">();
     return {
       parsed,
+      commonNames: commonNames(der),
       fingerprint: createHash("sha256").update(der).digest("hex"),
       subject,
       issuer,
@@ -174,7 +193,12 @@ export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undef
       constrainsNames: extensions.some(({ type }) => type === NAME_CONSTRAINTS),
       isForClients: isVersion3(der) && (purposes?.includes(ExtendedKeyUsage.clientAuth) ?? true) &&
         extensions.every(({ critical, type }) => !critical || KNOWN_EXTENSION.test(type)),
-      isSignedBy: (signer) => isSignedBy(parsed, signer.parsed).catch(() => false),
+      isSignedBy: async (signer) => {
+        const verdict = verdicts.get(signer) ??
+          await isSignedBy(parsed, signer.parsed).catch(() => false);
+        verdicts.set(signer, verdict);
+        return verdict;
+      },
     };
   } catch {
     return undefined;

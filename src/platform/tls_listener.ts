@@ -14,7 +14,7 @@ import {
   type TlsListener,
   type TlsListenOptions,
 } from "../base/mod.ts";
-import { type ChainLink, chainLinkOf, commonNames } from "./certificate.ts";
+import { type ChainLink, chainLinkOf } from "./certificate.ts";
 import { Authorities, type Verified } from "./client_chain.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { SocketConnection } from "./socket_connection.ts";
@@ -56,7 +56,7 @@ export async function listenForClients(
     if (own === undefined) return refuse(UNTRUSTED);
     const isListed = trust.fingerprints.has(own.fingerprint);
     const connection = new SocketConnection(socket, remote, {
-      certified: nameIn(shown),
+      certified: nameIn(own),
       fingerprint: isListed ? own.fingerprint : undefined,
     });
     const isResumed = socket.isSessionReused();
@@ -160,7 +160,6 @@ function certificatesOf(socket: TLSSocket): Uint8Array[] {
 }
 
 /** Empty if there is not exactly one name. */
-function nameIn(der: Uint8Array): string {
-  const [name, ...others] = commonNames(der);
+function nameIn({ commonNames: [name, ...others] }: ChainLink): string {
   return name === undefined || others.length > 0 ? "" : name;
 }

@@ -14,7 +14,10 @@ export type UnfinishedHandshakesOptions = AddressLimitOptions & {
   readonly refused: (remote: Address, reason: string) => void;
 };
 
-type Handshake = { readonly remote: Address; readonly deadline: ReturnType<typeof setTimeout> };
+type Handshake = { readonly remote: Address; deadline: ReturnType<typeof setTimeout> };
+
+/** A timer that is so late shows that the process has not run. */
+const PAUSE_MS = 250;
 
 export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
@@ -38,8 +41,14 @@ export class UnfinishedHandshakes {
       refused(remote, `too many unfinished handshakes${from}`);
       return false;
     }
-    const deadline = setTimeout(() => socket.destroy(), timeoutMs);
-    this.#handshakes.set(socket, { remote, deadline });
+    const dueAt = performance.now() + timeoutMs;
+    const expire = (): void => {
+      // If this process has not run for a while, the other side may have waited for it.
+      if (performance.now() < dueAt + PAUSE_MS) socket.destroy();
+      else handshake.deadline = setTimeout(() => socket.destroy(), timeoutMs);
+    };
+    const handshake = { remote, deadline: setTimeout(expire, timeoutMs) };
+    this.#handshakes.set(socket, handshake);
     socket.on("close", () => {
       if (this.remove(socket)) refused(remote, unproven);
     });

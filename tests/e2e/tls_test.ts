@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
+import { limits } from "../../src/base/mod.ts";
 import { CURL } from "../support/needs.ts";
 import { asVersion1, Authority, LOCAL_NAMES, type Pair } from "../support/certificates.ts";
 import { BINARY, type Cluster, clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
-import { textOf } from "./support/kv.ts";
+import { bytesOf, textOf } from "./support/kv.ts";
 import { Ledger } from "../support/ledger.ts";
 import { Load } from "./support/load.ts";
 import { output, RunningProcess } from "./support/process.ts";
@@ -20,7 +21,7 @@ import {
   TLS,
   writePair,
 } from "./support/tls.ts";
-import { until } from "../support/wait.ts";
+import { pause, until } from "../support/wait.ts";
 
 const KEY = "/v1/storage/key/greeting";
 const [first, second] = [await newCertificates("first"), await newCertificates("second")];
@@ -262,9 +263,37 @@ clusterTest("tls: unfinished handshakes do not disturb other clients", {
   assert.equal((await n1.client.request("GET", KEY)).status, 204);
 });
 
+clusterTest("tls: a client is not too slow if it is the node that has paused", {
+  nodes: 1,
+  settings: TLS,
+  tls: clientTls(first, [first.ca]),
+}, async ({ cluster }) => {
+  write(cluster, first);
+  await cluster.start();
+  const [n1] = cluster.nodes as [Node];
+  const open = async () => {
+    const tcp = await Deno.connect({ hostname: n1.address, port: n1.userPort });
+    return await Deno.startTls(tcp, { hostname: n1.address, caCerts: [first.ca.certificate] });
+  };
+  using beforeHandshake = await open();
+  using beforeRequest = await open();
+  await beforeRequest.handshake();
+  assert.equal((await n1.client.request("GET", KEY)).status, 204);
+  n1.freeze();
+  const answers = Promise.all([beforeHandshake, beforeRequest].map(async (connection) => {
+    await connection.write(bytesOf(`GET /livez HTTP/1.1\r\nHost: ${n1.address}\r\n\r\n`));
+    const answer = new Uint8Array(12);
+    await connection.read(answer);
+    return textOf(answer);
+  }));
+  await pause(limits.headerTimeoutMs + 500);
+  n1.thaw();
+  assert.deepEqual(await answers, ["HTTP/1.1 200", "HTTP/1.1 200"]);
+});
+
 clusterTest("tls: a certificate is renewed under load without a failed request", {
   alsoWithThreads: true,
-  settings: `${TLS}client_certificates = "required"\n`,
+  settings: `${TLS}client_certificates = "required"\n[limits]\nrequest_timeout_ms = 60000\n`,
   tls: clientTls(first, [first.ca, second.ca]),
 }, async ({ cluster, random }) => {
   write(cluster, first);

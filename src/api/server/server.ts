@@ -97,6 +97,8 @@ export type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> &
  * more expensive. A timeout can take effect this much too late, but never too early.
  */
 const SWEEP_INTERVAL_MS = 250;
+/** A sweep that is so late shows that the process has not run. */
+const PAUSE_MS = 1_000;
 
 /**
  * How long a graceful shutdown waits before it closes idle connections. A request that is on its
@@ -153,7 +155,14 @@ export async function serveConnections(
     (connection) => connections.accept(connection),
     counters,
   );
-  const sweep = clock.every(SWEEP_INTERVAL_MS, () => connections.expire(clock.now()));
+  let sweptAt = clock.now();
+  let wasSkipped = false;
+  const sweep = clock.every(SWEEP_INTERVAL_MS, () => {
+    // After a pause of this process, requests that came in time may still wait in the sockets.
+    wasSkipped = !wasSkipped && clock.now() > sweptAt + SWEEP_INTERVAL_MS + PAUSE_MS;
+    sweptAt = clock.now();
+    if (!wasSkipped) connections.expire(sweptAt);
+  });
   const close = (): void => {
     listener.close();
     sweep.cancel();
