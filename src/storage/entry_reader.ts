@@ -15,6 +15,8 @@ export type Segment = {
   sizeBytes: number;
   /** The end of the frames that were begun since the start. Only zeros follow it and `sizeBytes`. */
   begunBytes?: number;
+  /** How often a refused write was cut off. */
+  cuts?: number;
   /** The largest index among its entries, 0 for none. */
   indexMax: Index;
   /** Where a search may begin, in ascending order. */

@@ -99,12 +99,14 @@ export class DirectoryScrub implements Scrub {
 
   async *#segment(segment: Segment, pause: Pause): AsyncGenerator<Damage> {
     const { wal, path, seed } = this.#options;
-    const { firstSequence, sizeBytes: endOffset } = segment;
+    const { firstSequence, sizeBytes: endOffset, cuts } = segment;
     const check: Check = async (reader) =>
       await reader.frames({ firstSequence, endOffset, seed }) ??
         await reader.zeros(() => Math.max(segment.sizeBytes, segment.begunBytes ?? 0));
     const fault = await this.#read(`${path}/wal/${segmentName(firstSequence)}`, pause, check);
     if (!fault || !wal.segments.includes(segment)) return;
+    // What was read after the last frame may be a refused write that has been cut off since.
+    if (segment.cuts !== cuts && (fault.offset ?? 0) >= endOffset) return;
     yield { fault, repair: (help) => this.#dropSegment(segment, help) };
   }
 

@@ -395,6 +395,10 @@ export class SegmentedWal implements Wal {
     try {
       this.#file.truncate(offset);
       this.#roomEnd = offset;
+      const segment = this.#current;
+      if ((segment.begunBytes ?? 0) <= offset) return;
+      segment.begunBytes = offset;
+      segment.cuts = (segment.cuts ?? 0) + 1;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
     }
