@@ -49,6 +49,14 @@ export function lists(book: Book, { id, directory }: Member): boolean {
   return listed === directory || listed === "";
 }
 
+/**
+ * Whether a node with the book `own`, which `newer` does not list, was never a member. It has taken
+ * the place of a founder that `own` says has never run, and that has run with another data directory.
+ */
+export function tookPlaceOfLateFounder(own: Book | null, newer: Book, id: NodeId): boolean {
+  return entryOf(own, id)?.directory === "" && entryOf(newer, id)?.isFounder === true;
+}
+
 // --- Encoding; see storage/FORMAT.md ------------------------------------------------------------
 
 export function encodeBook(book: Book): Uint8Array {

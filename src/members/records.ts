@@ -181,6 +181,12 @@ export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
   return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
 }
 
+/** The revision at which a node has last joined or was removed; 0 if there is none. */
+export function membersChangedAt({ invitations, removed }: StoredBook): number {
+  const changes = [...invitations.filter(({ usedBy }) => usedBy !== null), ...removed];
+  return Math.max(0, ...changes.map(({ revision }) => revision));
+}
+
 /** A founder that has never run has no data directory. */
 function recordName({ id, directory }: BookEntry): string {
   return directory === "" ? `unbound ${id}` : directory;

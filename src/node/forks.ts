@@ -7,6 +7,7 @@
  */
 
 import { type Clock, EMPTY, limits, listText, shellWord } from "../base/mod.ts";
+import { membersChangedAt, type StoredBook } from "../members/mod.ts";
 import type { Links } from "../peers/mod.ts";
 import {
   canBothServe,
@@ -18,13 +19,13 @@ import {
   isBootstrapping,
   isContradiction,
   isVoter,
-  isYounger,
   type Member,
   memberIds,
   type Message,
-  newTermId,
   type NodeId,
   type Raft,
+  restoredOf,
+  TERM_ID_BYTES,
   TERM_STARTS_MAX,
   type TermStart,
 } from "../raft/mod.ts";
@@ -40,8 +41,7 @@ export type ForksOptions = {
   /** The level of the applied state. */
   readonly level: () => number;
   readonly origin: () => string | null;
-  /** Whether `member` has left the cluster. */
-  readonly isRemoved: (member: Member) => boolean;
+  readonly book: () => StoredBook | null;
   /** `verdict` has changed. */
   readonly onChange: () => void;
   readonly halt: (reason: string) => void;
@@ -53,6 +53,10 @@ const PRESENT_MS = 15_000;
 const STRANGER_MS = 3_600_000;
 /** How long a node waits before it stops, so that the others hear why, and all reports are in. */
 const GRACE_MS = 3_000;
+const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
+
+/** Why a node serves no clients. `isFinal`: it stops for good. */
+type Verdict = { readonly reason: string; readonly isFinal: boolean };
 
 type Report = {
   readonly history: History;
@@ -73,7 +77,8 @@ export class Forks {
   #announced: { starts: readonly TermStart[]; committed: number } = { starts: [], committed: 0 };
   #commitAtTick = 0;
   #rivals: readonly Report[] = [];
-  #verdict: { readonly reason: string; readonly haltAt: number } | null = null;
+  #verdict: Verdict | null = null;
+  #haltAt = Infinity;
 
   constructor(options: ForksOptions) {
     this.#options = options;
@@ -84,13 +89,14 @@ export class Forks {
     const { self: from, raft, origin } = this.#options;
     const { term, commit, membership: { voters } } = raft;
     const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
-    return { from, origin: origin() ?? "", term, commit, termStarts, voters };
+    const book = this.#options.book();
+    const members = { voters, membersChangedAt: book === null ? 0 : membersChangedAt(book) };
+    return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
   /** For the no-op with which this node begins a term. */
   termId(): Uint8Array {
-    const { clock, random } = this.#options.node.ports;
-    return this.#mayIdentify ? newTermId(clock.wallTime(), random) : EMPTY;
+    return this.#mayIdentify ? this.#options.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
   }
 
   /** An id needs level 4, which a new cluster gets anyway if its nodes support it. */
@@ -105,7 +111,7 @@ export class Forks {
       .every((id) => id === self.id || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
   }
 
-  /** Why this node is about to stop; null while its history may go on. */
+  /** Why this node serves no clients; null while its history may go on. */
   get verdict(): string | null {
     return this.#verdict?.reason ?? null;
   }
@@ -125,7 +131,9 @@ export class Forks {
   }
 
   /** Whether messages from and to `peer` must be dropped. */
-  isRival(peer: NodeId): boolean {
+  isCutOff(peer: NodeId): boolean {
+    // Members that have not met the other side would go on serving with the help of this node.
+    if (this.#verdict?.isFinal === false) return true;
     return this.#rivals.length > 0 &&
       this.#rivals.some(({ history: { from } }) =>
         from.id === peer && from.directory === this.#options.links.directoryOf(peer)
@@ -134,7 +142,7 @@ export class Forks {
 
   /** Whether `message` may be sent. The history of this node goes first, unless the peer has it (N11). */
   allows({ kind, to }: Message): boolean {
-    if (this.isRival(to) || (kind === "voteRequest" && this.#isBehind)) return false;
+    if (this.isCutOff(to) || (kind === "voteRequest" && this.#isBehind)) return false;
     return this.#tell(to);
   }
 
@@ -204,7 +212,7 @@ export class Forks {
   }
 
   tick(): void {
-    const { isRemoved, halt, node, raft } = this.#options;
+    const { book, halt, node, raft } = this.#options;
     const now = this.#clock.now();
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
@@ -218,10 +226,11 @@ export class Forks {
       if (!report.contradicts || this.#isPresent(report)) continue;
       const isForgotten = now > report.heardAt + STRANGER_MS &&
         !memberIds(raft.membership).includes(from.id);
-      if (isForgotten || isRemoved(from)) this.#reports.delete(key);
+      const isRemoved = book()?.removed.some(({ directory }) => directory === from.directory);
+      if (isForgotten || isRemoved) this.#reports.delete(key);
     }
     this.#compare();
-    if (this.#verdict === null || now < this.#verdict.haltAt) return;
+    if (this.#verdict === null || now < this.#haltAt) return;
     halt(`${this.#verdict.reason}; ${forkRemedy(node)}`);
   }
 
@@ -246,29 +255,41 @@ export class Forks {
   }
 
   #judge(): void {
-    const reason = this.#rivals.length === 0 ? null : this.#whyLost();
-    if ((reason === null) === (this.#verdict === null)) return;
-    this.#verdict = reason === null ? null : { reason, haltAt: this.#clock.now() + GRACE_MS };
+    const verdict = this.#rivals.length === 0 ? null : this.#decide();
+    if (verdict?.isFinal === this.#verdict?.isFinal) return;
+    this.#verdict = verdict;
+    this.#haltAt = verdict?.isFinal ? this.#clock.now() + GRACE_MS : Infinity;
     this.#options.onChange();
   }
 
-  #whyLost(): string | null {
+  #decide(): Verdict | null {
     const { own } = this;
     const present = [...this.#reports.values()].filter((one) => this.#isPresent(one));
     const rivals = present.filter(({ contradicts }) => contradicts);
     if (!hasMajorityWithout(own, rivals.map(({ history }) => history.from))) {
-      return `${this.#finding(rivals)}, and no majority is left for its own`;
+      const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
+      return { reason, isFinal: true };
     }
-    // With different members, each side can have a majority. Then the one that began anew gives way.
-    const original = rivals.find(({ history: theirs, fork }) => {
+    // With different members, each side can have a majority. Then the restored one gives way.
+    const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>
         isContradiction(forkOf(one.termStarts, theirs.termStarts), one, theirs)
       );
-      return isYounger(fork) && hasMajorityWithout(theirs, opponents.map(({ from }) => from));
+      return hasMajorityWithout(theirs, opponents.map(({ from }) => from));
     });
-    if (original === undefined) return null;
-    return `${this.#finding([original])}, and that cluster has gone on with other members`;
+    const original = serving.find(({ fork, history }) => restoredOf(fork, own, history) === own);
+    if (original !== undefined) {
+      const reason = `${
+        this.#finding([original])
+      }, and that cluster has gone on with other members`;
+      return { reason, isFinal: true };
+    }
+    const equals = serving.filter(({ fork, history }) => !restoredOf(fork, own, history));
+    if (equals.length === 0) return null;
+    const reason = `${this.#finding(equals)}, and both sides have changed their members since; ` +
+      `stop the nodes of the side that you give up, and see ${RUNBOOK}`;
+    return { reason, isFinal: false };
   }
 
   #finding(rivals: readonly Report[]): string {
@@ -293,8 +314,11 @@ export class Forks {
 }
 
 /** For a node that may be the only one with some acknowledged writes. */
-export function forkRemedy({ self, directory }: NodeOptions): string {
-  const command = `keva recover ${shellWord(directory)} --to FILE.snap`;
-  return `${self} keeps its data, which "${command}" saves while it is stopped; ` +
-    'see "Nodes have different histories" in docs/runbooks.md';
+export function forkRemedy(node: NodeOptions): string {
+  return `${node.self} keeps its data, which ${savingCommand(node)} saves while it is stopped; ` +
+    `see ${RUNBOOK}`;
+}
+
+export function savingCommand({ directory }: NodeOptions): string {
+  return `"keva recover ${shellWord(directory)} --to FILE.snap"`;
 }

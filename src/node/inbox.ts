@@ -20,7 +20,7 @@ export class Inbox {
   onMessage(from: NodeId, message: PeerMessage): void {
     const { writes, snapshots, links, collector, members, fullDisk, cluster, digests, forks } =
       this.#loop.parts;
-    if (this.#loop.isStopped || (forks.isRival(from) && !isForRivals(message))) return;
+    if (this.#loop.isStopped || (forks.isCutOff(from) && !isForRivals(message))) return;
     switch (message.kind) {
       case "history": {
         const sender = { id: from, directory: links.directoryOf(from) ?? "" };

@@ -19,7 +19,7 @@ import {
 import { isCloneRefusal } from "../peers/mod.ts";
 import type { Damage, Message } from "../raft/mod.ts";
 import { writeNote } from "../storage/mod.ts";
-import { forkRemedy } from "./forks.ts";
+import { forkRemedy, savingCommand } from "./forks.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
 import { type LoopControl, Parts, type Started } from "./parts.ts";
 import { finishRequests } from "./shutdown.ts";
@@ -160,8 +160,9 @@ export class Loop implements LoopControl {
     if (this.#stopped) return; // it was removed, or its history cannot go on
     parts.digests.tick();
     // If no other node could lead before, one may be able to now.
+    // Followers share the history of their leader, so after a fork they would only hand it back.
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
-      raft.role === "leader";
+      parts.forks.verdict === null && raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.trouble);
     parts.snapshots.tick(to);
@@ -261,9 +262,8 @@ export class Loop implements LoopControl {
       clone: "leave the original as it is, and do not start this copy again",
       // After all nodes were restored, this directory may be among the best that are left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
-        `aside; if the other nodes have a leader, run "keva member replace ${
-          shellWord(self)
-        }", and ` +
+        `aside (${savingCommand(this.#options)} saves its writes); if the other nodes have a ` +
+        `leader, run "keva member replace ${self}", and ` +
         'otherwise see "A node has stopped for good" in docs/runbooks.md',
     };
     this.haltForGood(`${finding}; ${remedies[damage]}`);

@@ -156,8 +156,7 @@ export class Parts {
       levelMax: level.max,
       level: () => this.applier.kv.level,
       origin: () => this.members.origin,
-      isRemoved: ({ directory }) =>
-        book.applied?.removed.some((one) => one.directory === directory) ?? false,
+      book: () => book.applied,
       onChange: () => this.outage.review(),
       halt: (reason) => loop.haltForGood(reason),
     });

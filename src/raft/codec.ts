@@ -100,7 +100,7 @@ export function writeHistory(writer: ByteWriter, history: History): ByteWriter {
   writer.text(from.id).text(from.directory).text(origin).u64(term).u64(commit);
   writeTermStarts(writer, history.termStarts);
   writeMembers(writer, history.voters);
-  return writer;
+  return writer.u64(history.membersChangedAt);
 }
 
 export function readHistory(reader: ByteReader): History {
@@ -111,6 +111,7 @@ export function readHistory(reader: ByteReader): History {
     commit: reader.u64(),
     termStarts: readTermStarts(reader),
     voters: readMembers(reader),
+    membersChangedAt: reader.u64(),
   };
 }
 

@@ -10,7 +10,7 @@
  * `TERM_STARTS_MAX` of them.
  */
 
-import { ByteWriter, hex, type Random } from "../base/mod.ts";
+import { hex } from "../base/mod.ts";
 import { majority } from "./quorum.ts";
 import type { Entry, History, Index, Member, Term, TermStart } from "./types.ts";
 
@@ -20,14 +20,8 @@ export const HISTORY_LEVEL = 4;
 /** How many term starts a snapshot or a message has. It is part of the format: see `knownFrom`. */
 export const TERM_STARTS_MAX = 128;
 
-const RANDOM_BYTES = 16;
-export const TERM_ID_BYTES = 8 + RANDOM_BYTES;
-
-/** It begins with the time, so that ids in hexadecimal sort by their age. */
-export function newTermId(wallTimeMs: number, random: Random): Uint8Array {
-  const time = Math.max(0, Math.floor(wallTimeMs)).toString(16).padStart(16, "0");
-  return new ByteWriter().raw(Uint8Array.fromHex(time)).raw(random.bytes(RANDOM_BYTES)).finish();
-}
+/** An id is random. */
+export const TERM_ID_BYTES = 24;
 
 export function termStartOf({ kind, index, term, payload }: Entry): TermStart | undefined {
   if (kind !== "noop" || payload.length !== TERM_ID_BYTES) return undefined;
@@ -85,10 +79,17 @@ export function isContradiction(
   return hasTwoLeaders || overrules(theirs, we) || overrules(ours, they);
 }
 
-/** Whether our side is the one that began anew. The other one went on first, so it is the original. */
-export function isYounger({ ours: [our], theirs: [their] }: Fork): boolean {
-  if (our === undefined || their === undefined) return their === undefined;
-  return our.index === their.index ? our.id > their.id : our.index < their.index;
+/**
+ * Of two histories with different voters, the one that is a restored copy: it lacks the later changes
+ * of members. Undefined if both have changed their members since the fork. Clocks and the lengths of
+ * the logs say nothing about this, because a copy may have run first, or longer.
+ */
+export function restoredOf(fork: Fork, one: History, other: History): History | undefined {
+  if (Math.min(one.membersChangedAt, other.membersChangedAt) >= fork.index) return undefined;
+  // Without a node that joins or leaves, only spares can have become voters.
+  const lead = one.membersChangedAt - other.membersChangedAt ||
+    one.voters.length - other.voters.length;
+  return lead === 0 ? undefined : lead < 0 ? one : other;
 }
 
 /** Whether a majority of the voters of `history` is left without the members in `lost`. */

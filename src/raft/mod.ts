@@ -16,8 +16,8 @@ export {
   hasMajorityWithout,
   HISTORY_LEVEL,
   isContradiction,
-  isYounger,
-  newTermId,
+  restoredOf,
+  TERM_ID_BYTES,
   TERM_STARTS_MAX,
   termStartOf,
 } from "./history.ts";

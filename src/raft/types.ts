@@ -74,6 +74,8 @@ export type History = {
   readonly commit: Index;
   readonly termStarts: readonly TermStart[];
   readonly voters: readonly Member[];
+  /** The entry with which a member has last joined or left; 0 if none has. */
+  readonly membersChangedAt: Index;
 };
 
 /** Increases with each write. */

@@ -162,6 +162,67 @@ for (const isKeyed of [false, true]) {
     assert.deepEqual(cluster.node("n2").status().forks?.map(({ id }) => id), ["n1"]);
   });
 
+  Deno.test(`forks: a copy that has run before its original gives way, ${keys} keys`, async () => {
+    const cluster = await SimCluster.started({ nodes: 1, isKeyed });
+    const original = copies(cluster, ["n1"]);
+    await restore(cluster, copies(cluster, ["n1"]));
+    await write(cluster, "tried", 1);
+    const tried = copies(cluster, ["n1"]);
+    await restore(cluster, original);
+    await cluster.ready();
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    await restore(cluster, tried);
+    await assertStopsWith(cluster, "n1", "tried0");
+    assert.deepEqual([...cluster.halted.keys()], ["n1"]);
+  });
+
+  for (const count of [1, 30]) {
+    Deno.test(`forks: a copy of level 3 with ${count} writes gives way, ${keys} keys`, async () => {
+      const cluster = new SimCluster({ nodes: 1, isKeyed });
+      cluster.levelMax.set("n1", 3);
+      await cluster.start("n1");
+      await write(cluster, "common", 1);
+      const old = copies(cluster, ["n1"]);
+      cluster.levelMax.clear();
+      await restore(cluster, copies(cluster, ["n1"]));
+      await write(cluster, "before", 10);
+      assert.ok((await cluster.wait(cluster.node("n1").raiseLevel(4, Infinity))).ok);
+      for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+      cluster.network.partition(["n1"], ["n2", "n3"]);
+      await restore(cluster, old);
+      await write(cluster, "alone", count);
+      cluster.network.heal();
+      await assertStopsWith(cluster, "n1", "alone0");
+      assert.deepEqual([...cluster.halted.keys()], ["n1"]);
+    });
+  }
+
+  Deno.test(`forks: if both sides have grown, none serves until one stops, ${keys} keys`, async () => {
+    const cluster = await SimCluster.started({ nodes: 1, isKeyed });
+    const old = copies(cluster, ["n1"]);
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    cluster.network.partition(["n1", "n4"], ["n2", "n3"]);
+    await restore(cluster, old);
+    await write(cluster, "alone", 1);
+    const invited = await cluster.wait(
+      cluster.node("n1").memberOperations.invite("n4", cluster.terms()),
+    );
+    assert.ok(
+      invited.ok && (await cluster.wait(cluster.join("n4", invited.value.invitation.reveal()))).ok,
+    );
+    await cluster.start("n4");
+    await cluster.clock.until(() => cluster.node("n1").membership.voters.length === 2);
+    await write(cluster, "other", 1);
+    cluster.network.heal();
+    await cluster.clock.advance(30_000);
+    assert.deepEqual([...cluster.halted], []);
+    for (const id of cluster.ids) assert.ok(!(await cluster.put(id, "key", "x")).ok, id);
+    assert.equal(cluster.halted.size, 0);
+    for (const id of ["n1", "n4"]) cluster.crash(id);
+    await cluster.clock.advance(20_000);
+    assert.ok((await cluster.put("n2", "key", "x", 20_000)).ok);
+  });
+
   Deno.test(`forks: a former majority gives way to its grown cluster, ${keys} keys`, async () => {
     const cluster = await SimCluster.started({ nodes: 1, isKeyed });
     await cluster.grow("n2", "n1");

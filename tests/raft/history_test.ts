@@ -7,9 +7,9 @@ import {
   forkOf,
   type History,
   isContradiction,
-  isYounger,
   readHistory,
   readSnapshotRef,
+  restoredOf,
   TERM_STARTS_MAX,
   type TermStart,
   writeHistory,
@@ -55,18 +55,23 @@ Deno.test("forkOf() does not take the term starts that a full list has lost for 
   }
 });
 
-Deno.test("isYounger() holds for exactly one side: the one that began a term where the other went on", () => {
-  const pairs = [["1@1a 5@2a", "1@1a"], ["1@1a 5@2a", "1@1a 9@2b"], ["1@1a 5@2b", "1@1a 5@2a"]];
-  for (const [younger, older] of pairs.map((pair) => pair.map(starts))) {
-    assert.equal(isYounger(forkOf(younger!, older!)), true);
-    assert.equal(isYounger(forkOf(older!, younger!)), false);
-  }
+Deno.test("restoredOf() names the side that lacks a change of members, if only one does", () => {
+  const fork = forkOf(starts("1@1a 9@2a"), starts("1@1a 9@2b"));
+  const restored = (one: History, other: History) => {
+    assert.equal(restoredOf(fork, one, other), restoredOf(fork, other, one));
+    return restoredOf(fork, one, other)?.voters.map(({ id }) => id).join("");
+  };
+  assert.equal(restored(history("a"), history("abc", 12)), "a");
+  assert.equal(restored(history("abcde", 5), history("ab", 12)), "abcde", "it has shrunk");
+  assert.equal(restored(history("a", 5), history("abc", 5)), "a", "spares were promoted");
+  assert.equal(restored(history("ade", 20), history("abc", 12)), undefined);
 });
 
-function history(voters: string): History {
+function history(voters: string, membersChangedAt = 0): History {
   const members = [...voters].map((id) => ({ id, directory: `of ${id}` }));
   const termStarts = starts("1@1a 9@2b");
-  return { from: members[0]!, origin: "o", term: 2, commit: 9, termStarts, voters: members };
+  const log = { term: 2, commit: 9, termStarts };
+  return { from: members[0]!, origin: "o", ...log, voters: members, membersChangedAt };
 }
 
 Deno.test("canBothServe() tells whether two majorities can be disjoint", () => {
@@ -90,7 +95,7 @@ Deno.test("term starts have the bytes of version 4, in a snapshot and in a histo
     `${position}ffff0100${position}${"b2".padEnd(48, "0")}010001006100000000`,
   );
   assert.deepEqual(decode(bytes, readSnapshotRef), { ok: true, value: ref });
-  const value = history("abc");
+  const value = history("abc", 7);
   assert.deepEqual(decode(writeHistory(new ByteWriter(), value).finish(), readHistory), {
     ok: true,
     value,

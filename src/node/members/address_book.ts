@@ -34,6 +34,7 @@ import {
   type StoredBook,
   storedBook,
   storedPredecessor,
+  tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
 import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
@@ -173,6 +174,7 @@ export class AddressBook {
         ? lists(book, this.self) && !isProvisional(book)
         : book.origin === known.origin && book.revision > known.revision);
     if (!isNewer) return false;
+    if (!lists(book, this.self) && tookPlaceOfLateFounder(known, book, this.self.id)) return false;
     if (lists(book, this.self)) this.#newest = book;
     else if (known !== null || book.entries.length === 0) this.#removal = { ...book, entries: [] };
     else return false; // this node has not been a member, for example after its disk was emptied

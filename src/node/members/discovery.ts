@@ -22,10 +22,12 @@ import {
   lists,
   type Receipt,
   successionNotice,
+  tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
+import type { ForeignBook } from "./foreign_book.ts";
 import type { MemberParts } from "./parts.ts";
 import type { Receipts } from "./receipts.ts";
 import { Seeds } from "./seeds.ts";
@@ -34,9 +36,11 @@ import { Seeds } from "./seeds.ts";
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 4_000;
 
+type Checks = { readonly receipts: Receipts; readonly foreignBook: ForeignBook };
+
 export class Discovery {
   readonly seeds: Seeds;
-  readonly #receipts: Receipts;
+  readonly #checks: Checks;
   readonly #parts: MemberParts;
   readonly #onTwin: () => void;
   /** The addresses that are being called. */
@@ -52,11 +56,11 @@ export class Discovery {
   refusal: string | null = null;
 
   /** `onTwin`: another cluster of the same name calls this node as one of its members. */
-  constructor(parts: MemberParts, receipts: Receipts, onTwin: () => void) {
+  constructor(parts: MemberParts, checks: Checks, onTwin: () => void) {
     this.#parts = parts;
     this.#onTwin = onTwin;
     this.#youngUntil = parts.node.ports.clock.now() + 3 * PAUSE_MS_MAX;
-    this.#receipts = receipts;
+    this.#checks = checks;
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
@@ -98,7 +102,9 @@ export class Discovery {
       return encodeCall({ ...this.#introduce(book.newest, withHistory), receipt });
     };
     let answer = await links.call({ peers, address }, request);
-    if (!answer.ok && !isStopped()) answer = await this.#receipts.call({ peers, address }, request);
+    if (!answer.ok && !isStopped()) {
+      answer = await this.#checks.receipts.call({ peers, address }, request);
+    }
     if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
     if (!message.ok) return undefined;
@@ -117,11 +123,13 @@ export class Discovery {
     const introduce = (own: Book | null) =>
       this.#introduce(own, introduction.history !== undefined);
     const isAuthorised = links.isAuthorised(caller);
-    const isForgotten = this.#receipts.isForgotten(introduction.receipt);
+    const isForgotten = this.#checks.receipts.isForgotten(introduction.receipt);
     if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
       if (theirs !== null && lists(theirs, caller)) this.#checkTwin(theirs);
       return introduce(null);
     }
+    // A copy from below level 4 has no ids of terms, so only the book may show the contradiction.
+    if (isForgotten && theirs !== null) this.#checks.foreignBook.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
     if (!isAuthorised) {
@@ -175,7 +183,8 @@ export class Discovery {
     if (newest === null || lists(newest, caller)) return null;
     const { origin } = newest;
     const removed = applied?.removed.find(({ directory }) => directory === caller.directory);
-    const wasListed = theirs?.origin === origin && theirs.revision < newest.revision;
+    const wasListed = theirs?.origin === origin && theirs.revision < newest.revision &&
+      !tookPlaceOfLateFounder(theirs, newest, caller.id);
     if (removed === undefined && !wasListed) return null;
     return { origin, revision: removed?.revision ?? newest.revision, entries: [] };
   }

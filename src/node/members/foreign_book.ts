@@ -19,10 +19,14 @@ export class ForeignBook {
   }
 
   tick(): void {
-    const { book: { newest }, raft } = this.#parts;
-    if (this.#isBusy || newest === null || raft.leader === null || !this.#isAhead(newest)) return;
+    const { newest } = this.#parts.book;
+    if (newest !== null) this.examine(newest);
+  }
+
+  examine(theirs: Book): void {
+    if (this.#isBusy || this.#parts.raft.leader === null || !this.#isAhead(theirs)) return;
     this.#isBusy = true;
-    void this.#check(newest).then(() => this.#isBusy = false);
+    void this.#check(theirs).then(() => this.#isBusy = false);
   }
 
   async #check(theirs: Book): Promise<void> {
@@ -40,6 +44,7 @@ export class ForeignBook {
           `know, as after a restore from an older copy; ${forkRemedy(node)}`,
       );
     }
+    if (theirs !== book.newest) return;
     const fields = { revision: theirs.revision };
     node.ports.log.warn("the list of members from another node is of another history", fields);
     book.reject(theirs);

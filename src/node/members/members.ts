@@ -79,9 +79,10 @@ export class Members {
     const { node, raft, book } = parts;
     this.#parts = parts;
     this.receipts = new Receipts(parts);
-    this.#discovery = new Discovery(parts, this.receipts, () => this.#twinFound());
-    this.#firstStart = new FirstStart(parts);
     this.#foreignBook = new ForeignBook(parts);
+    const checks = { receipts: this.receipts, foreignBook: this.#foreignBook };
+    this.#discovery = new Discovery(parts, checks, () => this.#twinFound());
+    this.#firstStart = new FirstStart(parts);
     this.#reconciler = new Reconciler(parts);
     this.founderKeys = new FounderKeys(parts);
     this.#ownEntry = new OwnEntry(parts);

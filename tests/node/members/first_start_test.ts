@@ -57,6 +57,21 @@ Deno.test("first start: a late node that then loses its disk is refused", async 
   assert.match(cluster.node("n3").status().trouble ?? "", /is bound to data directory/);
 });
 
+Deno.test("first start: an emptied node that a stale one takes for late is not told it was removed", async () => {
+  const cluster = await begun(2);
+  cluster.crash("n2");
+  await cluster.start("n3");
+  await cluster.clock.until(() => isBound(cluster, "n3"));
+  for (const id of ["n1", "n3"]) cluster.crash(id);
+  cluster.wipe("n3");
+  for (const id of ["n2", "n3"]) await cluster.start(id);
+  await cluster.clock.until(() => cluster.node("n3").parts.book.newest !== null);
+  cluster.crash("n2");
+  await cluster.start("n1");
+  await cluster.clock.advance(LONG_MS);
+  assert.match(cluster.node("n3").status().trouble ?? "", /is bound to data directory/);
+});
+
 Deno.test("first start: a node that has never run can be removed, or come after others have joined", async () => {
   const cluster = await begun(3, { nodes: 5 });
   const removed = cluster.node("n1").memberOperations.remove("n5", cluster.terms());
