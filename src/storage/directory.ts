@@ -17,7 +17,9 @@ import {
   joiningPath,
   lockDirectory,
   makeFolders,
+  restoringPath,
 } from "./initialise.ts";
+import { joinedFile } from "./joining.ts";
 import { KeptFile } from "./kept_file.ts";
 import { checkNotHalted } from "./notes.ts";
 import {
@@ -54,6 +56,7 @@ export async function openDataDirectory(
   const { wal, identity, scrub } = opened.value;
   const identityFile = new KeptFile(disk, identityPath(path), identityBytes(hash, identity));
   scrub.keep(identityFile);
+  scrub.keep(joinedFile(options));
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
@@ -89,6 +92,16 @@ type Opened = Omit<DataDirectory, "raiseLevel" | "checkPlace" | "release" | "wal
 type LockedOptions = OpenOptions & Pick<WalOptions, "onDisplaced">;
 
 async function openLocked(options: LockedOptions): Promise<Result<Opened, StorageError>> {
+  const { disk, path } = options;
+  const isUnfinished = attempt(() =>
+    disk.exists(restoringPath(path)) && !disk.exists(identityPath(path))
+  );
+  if (!isUnfinished.ok) return isUnfinished;
+  if (isUnfinished.value) {
+    const reason =
+      '"keva restore" or "keva recover" was interrupted here, so the data is incomplete';
+    return err(storageError("restoring", path, reason));
+  }
   const judged = judgeDirectory(options);
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
@@ -211,7 +224,7 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
     for (const name of names) disk.remove(`${folderPath}/${name}`);
     await disk.syncDirectory(folderPath);
   }
-  disk.remove(joiningPath(path));
+  for (const file of [joiningPath(path), restoringPath(path)]) disk.remove(file);
   await renewIdentity(disk, hash, path, identity);
 }
 

@@ -14,6 +14,8 @@ export type StorageErrorCode =
   | "used"
   /** A join was interrupted. */
   | "joining"
+  /** A restore or a recovery was interrupted. */
+  | "restoring"
   /** The node has found out that it must not run again. */
   | "halted"
   /** Durable data has changed. */
@@ -55,6 +57,7 @@ const REMEDIES: Record<StorageErrorCode, string> = {
   used:
     "Choose a new data directory, or stop its node and move this one aside; nothing in it was changed.",
   joining: 'Repeat "keva join", or choose another data directory.',
+  restoring: "Repeat that command, or choose another data directory.",
   halted: "See docs/runbooks.md, “A node has stopped for good”.",
   corrupt: REPLACE_OR_RECOVER,
   missing: `If it was moved or is not mounted, put it back. ${REPLACE_OR_RECOVER}`,

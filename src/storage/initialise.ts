@@ -36,6 +36,11 @@ export function joiningPath(directory: string): string {
   return `${directory}/joining`;
 }
 
+/** See `restore.ts`. */
+export function restoringPath(directory: string): string {
+  return `${directory}/restoring`;
+}
+
 export const FOLDERS = ["wal", "snapshots", "incoming"];
 
 export function makeFolders(disk: Disk, path: string): void {

@@ -17,11 +17,13 @@ import {
   type NewDirectory,
   syncAncestors,
 } from "./initialise.ts";
+import { KeptFile } from "./kept_file.ts";
 import { isUsed } from "./restore.ts";
 import { ID_BYTES, writeDurably } from "./segment.ts";
 
 /** The file that says with which invitation the node has joined. */
 const JOINED = "joined";
+const JOINED_BYTES = 32;
 
 export type JoiningDirectory = {
   readonly id: Uint8Array;
@@ -66,6 +68,12 @@ export async function openJoiningDirectory(
 export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array): boolean {
   const used = attempt(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
   return used.ok && bytesEqual(used.value, invitationHash);
+}
+
+/** It stays without content if the node has not joined. */
+export function joinedFile({ disk, path }: Place): KeptFile {
+  const found = attempt(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
+  return new KeptFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
 }
 
 /** Whether a node has asked to join with this directory, and may have been admitted. */
@@ -115,10 +123,14 @@ async function findId(
     if (node === options.node && hasJoinedWith(options, invitationHash)) {
       return ok({ id: directory, state: "complete" });
     }
-    const owner = !bytesEqual(cluster, clusterOf(options))
-      ? `${node} of another cluster (${hex(cluster)})`
-      : `${node === options.node ? "an earlier " : ""}${node}`;
-    return err(storageError("used", path, `it has the data of ${owner}`));
+    if (!bytesEqual(cluster, clusterOf(options))) {
+      const owner = `${node} of another cluster (${hex(cluster)})`;
+      return err(storageError("used", path, `it has the data of ${owner}`));
+    }
+    const remedy =
+      `Start ${node} with "keva serve". Move the directory aside only if ${node} was ` +
+      "removed or is to be replaced; nothing in it was changed.";
+    return err({ ...storageError("used", path, `it has the data of ${node} already`), remedy });
   }
   const file = joiningPath(path);
   const earlier = attempt(() => disk.read(file, ID_BYTES));

@@ -46,6 +46,7 @@ export { syncAncestors } from "./initialise.ts";
 export { writeDurably } from "./segment.ts";
 export { readSideFile, SideFile } from "./side_files.ts";
 export {
+  checkRestorable,
   checkUnused,
   removeUnfinished,
   restoreDataDirectory,

@@ -1,21 +1,23 @@
 /**
  * Makes the data directory of a node that begins with the state of a snapshot. The identity comes
- * last, as in `initialise.ts`.
+ * last, as in `initialise.ts`. Until then the file `restoring` keeps a node from starting here as an
+ * empty cluster, and tells a repetition that the other files may be removed.
  */
 
-import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
+import { bytesEqual, EMPTY, err, ok, type Result } from "../base/mod.ts";
 import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
-import { clusterOf, identityPath } from "./identity.ts";
+import { clusterOf, identityPath, readIdentity } from "./identity.ts";
 import {
   emptyLog,
   initialise,
   lockDirectory,
   makeFolders,
   type NewDirectory,
+  restoringPath,
 } from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
-import { segmentName, TEMPORARY } from "./segment.ts";
+import { segmentName, TEMPORARY, writeDurably } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import type { SnapshotWriter } from "./types.ts";
@@ -55,19 +57,36 @@ export async function restoreDataDirectory<E>(
   const lock = lockDirectory(options);
   if (!lock.ok) return lock;
   try {
-    const unused = checkUnused(options);
+    const unused = checkRestorable(options);
     if (!unused.ok) return unused;
+    const isRepeated = isUnfinished(options);
     let isRestored = false;
     try {
       const restored = await restore(options, state);
       isRestored = restored.ok;
+      // If the file stays, the first start removes it.
+      if (isRestored) attempt(() => options.disk.remove(restoringPath(options.path)));
       return restored;
     } finally {
-      if (!isRestored) removeRestored(options, state);
+      if (!isRestored) removeRestored(options, state, isRepeated);
     }
   } finally {
     lock.value.release();
   }
+}
+
+/** Whether a restore was interrupted here, and no node has run since. */
+function isUnfinished({ disk, hash, path }: Place & Pick<NewDirectory, "hash">): boolean {
+  const isMarked = attempt(() => disk.exists(restoringPath(path)));
+  if (!isMarked.ok || !isMarked.value) return false;
+  const identity = readIdentity(disk, hash, identityPath(path));
+  return identity.ok && (identity.value?.boot ?? 0) === 0;
+}
+
+export function checkRestorable(
+  place: Place & Pick<NewDirectory, "hash">,
+): Result<void, StorageError> {
+  return isUnfinished(place) ? ok() : checkUnused(place);
 }
 
 export function checkUnused(place: Place): Result<void, StorageError> {
@@ -85,10 +104,16 @@ export function checkUnused(place: Place): Result<void, StorageError> {
 export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
   return attempt(() => {
     if (disk.exists(identityPath(path))) return;
-    for (const folder of [`${path}/wal`, `${path}/snapshots`]) {
-      for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
-    }
+    removeData({ disk, path });
+    disk.remove(restoringPath(path));
   });
+}
+
+function removeData({ disk, path }: Place): void {
+  disk.remove(identityPath(path));
+  for (const folder of [`${path}/wal`, `${path}/snapshots`]) {
+    for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
+  }
 }
 
 export function isUsed({ disk, path }: Place): boolean {
@@ -102,7 +127,13 @@ async function restore<E>(
 ): Promise<Result<void, StorageError | E>> {
   const { disk, path } = options;
   const { ref, level } = state;
-  const made = attempt(() => makeFolders(disk, path));
+  const made = await attemptAsync(async () => {
+    await writeDurably(disk, restoringPath(path), EMPTY);
+    removeData(options);
+    makeFolders(disk, path);
+    // The identity of an interrupted restore must not return after a loss of power.
+    await disk.syncDirectory(path);
+  });
   if (!made.ok) return made;
   const snapshots = new SnapshotFiles({
     ...options,
@@ -181,11 +212,13 @@ async function copy<E>(
 function removeRestored(
   { disk, path }: NewDirectory,
   { ref, onLeft }: RestoredState<unknown>,
+  isRepeated: boolean,
 ): void {
   const files = [
     identityPath(path),
     `${path}/wal/${segmentName(1)}`,
     `${path}/snapshots/${snapshotName(ref.position)}`,
+    ...isRepeated ? [] : [restoringPath(path)],
   ];
   for (const file of files.flatMap((file) => [file, file + TEMPORARY])) {
     if (attempt(() => disk.remove(file)).ok) continue;

@@ -5,13 +5,18 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { pathIn, SUFFIX } from "../../backup/mod.ts";
-import { listText, printableText, shellPath } from "../../base/mod.ts";
+import { DiskError, listText, printableText, shellPath, utf8 } from "../../base/mod.ts";
+import { loadConfig } from "../../config/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
+import { checkRestorable, describeStorageError, writeDurably } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { countOf, sizeText } from "../io/counter.ts";
 import { CommandError, usageError } from "../error.ts";
 import { givenFile } from "../io/given_path.ts";
 import { Interruption } from "../io/interruption.ts";
+import { readTextFile } from "../io/text_file.ts";
+import { CONFIG_FILE } from "../setup/config_file.ts";
+import { KEY_FILE } from "../setup/key_file.ts";
 import {
   backupOf,
   type NewBackup,
@@ -23,11 +28,12 @@ import {
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
 remaining nodes first. Their data directories, or copies that were made after the stop, are only read. The
-most advanced one is used, and the output says whether others may have had later writes.
+most advanced one is used, and the output says whether others may have had later writes, or have
+another history.
 
 With a file, the result is a backup: restore it for all nodes of the new cluster, see "keva restore". With
-a directory, it is the data directory of a new cluster with a single node, which needs a configuration
-without the other nodes.
+a directory, it is the data directory of a new cluster with a single node. It gets the node.key of the old
+directory, and its keva.toml if that lists no other node, as after "keva init" or "keva join".
 
 A damaged directory is refused. With --salvage, its data is used up to the first write that cannot be read,
 and the output says what is lost.
@@ -72,13 +78,24 @@ export function recoverCommand(context: Context) {
         const interruption = new Interruption(context);
         await interruption.during("nothing was recovered", async () => {
           const { signal } = interruption;
-          if (file !== undefined) return await toFile(context, loaded, { ...file, signal });
+          const old = recovery.found[0].path;
           const node = recovery.found[0].id || (recovery.voterIds[0] as string);
-          await toDirectory(context, loaded, { directory: target, cluster: name, node, signal });
+          if (file === undefined) {
+            const single = { directory: target, old, cluster: name, node, signal };
+            return await toDirectory(context, loaded, single);
+          }
+          await toFile(context, loaded, { ...file, signal });
+          const path = shellPath(pathIn(file.store, file.name));
+          const step = ownConfig(context, old, node) === undefined
+            ? `restore it for all nodes of the new one: keva restore ${path}`
+            : `make a new one, which the other machines join: keva init --from ${path}`;
+          context.stdout.write(`Only if the old cluster is given up, ${step}
+`);
         });
         context.stdout.write(
-          "Keep all nodes off that still have the old data, until it is moved aside. If they " +
-            "cannot reach and verify the new cluster, they form a second cluster.\n",
+          "Before the new cluster starts, stop all nodes that still have the old data, and keep them " +
+            "off until it is moved aside. If they cannot reach and verify the new cluster, they form " +
+            "a second cluster.\n",
         );
       } finally {
         recovery.close();
@@ -88,7 +105,7 @@ export function recoverCommand(context: Context) {
 
 function report(
   { stdout }: Context,
-  { found, unusable, voterIds: voters, absent, isComplete }: Recovery,
+  { found, rivals, unusable, voterIds: voters, absent, isComplete }: Recovery,
   { state, itemsLost }: RecoveredState,
 ): void {
   const [used] = found;
@@ -115,17 +132,33 @@ function report(
   const isWhole = isComplete(state);
   const halted = found.filter(({ isHalted }) => isHalted).map(({ id }) => id);
   const except = halted.length > 0 ? `, unless ${listText(halted)} had another history` : "";
-  lines.push(
-    `This is the data of ${voters.length - absent.length} of ${voters.length} nodes. ` +
-      (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
-  );
-  if (absent.length > 0 && (used.isHalted || used.damage !== undefined)) {
+  if (rivals.length > 0) {
+    lines.push(
+      ...rivals.map(rivalLine),
+      `This is the history of ${used.path} alone, so acknowledged writes may be missing.`,
+      "To save the writes of another history, or to choose it, recover from its directories alone: " +
+        `keva recover ${shellPath(rivals[0]?.node.path as string)} --to OTHER${SUFFIX}`,
+    );
+  } else {
+    lines.push(
+      `This is the data of ${voters.length - absent.length} of ${voters.length} nodes. ` +
+        (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
+    );
+  }
+  // A halted node may not know the members that were added to the cluster.
+  if (used.isHalted || (absent.length > 0 && used.damage !== undefined)) {
     lines.push(
       "If the other nodes still serve clients, leave them running and do not restore this: " +
         '"keva backup print" shows the items of a backup, and "keva import" stores those you need.',
     );
   }
   stdout.write(lines.map((line) => `${printableText(line)}\n`).join(""));
+}
+
+function rivalLine({ node, other, index, commit }: Recovery["rivals"][0]): string {
+  const committed = commit >= index ? `, and has committed them up to ${commit}` : "";
+  return `${node.path} has another history than ${other.path}: it has other entries from ${index} ` +
+    `to ${node.last.index}${committed}.`;
 }
 
 function linesOf(
@@ -184,16 +217,51 @@ async function toFile(
   const { chunks } = backupOf(context, recovered);
   const { size, sizeBytes } = await saveStored(context, { ...place, chunks });
   const path = printableText(pathIn(place.store, place.name));
-  context.stdout.write(
-    `Wrote ${path} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
-      `Restore it for all nodes of the new cluster: keva restore ${
-        shellPath(pathIn(place.store, place.name))
-      }\n`,
+  context.stdout.write(`Wrote ${path} (${countOf(size)}, ${sizeText(sizeBytes)}).\n`);
+}
+
+/** The text of the `keva.toml` in a data directory, if it lists only `node`. */
+function ownConfig(context: Context, directory: string, node: string): string | undefined {
+  const path = `${directory}/${CONFIG_FILE}`;
+  const text = readTextFile(context, path);
+  if (text === undefined) return undefined;
+  const loaded = loadConfig({ file: { path, text }, env: context.env, set: [] });
+  const nodes = loaded.ok ? loaded.value.config.nodes : [];
+  return nodes.length === 1 && nodes[0]?.identity === node ? text : undefined;
+}
+
+/**
+ * Copies the key, by which old nodes recognise the new cluster and stop, and the configuration. Files
+ * that the new directory has are kept. Returns what the user should know.
+ */
+async function carryOver(context: Context, { old, directory, node }: SingleNode): Promise<string> {
+  const { disk } = context.ports;
+  const unused = checkRestorable({ ...context.ports, path: directory });
+  if (!unused.ok) throw new CommandError(printableText(describeStorageError(unused.error)));
+  const files = {
+    [KEY_FILE]: readTextFile(context, `${old}/${KEY_FILE}`),
+    [CONFIG_FILE]: ownConfig(context, old, node),
+  };
+  try {
+    for (const [name, text] of Object.entries(files)) {
+      if (text === undefined || disk.exists(`${directory}/${name}`)) continue;
+      disk.makeDirectory(directory);
+      await writeDurably(disk, `${directory}/${name}`, utf8(text));
+    }
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(printableText(`cannot write ${error.path}: ${error.reason}`));
+  }
+  const copied = Object.keys(files).filter((name) =>
+    files[name as keyof typeof files] === (readTextFile(context, `${directory}/${name}`) ?? null)
   );
+  return copied.length === 0 ? "" : `It has the ${listText(copied)} of ${printableText(old)}.\n`;
 }
 
 type SingleNode = {
   readonly directory: string;
+  /** The directory whose data is used. */
+  readonly old: string;
   readonly cluster: string;
   readonly node: string;
   readonly signal: AbortSignal;
@@ -202,9 +270,12 @@ type SingleNode = {
 async function toDirectory(
   context: Context,
   recovered: RecoveredState,
-  { directory, cluster, node, signal }: SingleNode,
+  single: SingleNode,
 ): Promise<void> {
   const { ports, stdout } = context;
+  const { directory, cluster, node, signal } = single;
+  // This comes first, so that a directory with complete data never lacks them.
+  const carried = await carryOver(context, single);
   const restored = await restoring(context, signal, (hooks) =>
     restoreNode({
       ports,
@@ -216,13 +287,14 @@ async function toDirectory(
       ...hooks,
     }, backupOf(context, recovered)));
   const path = printableText(directory);
+  const start = ownConfig(context, directory, node) === undefined
+    ? `If keva.toml lists other nodes, remove them. Then start ${node} with`
+    : `Start it on the machine of ${node}: keva serve`;
   stdout.write(
     `Recovered ${
       countOf(restored.size)
     } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +
       `Its revisions continue after ${restored.revision}.\n` +
-      `If keva.toml lists other nodes, remove them. Then start ${node} with --working-directory ${
-        shellPath(directory)
-      }\n`,
+      `${carried}${start} --working-directory ${shellPath(directory)}\n`,
   );
 }

@@ -31,7 +31,7 @@ import {
 } from "../../base/mod.ts";
 import type { BackupConfig } from "../../config/mod.ts";
 import type { RestoreOptions, StartError } from "../../node/mod.ts";
-import { checkUnused, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
+import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { Counter } from "../io/counter.ts";
 import { CommandError, explainError, usageError } from "../error.ts";
@@ -134,7 +134,7 @@ export async function restorable(
   if (digest !== undefined) return { path, chunks, digest };
   // The digest is needed first, so the data is read twice. If the end is damaged, the first pass
   // finds where the damage begins.
-  const unused = checkUnused({ disk: ports.disk, path: stored.directory });
+  const unused = checkRestorable({ ...ports, path: stored.directory });
   if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
   const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
   try {

@@ -4,6 +4,8 @@
  *
  * The most advanced log is the one that the other nodes would have elected (§5.4.1): the highest
  * last term, then the highest last index. All of its entries count, as they do for a new leader.
+ * Terms mean nothing between logs that contradict each other. There a side that has changed its
+ * members goes first, because the other one comes from a copy that knows nothing of them.
  */
 
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
@@ -22,6 +24,7 @@ import {
 } from "../../storage/mod.ts";
 import { type LoadOptions, loadSnapshot } from "../applier.ts";
 import type { Ports } from "../options.ts";
+import { contradictionOf, hasGoneOn, type LogOutline, outlineOf } from "./histories.ts";
 import { clusterId, latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
@@ -61,9 +64,19 @@ export type FoundNode = {
   readonly isDoubtful: boolean;
 };
 
+/** A directory whose history contradicts that of another one, which usually is the one in use. */
+export type Rival = {
+  readonly node: FoundNode;
+  readonly other: FoundNode;
+  /** Its entries from here on are its own. */
+  readonly index: number;
+  readonly commit: number;
+};
+
 export type Recovery = {
   /** The one whose data is used comes first, then the others by how advanced they are. */
   readonly found: readonly [FoundNode, ...FoundNode[]];
+  readonly rivals: readonly Rival[];
   /** One sentence for each damaged directory of which nothing can be used. */
   readonly unusable: readonly string[];
   /** How many voters the cluster had. */
@@ -76,7 +89,7 @@ export type Recovery = {
   /**
    * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
    * half of the logs are enough only if `state` shows no change of members, because a majority of
-   * one voter more or less may do without all of them.
+   * one voter more or less may do without all of them. Nothing is enough if there are rivals.
    */
   isComplete(state: KvState): boolean;
   /** Whether the cluster had this name. True if no identity file is left to tell. */
@@ -97,10 +110,19 @@ type Opened = {
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
   readonly voters: readonly string[];
+  readonly log: LogOutline;
   readonly release: () => void;
 };
 
 export function openRecovery(options: RecoveryOptions): Result<Recovery, StartError> {
+  return openWithout(options, []);
+}
+
+/** `passedOver`: the paths whose data is not to be used. */
+function openWithout(
+  options: RecoveryOptions,
+  passedOver: readonly string[],
+): Result<Recovery, StartError> {
   const { ports, paths, maySalvage } = options;
   const opened: Opened[] = [];
   const unusable: string[] = [];
@@ -124,6 +146,7 @@ export function openRecovery(options: RecoveryOptions): Result<Recovery, StartEr
     if (stranger !== undefined) {
       return refuse(`${path} and ${stranger.node.path} have the data of different clusters`);
     }
+    if (passedOver.includes(path)) continue;
     const candidate = { node: next.node, directory: one.value };
     if (isBetter(candidate, best)) best = candidate;
     if (!next.node.isDoubtful && isBetter(candidate, bestSound)) bestSound = candidate;
@@ -135,19 +158,28 @@ export function openRecovery(options: RecoveryOptions): Result<Recovery, StartEr
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(sound, directory).length < latestMembership(directory).voters.length;
   const { node: used, directory } = bestSound && hasMajority(bestSound) ? bestSound : best;
+  const outdated = opened.filter((one) => opened.some((other) => isOutdated(one, other)))
+    .map(({ node }) => node.path);
+  const hasChoice = opened.some(({ node }) => node.last.index > 0 && !outdated.includes(node.path));
+  if (passedOver.length === 0 && hasChoice && outdated.includes(used.path)) {
+    close();
+    return openWithout(options, outdated);
+  }
+  const rivals = rivalsIn(opened, used);
   const voters = latestMembership(directory).voters.map(({ id }) => id);
   const others = opened.map(({ node }) => node).filter((node) => node !== used)
     .sort(({ last: a }, { last: b }) => Number(isAhead(b, a)) - Number(isAhead(a, b)));
   const { cluster } = directory.identity;
   return ok({
     found: [used, ...others],
+    rivals,
     unusable,
     voters: voters.length,
     voterIds: voters,
     absent: missingIn(opened, directory),
     missing: missingIn(sound, directory),
     isComplete: (state) => {
-      if (used.isDoubtful) return false;
+      if (used.isDoubtful || rivals.length > 0) return false;
       const lacking = missingIn(sound, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
       const book = storedBook(state, hex(cluster));
@@ -162,6 +194,23 @@ export function openRecovery(options: RecoveryOptions): Result<Recovery, StartEr
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
   });
+}
+
+function isOutdated(one: Opened, other: Opened): boolean {
+  const index = contradictionOf(one.log, other.log);
+  return index !== undefined && hasGoneOn(other.log, one.log, index);
+}
+
+function rivalsIn(opened: readonly Opened[], used: FoundNode): Rival[] {
+  const all = opened.flatMap(({ node, log }) =>
+    opened.flatMap((other) => {
+      const index = node === used ? undefined : contradictionOf(log, other.log);
+      return index === undefined ? [] : [{ node, other: other.node, index, commit: log.commit }];
+    })
+  );
+  // The log in use may end before two others part.
+  const direct = all.filter(({ other }) => other === used);
+  return direct.length > 0 ? direct : all;
 }
 
 type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
@@ -213,6 +262,10 @@ function describe(directory: StoppedDirectory, place: Parameters<typeof readSide
     origin: book?.ok ? book.value.origin : undefined,
     id: hex(identity.directory),
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
+    log: outlineOf(directory.recovered, {
+      hash: place.hash,
+      bookRevision: book?.ok ? book.value.revision : 0,
+    }),
     release,
   };
 }

@@ -1,9 +1,10 @@
 /** keva recover: what it makes from data directories, what it asks, and what it refuses. */
 
 import assert from "node:assert/strict";
+import { utf8 } from "../../../src/base/mod.ts";
 import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
-import { RESTORE, withBackup, write } from "../backup_on_disk.ts";
+import { CONFIG, RESTORE, withBackup, write } from "../backup_on_disk.ts";
 import { on } from "../real_cluster.ts";
 import { world } from "../fake_context.ts";
 
@@ -32,7 +33,7 @@ Deno.test("recover writes a backup of all data, and says what is known", () =>
     );
     assert.match(
       stdout,
-      /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\nKeep all nodes off .*\n$/,
+      /\nWrote \/r\.snap \(2 items, 30\d kB\)\.\n.*: keva restore \/r\.snap\nBefore the new cluster .*\n$/,
     );
     const printed = await on(cluster, ["backup", "print", "/r.snap"], { disk });
     assert.equal(printed.stdout, (await on(cluster, ["export"])).stdout);
@@ -99,6 +100,7 @@ Deno.test("recover saves a single halted directory, and warns", () =>
     assert.equal(exit, 0);
     assert.match(stdout, /1 of 2 nodes.* only host2 had are lost\. Others may be missing\.\n/);
     assert.match(stdout, /\nIf the other nodes still serve clients, leave them running/);
+    assert.match(stdout, /\nOnly if the old cluster is given up, restore it/);
   }));
 
 Deno.test("recover salvages a directory without identity and log on request", () =>
@@ -112,4 +114,22 @@ Deno.test("recover salvages a directory without identity and log on request", ()
     assert.equal(exit, 0);
     assert.match(stdout, /Lost here: any writes after revision \d+, because the end of the log/);
     assert.match(stdout, /Recovered 2 items to \/new, for host1 /);
+  }));
+
+Deno.test("recover gives a single node its key, and a configuration that lists only that node", () =>
+  withDirectories(async (cluster, disk) => {
+    const recover = (to: string) =>
+      on(cluster, ["recover", "/data", "--to", to, "--cluster-name", "keva"], { disk });
+    write(disk, "/data/node.key", "the key");
+    write(disk, "/data/keva.toml", CONFIG);
+    assert.match((await recover("/first")).stdout, /It has the node\.key of \/data\.\nIf keva/);
+    assert.deepEqual(disk.read("/first/node.key", 100), utf8("the key"));
+    assert.ok(!disk.exists("/first/keva.toml"));
+    const own = CONFIG.slice(0, CONFIG.lastIndexOf("[[node]]"));
+    write(disk, "/data/keva.toml", own);
+    assert.match((await recover("/second")).stdout, /: keva serve --working-directory \/second\n/);
+    assert.deepEqual(disk.read("/second/keva.toml", 1000), utf8(own));
+    assert.match((await recover("/r.snap")).stdout, /: keva init --from \/r\.snap\n/);
+    assert.match((await recover("/other")).stderr, /there is data already/);
+    assert.ok(!disk.exists("/other/node.key"));
   }));

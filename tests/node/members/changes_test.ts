@@ -205,7 +205,10 @@ bothTest("an unreachable or taken address does not use up the invitation", 1, as
   assert.equal(await from("n2"), "accepted");
   assert.equal(await from("n2"), "accepted", "the same command starts the node again");
   const next = await operator.invite("n2", "replace");
-  assert.match(reasonOf(await operator.join("n2", next)), /has the data of an earlier n2/);
+  assert.match(
+    reasonOf(await operator.join("n2", next)),
+    /data of n2 already.*"keva serve".*aside only if/,
+  );
 });
 
 Deno.test("member changes: invitations and data directories of other clusters", async () => {
@@ -224,7 +227,7 @@ Deno.test("member changes: invitations and data directories of other clusters", 
   assert.match(reasonOf(await operator.join("n3", text)), /it has the data of n3\. Choose a new/);
   assert.match(reasonOf(await operator.join("n3", foreign)), /data of n3 of another cluster/);
   const again = await operator.invite("n3", "replace");
-  assert.match(reasonOf(await operator.join("n3", again)), /has the data of an earlier n3/);
+  assert.match(reasonOf(await operator.join("n3", again)), /has the data of n3 already/);
 });
 
 Deno.test("member changes: an interrupted join is repeated, and founds no cluster", async () => {

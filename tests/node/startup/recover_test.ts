@@ -68,6 +68,65 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
   }
 });
 
+for (const levelMax of [3, 4]) {
+  async function started(nodes: number, snapshotEntries: number): Promise<SimCluster> {
+    const cluster = new SimCluster({ nodes, snapshotEntries });
+    for (const id of cluster.ids) {
+      cluster.levelMax.set(id, levelMax);
+      await cluster.start(id);
+    }
+    await cluster.ready();
+    await write(cluster, "common");
+    return cluster;
+  }
+
+  for (const snapshotEntries of [1_000, 3]) {
+    const name = `level ${levelMax}, snapshots after ${snapshotEntries} entries`;
+    Deno.test(`recovery prefers added members to the terms of a copy that was alone, ${name}`, async () => {
+      const cluster = await started(1, snapshotEntries);
+      const copy = cluster.disk("n1").afterCrash("drop");
+      for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+      await write(cluster, "later");
+      for (const id of ["n1", "n2", "n3"]) cluster.kill(id);
+      cluster.copyTo("n1", copy);
+      for (let count = 0; count < 4; count++) {
+        await cluster.start("n1");
+        await write(cluster, "alone", 1);
+        cluster.kill("n1");
+      }
+      const disk = disksOf(new Map(["n1", "n2", "n3"].map((id) => [id, cluster.disk(id)])));
+      const recovery = open(disk, ["/n1", "/n2", "/n3"]);
+      assert.notEqual(recovery.found[0].id, "n1");
+      assert.deepEqual(recovery.rivals.map(({ node }) => node.id), ["n1"]);
+      assert.equal(await isComplete(recovery), false);
+    });
+  }
+
+  Deno.test(`recovery names committed writes that a restored majority lacks, level ${levelMax}`, async () => {
+    const cluster = await started(3, 1_000);
+    const copies = ["n1", "n2"].map((id) => [id, cluster.disk(id).afterCrash("drop")] as const);
+    const index = cluster.node("n3").applied + 1;
+    await write(cluster, "lost");
+    const commit = cluster.node("n3").applied;
+    for (const id of cluster.ids) cluster.kill(id);
+    for (const [id, disk] of copies) cluster.copyTo(id, disk);
+    for (const [id] of copies) await cluster.start(id);
+    await write(cluster, "later");
+    for (const [id] of copies) cluster.kill(id);
+    const recovery = open(stopped(cluster), ["/n1", "/n2", "/n3"]);
+    const rivals = recovery.rivals.map((one) => [one.node.id, one.index, one.commit]);
+    assert.deepEqual(rivals, [["n3", index, commit]]);
+    assert.equal(await isComplete(recovery), false);
+  });
+}
+
+async function write(cluster: SimCluster, prefix: string, count = 5): Promise<void> {
+  for (let number = 0; number < count; number++) {
+    assert.ok((await cluster.put("n1", `${prefix}${number}`, "x", 20_000)).ok);
+  }
+  await cluster.clock.advance(500);
+}
+
 Deno.test("recovery from one of three nodes says whose writes may be lost, and changes no file", async () => {
   const { cluster, cut } = await divergent();
   for (const id of cluster.ids) cluster.kill(id);

@@ -1,0 +1,107 @@
+/** Compares the logs of stopped nodes, as `node/forks.ts` does for nodes that meet. */
+
+import { type Hash, hex } from "../../base/mod.ts";
+import {
+  decodeMembership,
+  encodeMembership,
+  type Fork,
+  forkOf,
+  type Index,
+  isContradiction,
+  type Position,
+  type Recovered,
+  type Term,
+  type TermStart,
+  termStartOf,
+} from "../../raft/mod.ts";
+
+/** What is kept of a log, which may be too large to keep several. */
+export type LogOutline = {
+  readonly term: Term;
+  readonly commit: Index;
+  readonly termStarts: readonly TermStart[];
+  /** The index of the snapshot. */
+  readonly base: Index;
+  /** The last known entry of each term. */
+  readonly termEnds: readonly Position[];
+  /** Of the snapshot and each entry after it. */
+  readonly terms: Float64Array;
+  /** Of the payload of each entry after the snapshot. */
+  readonly checks: Uint32Array;
+  /** The committed memberships in hexadecimal, beginning with that of the snapshot. */
+  readonly memberships: readonly { readonly index: Index; readonly members: string }[];
+  /** The revision of the address book; 0 without one. */
+  readonly bookRevision: number;
+};
+
+export function outlineOf(
+  { hard, snapshot, entries }: Recovered,
+  { hash, bookRevision }: { readonly hash: Hash; readonly bookRevision: number },
+): LogOutline {
+  const base = snapshot.position.index;
+  const all = [snapshot.position, ...entries];
+  const commit = Math.min(Math.max(hard.commit, base), base + entries.length);
+  const changes = entries.flatMap(({ kind, index, payload }) => {
+    const decoded = kind === "membership" && index <= commit && decodeMembership(payload);
+    return decoded && decoded.ok ? [{ index, membership: decoded.value }] : [];
+  });
+  const starts = entries.flatMap((entry) => termStartOf(entry) ?? []);
+  return {
+    term: Math.max(hard.term, all.at(-1)?.term ?? 0),
+    commit,
+    termStarts: [...snapshot.termStarts ?? [], ...starts],
+    base,
+    termEnds: all.filter(({ term }, at) => term !== all[at + 1]?.term)
+      .map(({ index, term }) => ({ index, term })),
+    terms: Float64Array.from(all, ({ term }) => term),
+    checks: Uint32Array.from(entries, ({ payload }) => hash.crc32(payload)),
+    // The log of a node that has joined begins without members.
+    memberships: [{ index: base, membership: snapshot.membership }, ...changes]
+      .filter(({ membership }) => membership.voters.length > 0)
+      .map(({ index, membership }) => ({ index, members: hex(encodeMembership(membership)) })),
+    bookRevision,
+  };
+}
+
+/** The index from which the two logs contradict each other. Undefined: Raft can produce both. */
+export function contradictionOf(one: LogOutline, other: LogOutline): Index | undefined {
+  return [forkOf(one.termStarts, other.termStarts), forkOfEntries(one, other)]
+    .find((fork) => isContradiction(fork, one, other))?.index;
+}
+
+/** Whether only `one` has changed its members since the two logs have parted at `index`. */
+export function hasGoneOn(one: LogOutline, other: LogOutline, index: Index): boolean {
+  if (membersAt(one, Infinity) === membersAt(other, Infinity)) return false;
+  const [has, otherHas] = [one, other].map(({ memberships, base }) =>
+    memberships.some((change) => change.index > base && change.index >= index)
+  );
+  if (has !== otherHas) return has === true;
+  // A snapshot does not tell when its members have changed.
+  return !has && one.bookRevision > other.bookRevision;
+}
+
+/** Below level 4, terms have no ids, so the first difference that is still visible must do. */
+function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
+  const index = Math.min(firstDifference(one, other), firstDifference(other, one));
+  const from = ({ termEnds }: LogOutline) =>
+    termEnds.filter((end) => end.index >= index).map((end) => ({ ...end, id: "" }));
+  return { index, ours: from(one), theirs: from(other) };
+}
+
+function firstDifference(one: LogOutline, other: LogOutline): Index {
+  const at = one.terms.findIndex((term, at) => {
+    const index = one.base + at;
+    // Terms never decrease along a log, so this also holds for entries in the other's snapshot.
+    const termMax = other.terms[Math.max(0, index - other.base)] ?? Infinity;
+    const [check, otherCheck] = [one.checks[at - 1], other.checks[index - other.base - 1]];
+    return term > termMax || (check !== undefined && (otherCheck ?? check) !== check);
+  });
+  const change = one.memberships.find(({ index, members }) =>
+    index > 0 && index <= other.commit && (membersAt(other, index) ?? members) !== members
+  );
+  return Math.min(at < 0 ? Infinity : one.base + at, change?.index ?? Infinity);
+}
+
+function membersAt({ memberships }: LogOutline, index: Index): string | undefined {
+  return memberships.findLast((change) => change.index <= index)?.members;
+}
