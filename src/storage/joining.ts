@@ -123,8 +123,9 @@ async function findId(
     if (node === options.node && hasJoinedWith(options, invitationHash)) {
       return ok({ id: directory, state: "complete" });
     }
-    if (!bytesEqual(cluster, clusterOf(options))) {
-      const owner = `${node} of another cluster (${hex(cluster)})`;
+    const isForeign = !bytesEqual(cluster, clusterOf(options));
+    if (isForeign || node !== options.node) {
+      const owner = isForeign ? `${node} of another cluster (${hex(cluster)})` : node;
       return err(storageError("used", path, `it has the data of ${owner}`));
     }
     const remedy =

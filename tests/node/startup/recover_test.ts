@@ -69,7 +69,7 @@ Deno.test("recovery uses the log with the highest term, even if another one is l
 });
 
 for (const levelMax of [3, 4]) {
-  async function started(nodes: number, snapshotEntries: number): Promise<SimCluster> {
+  const started = async (nodes: number, snapshotEntries: number) => {
     const cluster = new SimCluster({ nodes, snapshotEntries });
     for (const id of cluster.ids) {
       cluster.levelMax.set(id, levelMax);
@@ -78,7 +78,7 @@ for (const levelMax of [3, 4]) {
     await cluster.ready();
     await write(cluster, "common");
     return cluster;
-  }
+  };
 
   for (const snapshotEntries of [1_000, 3]) {
     const name = `level ${levelMax}, snapshots after ${snapshotEntries} entries`;
