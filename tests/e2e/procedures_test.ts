@@ -279,7 +279,7 @@ clusterTest("docs/runbooks.md: two of three nodes lost their data", {}, async ({
   const [table] = /\[\[node\]\][^[]*/.exec(Deno.readTextFileSync(cluster.configFile)) as [string];
   Deno.writeTextFileSync(cluster.configFile, table);
   const sinceLost = new Stopwatch(() => cluster.pids);
-  await admin.type(runbooks.next(lost));
+  await admin.type(runbooks.next("Begin with one node"));
   n1.start();
   await n1.ready();
   const tookMs = sinceLost.stop();
