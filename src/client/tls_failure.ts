@@ -29,7 +29,7 @@ const FAILURES: readonly [reported: RegExp, explain: (where: string) => Sentence
   })],
   [/NotValidYet|not valid yet|CERT_NOT_YET_VALID/, (where) => ({
     message: `the certificate of ${where} is not valid yet`,
-    next: "Set this machine's clock.",
+    next: "Check the clocks: that of this machine is behind, or that of the node is or was ahead.",
   })],
   [/CertificateRequired|CERTIFICATE_REQUIRED/, (where) => ({
     message: `${where} requires a client certificate`,

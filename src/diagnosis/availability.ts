@@ -32,7 +32,16 @@ export function availabilityFindings(cluster: Topology): Finding[] {
       ...downBrief(cluster, [member]),
     })),
     ...brokenLinks(cluster),
-  ];
+  ].map(withLostData);
+}
+
+/** No check of the network helps a node that is refused because it has another data directory. */
+function withLostData(finding: Finding): Finding {
+  if (!finding.cause.includes(" is bound to data directory ")) return finding;
+  const { command: _, runOn: __, ...rest } = finding;
+  const fix = "Start the node on its own data directory. If that is gone, see " +
+    '"A node lost its data" in docs/runbooks.md.';
+  return { ...rest, fix };
 }
 
 function severityOf(cluster: Topology, members: readonly Member[]): Severity {

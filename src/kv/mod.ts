@@ -39,6 +39,12 @@ export {
   withoutValue,
 } from "./query.ts";
 export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
-export { correctTimeCommand, noteJumpCommand, TIME_LEVEL, type TimeJump } from "./time_setting.ts";
+export {
+  correctTimeCommand,
+  doubtfulMs,
+  noteJumpCommand,
+  TIME_LEVEL,
+  type TimeJump,
+} from "./time_setting.ts";
 export type * from "./types.ts";
 export type { View } from "./views.ts";

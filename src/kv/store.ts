@@ -41,6 +41,7 @@ import { type Past, Pasts } from "./past.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
 import {
+  doubtfulMs,
   followTimeSetting,
   moveItems,
   TIME_RECORD,
@@ -315,7 +316,7 @@ export class KvState {
   /** A repeated request gets the outcome of the first one and is not executed again. */
   #executeOnce(command: StampedCommand, { name, plain }: Named): Outcome {
     const { requests } = this.#data;
-    requests.forgetUntil(this.timeMs);
+    requests.forgetUntil(this.timeMs - doubtfulMs(this.#timeSetting, this.timeMs));
     const proof = requests.proofOf(plain);
     const kept = requests.get(name);
     if (kept !== undefined) {

@@ -4,7 +4,8 @@
  * steady time plus the sum of all corrections.
  *
  * ```
- * setting  sum of corrections i64 (ms), count u16, then jumps, is moving u8, then a move
+ * setting  sum of corrections i64 (ms), set back u64 (ms), count u16, then jumps, is moving u8,
+ *          then a move
  * jump     revision u64, from u64 (ms), to u64 (ms)
  * move     by i64 (ms), after revision u64, since u64 (ms), until revision u64, reached u64 (ms)
  * ```
@@ -17,7 +18,10 @@ import type { RecordSource, Revision, Write } from "./types.ts";
 
 export const TIME_LEVEL = 4;
 
-/** After the entry at `revision` all nodes were down, and their clocks then moved cluster time on. */
+/**
+ * The clocks have moved cluster time on: at a start of all nodes after the entry at `revision`, or by a
+ * correction. Then `revision` is 0, because all expiry times have moved with it.
+ */
 export type TimeJump = {
   readonly revision: Revision;
   readonly fromMs: number;
@@ -40,7 +44,9 @@ type Move = {
 
 export type TimeSetting = {
   readonly correctionMs: number;
-  /** Since the last correction, oldest first. */
+  /** How far the sum of the corrections is below its highest value. */
+  readonly setBackMs: number;
+  /** Those that were not undone, oldest first. */
   readonly jumps: readonly TimeJump[];
   /** Null when all items are moved. No item expires before that. */
   readonly move: Move | null;
@@ -51,7 +57,7 @@ export const TIME_RECORD = { of: "setting", name: "time" } as const;
 const JUMPS_MAX = 16;
 /** The items that a correction moves at once. Commands that expire items move the others. */
 const FIRST_BATCH_ITEMS = 1_000;
-const NEVER_SET: TimeSetting = { correctionMs: 0, jumps: [], move: null };
+const NEVER_SET: TimeSetting = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
 
 export function timeSettingOf(body: Uint8Array | undefined): TimeSetting {
   const setting = body && decode(body, readSetting);
@@ -62,15 +68,43 @@ export function noteJumpCommand(state: RecordSource, jump: TimeJump): Write {
   return changeCommand(state, (old) => ({ ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) }));
 }
 
-/** `undone` is the jump that has made cluster time wrong, if one is known. No move may be under way. */
-export function correctTimeCommand(state: RecordSource, byMs: number, undone?: TimeJump): Write {
-  const { revision: afterRevision = 0, toMs: sinceMs = 0 } = undone ?? {};
-  const reachedMs = byMs < 0 ? sinceMs : Number.MAX_SAFE_INTEGER;
-  const move = { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs };
-  return changeCommand(
-    state,
-    (old) => ({ correctionMs: old.correctionMs + byMs, jumps: [], move }),
-  );
+/**
+ * Moves cluster time from `nowMs`. Forward, this is a new jump. Back, it undoes the last jump or a part of
+ * it, if there is one, and must not go much further. No move may be under way.
+ */
+export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: number): Write {
+  return changeCommand(state, (old) => {
+    const undone = byMs < 0 ? old.jumps.at(-1) : undefined;
+    const afterRevision = undone?.revision ?? 0;
+    const sinceMs = undone?.revision ? undone.toMs : 0;
+    const others = old.jumps.slice(0, undone && -1);
+    const last = undone ?? { revision: 0, fromMs: nowMs, toMs: nowMs };
+    // When all expiry times move, the times of the earlier jumps must stay comparable with them.
+    const shifted = (timeMs: number) => afterRevision === 0 ? movedBy(byMs, timeMs) : timeMs;
+    const jumps = [
+      ...others.map((one) => ({ ...one, fromMs: shifted(one.fromMs), toMs: shifted(one.toMs) })),
+      { ...last, toMs: last.toMs + byMs },
+    ].filter(({ fromMs, toMs }) => toMs > fromMs).slice(-JUMPS_MAX);
+    const reachedMs = byMs < 0 ? sinceMs : Number.MAX_SAFE_INTEGER;
+    return {
+      correctionMs: old.correctionMs + byMs,
+      setBackMs: Math.max(0, old.setBackMs - byMs),
+      jumps,
+      move: { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs },
+    };
+  });
+}
+
+/** How much of the time up to `nowMs` comes from jumps that the leader may still undo by itself. */
+export function doubtfulMs({ jumps }: TimeSetting, nowMs: number): number {
+  let sumMs = 0;
+  let doubtedMs = 0;
+  for (let at = jumps.length - 1; at >= 0; at--) {
+    const { fromMs, toMs } = jumps[at] as TimeJump;
+    sumMs += toMs - fromMs;
+    if (nowMs - sumMs < toMs) doubtedMs = sumMs;
+  }
+  return doubtedMs;
 }
 
 /** The command has no effect if another one was faster, or if it is repeated. */
@@ -106,11 +140,15 @@ export function moveItems(data: ReplicatedData, setting: TimeSetting, count: num
   let isDone = true;
   const keys: Uint8Array[] = [];
   // They move towards those that were passed, so none is found twice.
-  for (const { key, revision, expiresMs } of data.expiringBeyond(reachedMs, byMs < 0)) {
+  for (const { key, created, revision, expiresMs } of data.expiringBeyond(reachedMs, byMs < 0)) {
     isDone = count-- > 0 || expiresMs === reachedMs;
     if (!isDone) break;
     reachedMs = expiresMs;
-    if (revision > afterRevision && revision < untilRevision) keys.push(key);
+    // A write may have kept the expiry time that the item had before, so in doubt it gets the later one.
+    const isMoved = byMs < 0
+      ? created > afterRevision && revision < untilRevision
+      : created < untilRevision;
+    if (isMoved) keys.push(key);
   }
   for (const key of keys) data.moveExpiry(key, (expiresMs) => movedBy(byMs, expiresMs));
   const next = { ...setting, move: isDone ? null : { ...setting.move, reachedMs } };
@@ -123,8 +161,8 @@ function movedBy(byMs: number, timeMs: number): number {
   return Math.min(Math.max(1, timeMs + byMs), Number.MAX_SAFE_INTEGER);
 }
 
-function encodeSetting({ correctionMs, jumps, move }: TimeSetting): Uint8Array {
-  const writer = new ByteWriter().i64(BigInt(correctionMs));
+function encodeSetting({ correctionMs, setBackMs, jumps, move }: TimeSetting): Uint8Array {
+  const writer = new ByteWriter().i64(BigInt(correctionMs)).u64(setBackMs);
   writeMany(writer, jumps, (_, { revision, fromMs, toMs }) => {
     writer.u64(revision).u64(fromMs).u64(toMs);
   });
@@ -136,11 +174,12 @@ function encodeSetting({ correctionMs, jumps, move }: TimeSetting): Uint8Array {
 
 function readSetting(reader: ByteReader): TimeSetting {
   const correctionMs = Number(reader.i64());
+  const setBackMs = reader.u64();
   const jumps = readMany(
     reader,
     () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() }),
   );
-  if (!reader.flag()) return { correctionMs, jumps, move: null };
+  if (!reader.flag()) return { correctionMs, setBackMs, jumps, move: null };
   const move = {
     byMs: Number(reader.i64()),
     afterRevision: reader.u64(),
@@ -148,5 +187,5 @@ function readSetting(reader: ByteReader): TimeSetting {
     untilRevision: reader.u64(),
     reachedMs: reader.u64(),
   };
-  return { correctionMs, jumps, move };
+  return { correctionMs, setBackMs, jumps, move };
 }

@@ -13,7 +13,7 @@
  */
 
 import { assert, type Clock, type Log } from "../base/mod.ts";
-import { type KvState, TIME_LEVEL, type TimeJump } from "../kv/mod.ts";
+import { type KvState, noteJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
 import { majority, type NodeId, type Raft } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 
@@ -44,9 +44,8 @@ export const CLOCK_SKEW_MS = 2_000;
 const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
-  /** The jump that this node has made as leader, until it is stored. */
-  jump: TimeJump | null = null;
   readonly #options: ClusterTimeOptions;
+  #jump: TimeJump | null = null;
   /** Steady time minus monotonic time. Null until this node knows it. */
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
@@ -82,6 +81,24 @@ export class ClusterTime {
         clockSet: { byMs: this.#set.byMs, agoMs: Math.round(this.#monotonicMs() - this.#set.at) },
       },
     };
+  }
+
+  /** The jump that this node has made as leader, until it or another change of the setting is stored. */
+  get jump(): TimeJump | null {
+    if (this.#jump === null) return null;
+    const revision = this.#options.state().record("setting", "time")?.revision ?? 0;
+    return revision > this.#jump.revision ? null : this.#jump;
+  }
+
+  /** What a leader must append before other commands, so that they are applied with the jump known. */
+  get firstCommand(): Write | null {
+    const { jump } = this;
+    return jump && noteJumpCommand(this.#options.state(), jump);
+  }
+
+  /** A command has been applied after `firstCommand`, so that needs no further attempt. */
+  forgetJump(): void {
+    this.#jump = null;
   }
 
   /** Until then, a leader appends no command. */
@@ -168,8 +185,13 @@ export class ClusterTime {
     const { log, state } = this.#options;
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
-    const toMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    this.#aheadMs = medianOf(clocks) - timeSetting.correctionMs;
+    const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
+    // Cluster time may have been set back to wrong clocks. So as much of the gap does not count as time
+    // that has passed. A correction makes up for it, and moves the expiry times along.
+    const gapMs = clocksMs - fromMs;
+    const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
+    const toMs = clocksMs - withheldMs;
+    this.#aheadMs = medianOf(clocks) - withheldMs - timeSetting.correctionMs;
     log.info("cluster time taken from clocks", { clocks: clocks.length });
     if (fromMs - toMs > CLOCK_SKEW_MS) {
       log.warn("clocks are behind the cluster's time, which goes on from where it was", {
@@ -177,7 +199,7 @@ export class ClusterTime {
       });
     }
     const isJump = level >= TIME_LEVEL && fromMs > 0 && toMs - fromMs >= JUMP_MS_MIN;
-    if (isJump) this.jump = { revision, fromMs, toMs };
+    if (isJump) this.#jump = { revision, fromMs, toMs };
   }
 
   get #clocksAheadMs(): number[] {

@@ -2,18 +2,21 @@
  * Brings cluster time back to the clocks of the machines.
  *
  * A difference alone does not tell which of the two is wrong, so as a rule an operator must ask for it.
- * The exception is a start of all nodes at a time that, by the clocks of a majority, has not come yet.
- * The clocks before that start and those after it then agree, and the leader undoes it by itself.
+ * The leader makes two corrections by itself. It undoes a jump to a time that, by the clocks of a
+ * majority, has not come yet. And as those clocks may be the wrong ones, it follows them forward again,
+ * as far as cluster time was ever set back.
+ *
+ * No correction shortens the time that an item has left, and no start counts the time by which cluster
+ * time was set back (`cluster_time.ts`). So following wrong clocks can only make lifetimes longer.
  */
 
-import { type Clock, err, limits, type Log, ok, type Result } from "../base/mod.ts";
+import { type Clock, err, limits, type Log, ok, type Result, sleep } from "../base/mod.ts";
 import {
   type Command,
   correctTimeCommand,
+  doubtfulMs,
   type KvState,
-  noteJumpCommand,
   type Outcome,
-  type TimeJump,
 } from "../kv/mod.ts";
 import type { NodeId, Raft } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
@@ -35,11 +38,12 @@ export type TimeCorrectionOptions = {
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
 /**
- * A start that finds lifetimes which are over for so long may have a wrong clock. So their items stay
- * for the time that a machine usually needs to synchronise its clock.
+ * A start after a stop that seems so long may have wrong clocks. So what it finds expired stays for the
+ * time that a machine usually needs to synchronise its clock.
  */
-const OVERDUE_MS = 600_000;
+const LONG_STOP_MS = 600_000;
 const HOLD_MS = 20_000;
+const MOVE_WAIT_MS = 50;
 
 const DISAGREED =
   "No majority of the voters has answered with clocks that agree; synchronise them.";
@@ -48,6 +52,8 @@ const BUSY = "Another change of cluster time is under way; try again.";
 export class TimeCorrection {
   readonly #options: TimeCorrectionOptions;
   #isBusy = false;
+  /** The corrections that are under way. Between their steps, cluster time is still wrong. */
+  #correcting = 0;
   #reviewed = { term: 0, at: -Infinity };
 
   constructor(options: TimeCorrectionOptions) {
@@ -57,46 +63,81 @@ export class TimeCorrection {
   /** Whether something that has expired at `expiresMs` must stay, because the time may be wrong. */
   holds(expiresMs: number): boolean {
     const { raft, time, state } = this.#options;
-    if (this.#isSuspect && this.#reviewed.term !== raft.term) return true;
+    if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
     return [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []].some((
       { fromMs, toMs },
-    ) => time.nowMs() < toMs + HOLD_MS && Math.max(fromMs, expiresMs) <= toMs - OVERDUE_MS);
+    ) => time.nowMs() < toMs + HOLD_MS && expiresMs <= toMs && toMs - fromMs >= LONG_STOP_MS);
   }
 
   tick(): void {
     const { clock, raft, time, state } = this.#options;
     if (raft.role !== "leader" || !time.isKnown || this.#isBusy) return;
-    if (time.jump !== null) return void this.#alone(this.#note(time.jump));
-    const nowMs = time.nowMs();
-    if (!state().timeSetting.jumps.some(({ fromMs, toMs }) => nowMs - toMs < toMs - fromMs)) {
+    const deadlineAt = clock.now() + limits.requestTimeoutMs;
+    if (time.jump !== null) return void this.#alone(this.#noteJump(deadlineAt));
+    const { timeSetting } = state();
+    if (timeSetting.setBackMs < CLOCK_SKEW_MS && doubtfulMs(timeSetting, time.nowMs()) === 0) {
       this.#reviewed.term = raft.term;
       return;
     }
     const pauseMs = this.#isSuspect ? SUSPECT_REVIEW_MS : REVIEW_MS;
-    if (clock.now() >= this.#reviewed.at + pauseMs) void this.#alone(this.#review());
+    if (clock.now() >= this.#reviewed.at + pauseMs) void this.#alone(this.#review(deadlineAt));
   }
 
   /**
-   * Sets cluster time to the clocks, unless they are close to it. This node must be up to date. With
-   * `onlyUndoes`, it does so only if they show that a jump was wrong.
+   * Sets cluster time to the clocks, unless they are close to it, and returns by how much. This node must
+   * be up to date. With `isUnasked`, it goes only as far as the leader may by itself.
    */
-  async correct(deadlineAt: number, onlyUndoes = false): Promise<Result<number, string | Failure>> {
-    const { log, time, state, execute } = this.#options;
-    const correctionMs = await this.#correctionByClocks();
-    if (correctionMs === null) return err(DISAGREED);
-    const { jumps, move, correctionMs: presentMs } = state().timeSetting;
-    const byMs = correctionMs - presentMs;
-    if (Math.abs(byMs) < CLOCK_SKEW_MS) return ok(0);
-    if (move !== null) return err(BUSY);
-    const undone = jumps.findLast(({ fromMs, toMs }) =>
-      byMs < 0 && toMs - fromMs + CLOCK_SKEW_MS >= -byMs
-    );
-    if (onlyUndoes && time.estimateMs + byMs >= (undone?.toMs ?? 0)) return ok(0);
-    const outcome = await execute(correctTimeCommand(state(), byMs, undone), deadlineAt);
-    if (!outcome.ok) return outcome;
-    if (outcome.value.kind !== "applied") return err(BUSY);
-    log.warn("cluster time set to the clocks", { byMs });
-    return ok(byMs);
+  async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
+    const { clock, log, time, state, execute } = this.#options;
+    const wantedMs = await this.#correctionByClocks();
+    if (wantedMs === null) return err(DISAGREED);
+    let doneMs = 0;
+    this.#correcting++;
+    try {
+      for (;;) {
+        const byMs = this.#nextStepMs(wantedMs - state().timeSetting.correctionMs, isUnasked);
+        if (byMs === 0) return ok(doneMs);
+        if (clock.now() >= deadlineAt) return err(BUSY);
+        if (state().timeSetting.move !== null) {
+          await sleep(clock, MOVE_WAIT_MS);
+          continue;
+        }
+        const outcome = await execute(
+          correctTimeCommand(state(), time.estimateMs, byMs),
+          deadlineAt,
+        );
+        if (!outcome.ok) return outcome;
+        if (outcome.value.kind !== "applied") return err(BUSY);
+        log.warn("cluster time set to the clocks", { byMs });
+        doneMs += byMs;
+        // A follower gets the outcome before it has applied the command.
+        while (state().applied < outcome.value.revision && clock.now() < deadlineAt) {
+          await sleep(clock, MOVE_WAIT_MS);
+        }
+      }
+    } finally {
+      this.#correcting--;
+    }
+  }
+
+  /**
+   * The next correction towards clocks that are ahead by `offMs`, or 0. Jumps are undone one at a time,
+   * because each concerns other items.
+   */
+  #nextStepMs(offMs: number, isUnasked: boolean): number {
+    const { time, state } = this.#options;
+    const { timeSetting } = state();
+    const forwardMs = isUnasked ? Math.min(offMs, timeSetting.setBackMs) : offMs;
+    if (forwardMs >= CLOCK_SKEW_MS) return forwardMs;
+    if (offMs > -CLOCK_SKEW_MS) return 0;
+    const last = timeSetting.jumps.at(-1);
+    if (last === undefined) return isUnasked ? 0 : offMs;
+    const nowMs = time.estimateMs;
+    const isExplained = nowMs + offMs < last.toMs &&
+      -offMs <= doubtfulMs(timeSetting, nowMs) + CLOCK_SKEW_MS;
+    if (isUnasked && !isExplained) return 0;
+    const undoMs = last.fromMs - last.toMs;
+    return offMs > undoMs - CLOCK_SKEW_MS ? offMs : undoMs;
   }
 
   /** Whether this machine's clock says that the end of a jump has not come yet. */
@@ -111,19 +152,16 @@ export class TimeCorrection {
     this.#isBusy = false;
   }
 
-  async #note(jump: TimeJump): Promise<void> {
-    const { clock, time, state, execute } = this.#options;
-    // It is outdated when an earlier attempt has succeeded, or another leader has changed the setting.
-    const isOutdated = (state().record("setting", "time")?.revision ?? 0) > jump.revision;
-    const deadlineAt = clock.now() + limits.requestTimeoutMs;
-    if (isOutdated || (await execute(noteJumpCommand(state(), jump), deadlineAt)).ok) {
-      time.jump = null;
-    }
+  /** Any command that this leader appends takes the jump into the log. */
+  async #noteJump(deadlineAt: number): Promise<void> {
+    const { time, execute } = this.#options;
+    if ((await execute({ checks: [], mutations: [] }, deadlineAt)).ok) time.forgetJump();
   }
 
-  async #review(): Promise<void> {
+  async #review(deadlineAt: number): Promise<void> {
     const { clock, raft: { term } } = this.#options;
-    await this.correct(clock.now() + limits.requestTimeoutMs, true);
+    const corrected = await this.correct(deadlineAt, true);
+    if (!corrected.ok && corrected.error === BUSY) return;
     this.#reviewed = { term, at: clock.now() };
   }
 

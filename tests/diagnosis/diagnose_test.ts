@@ -141,6 +141,16 @@ Deno.test("diagnose: the most important finding is first", () => {
   );
 });
 
+Deno.test("diagnose: a node on an emptied directory needs the runbook, not a check of links", () => {
+  const linkFailures = [{ to: "n3", reason: "n3 is bound to data directory 01, not 02" }];
+  const { findings: [finding] } = diagnose(clusterOf({
+    n2: { linked: ["n1"], linksTo: ["n1"], linksFrom: ["n1"], linkFailures },
+    n3: { linked: ["n1"], linksTo: ["n1"], linksFrom: ["n1"] },
+  }));
+  assert.match(finding?.fix ?? "", /"A node lost its data"/);
+  assert.equal(finding?.command, undefined);
+});
+
 Deno.test("diagnose: a link that works in one direction", () => {
   const linkFailures = [{ to: "n3", reason: "refused" }];
   const followers = clusterOf({

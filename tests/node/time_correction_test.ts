@@ -174,6 +174,83 @@ for (const aheadMs of [WRONG_MS, -WRONG_MS]) {
   });
 }
 
+for (const how of ["while they run", "at a start", "at a sync", "twice"]) {
+  for (const isRestarted of [false, true]) {
+    const end = isRestarted ? "at the next start" : "again";
+    Deno.test(`time: clocks that are behind ${how} and right ${end} shorten nothing`, async () => {
+      const cluster = await SimCluster.started({ nodes: 3 });
+      await store(cluster, "old", { afterMs: 49 * HOUR_MS });
+      const rightMs = 48 * HOUR_MS;
+      await restart(cluster, () => rightMs);
+      await store(cluster, "before", { afterMs: HOUR_MS });
+      await run(cluster, { action: { kind: "grant", id: 1n, ttlMs: HOUR_MS } });
+      const behindMs = how === "at a sync" ? 100 * HOUR_MS : WRONG_MS;
+      if (how === "at a start") await restart(cluster, () => rightMs - behindMs);
+      else setClocks(cluster, rightMs - behindMs);
+      if (how === "at a sync") valueOf(await sync(cluster));
+      await cluster.clock.advance(6_000);
+      await store(cluster, "meanwhile", { afterMs: HOUR_MS });
+      if (how === "twice") await restart(cluster, () => rightMs - behindMs / 2);
+      if (isRestarted) await restart(cluster, () => rightMs);
+      else setClocks(cluster, rightMs);
+      await cluster.clock.advance(30_000);
+
+      const { state, clusterTimeMs } = cluster.node("n1");
+      assertLeft(cluster, clusterTimeMs, rightMs);
+      const ends = [endOf(cluster, "before"), endOf(cluster, "meanwhile")];
+      for (const endMs of [...ends, state.leases.get(1n)?.expiresMs]) {
+        assertLeft(cluster, endMs, rightMs + HOUR_MS - 35_000);
+      }
+      assert.ok((endOf(cluster, "old") ?? 0) > clusterTimeMs + HOUR_MS - 60_000);
+    });
+  }
+}
+
+Deno.test("time: writes during a start ahead cost no remembered request and no lifetime", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  await store(cluster, "counter", { afterMs: 30 * HOUR_MS });
+  const endMs = endOf(cluster, "counter");
+  const order = { checks: [], mutations: [], request: "order" };
+  await run(cluster, order);
+  cluster.kill("n1");
+  const starting = cluster.launch("n1");
+  setClocks(cluster, 25 * HOUR_MS);
+  valueOf(await cluster.wait(starting));
+  // This write already waits when the leader takes the time from its clock.
+  const steps = [{ kind: "append", key: utf8("counter"), value: utf8("1"), bytesMax: 2 }] as const;
+  await run(cluster, { checks: [], steps, elseSteps: [], request: "other" });
+  setClocks(cluster, 0);
+  await cluster.clock.until(() => offMs(cluster) < 100, 6_000);
+  assert.deepEqual([cluster.peek("n1", "counter"), endOf(cluster, "counter")], ["11", endMs]);
+  assert.equal((await run(cluster, order)).kind, "repeated");
+});
+
+for (const isAsked of [false, true]) {
+  Deno.test(`time: two starts ahead are undone ${isAsked ? "on request" : "unasked"}`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    for (const hours of [2, 4]) {
+      await store(cluster, `before ${hours}`, { afterMs: 5 * HOUR_MS });
+      await restart(cluster, () => hours * HOUR_MS);
+    }
+    await store(cluster, "after", { afterMs: 5 * HOUR_MS });
+    setClocks(cluster, 0);
+    const leader = await cluster.leader();
+    if (isAsked) valueOf(await sync(cluster, cluster.ids.find((id) => id !== leader)));
+    await cluster.clock.until(() => offMs(cluster) < 100, 6_000);
+    for (const key of ["before 2", "before 4", "after"]) {
+      assertLeft(cluster, endOf(cluster, key), 5 * HOUR_MS - 5_000);
+    }
+  });
+}
+
+Deno.test("time: a start ahead keeps an item that seems to have expired only just", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await store(cluster, "a", { afterMs: HOUR_MS });
+  await restart(cluster, () => HOUR_MS + 300_000);
+  await cluster.clock.advance(15_000);
+  assert.equal(cluster.peek("n1", "a"), "1");
+});
+
 Deno.test("time: it is not set by clocks that disagree", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   cluster.host("n1").wallOffsetMs = HOUR_MS;

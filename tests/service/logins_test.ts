@@ -181,7 +181,8 @@ Deno.test("setting cluster time back leaves an invitation the time that it had",
   const { invite, logins, replica } = await setUp();
   replica.clusterTimeMs = 10 * limits.loginMs;
   const login = await invite("ann");
-  replica.change(...correctTimeCommand(replica.state, -replica.clusterTimeMs).mutations);
+  const nowMs = replica.clusterTimeMs;
+  replica.change(...correctTimeCommand(replica.state, nowMs, -nowMs).mutations);
   replica.clusterTimeMs = limits.loginMs - 1;
   assert.deepEqual(valueOf(await logins.list(LATER)).map((one) => one.expiresMs), [limits.loginMs]);
   replica.clusterTimeMs++;

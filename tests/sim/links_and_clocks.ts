@@ -34,7 +34,10 @@ export async function bearSlowLinks(options: TrialOptions, bytesPerMs: number): 
   assert.ok(written.ok && leader.term === term, "a slow link has cost the leader");
 }
 
-/** All nodes start with clocks that are ahead. Later an operator follows clocks that were set. */
+/**
+ * All nodes start with clocks that are ahead. Later an operator follows clocks that were set. At last,
+ * clocks are behind for a while after a real outage.
+ */
 export async function bearWrongClocks(options: TrialOptions): Promise<void> {
   const { cluster, random, nemesis, served } = options;
   const { clock, running } = cluster;
@@ -88,4 +91,20 @@ export async function bearWrongClocks(options: TrialOptions): Promise<void> {
   await sync();
   await restart(running.filter(() => random.chance(1, 2)), aheadMs);
   await assertOnTime(aheadMs);
+
+  // An outage is simulated by clocks that stay ahead. It is longer than time was ever set back.
+  const rightMs = aheadMs + random.between(4_000, 5_000) * HOUR_MS;
+  await restart(running, rightMs);
+  await served("the outage has ended all lifetimes", () =>
+    Promise.resolve(
+      running.every((id) => cluster.node(id).state.get(utf8("meanwhile")) === undefined),
+    ));
+  await store("before", { afterMs: HOUR_MS });
+  await cluster.converged();
+  const behindMs = rightMs - random.between(2, 1_000) * HOUR_MS;
+  await restart(random.chance(1, 2) ? running : [], behindMs);
+  await store("meanwhile", { afterMs: HOUR_MS });
+  await assertOnTime(behindMs);
+  await restart(random.chance(1, 2) ? running : [], rightMs);
+  await assertOnTime(rightMs);
 }

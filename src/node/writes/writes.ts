@@ -5,7 +5,7 @@
  */
 
 import { type Clock, err, type Histogram, limits, type Result } from "../../base/mod.ts";
-import { checkCommand, type Outcome, stampCommand } from "../../kv/mod.ts";
+import { checkCommand, encodeCommand, type Outcome, stampCommand } from "../../kv/mod.ts";
 import type { Forward, ForwardReply, Links } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId, Raft } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
@@ -184,6 +184,12 @@ export class Writes {
     if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
     if (!time.isKnown) return "notLeader";
     const timeMs = time.steadyNowMs();
+    const { firstCommand } = time;
+    if (firstCommand !== null) {
+      const encoded = encodeCommand(firstCommand);
+      stampCommand(encoded, timeMs);
+      raft.propose([encoded]);
+    }
     for (const { command } of submissions) stampCommand(command, timeMs);
     const first = raft.propose(submissions.map(({ command }) => command));
     if (!first.ok) return "notLeader";
