@@ -34,7 +34,7 @@ export type TimeCorrectionOptions = {
   readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
 };
 
-/** How often the leader compares the clocks while a jump may turn out wrong, and while it seems so. */
+/** How often the leader compares the clocks while it may have to correct, and while it seems so. */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
 /**
@@ -79,7 +79,8 @@ export class TimeCorrection {
       this.#reviewed.term = raft.term;
       return;
     }
-    const pauseMs = this.#isSuspect ? SUSPECT_REVIEW_MS : REVIEW_MS;
+    const mayFollow = this.#nextStepMs(clock.wallTime() - time.nowMs(), true) > 0;
+    const pauseMs = this.#isSuspect || mayFollow ? SUSPECT_REVIEW_MS : REVIEW_MS;
     if (clock.now() >= this.#reviewed.at + pauseMs) void this.#alone(this.#review(deadlineAt));
   }
 

@@ -193,10 +193,11 @@ for (const how of ["while they run", "at a start", "at a sync", "twice"]) {
       if (how === "twice") await restart(cluster, () => rightMs - behindMs / 2);
       if (isRestarted) await restart(cluster, () => rightMs);
       else setClocks(cluster, rightMs);
-      await cluster.clock.advance(30_000);
+      await cluster.clock.advance(1_500);
+      assertLeft(cluster, cluster.node("n1").clusterTimeMs, rightMs);
+      await cluster.clock.advance(28_500);
 
       const { state, clusterTimeMs } = cluster.node("n1");
-      assertLeft(cluster, clusterTimeMs, rightMs);
       const ends = [endOf(cluster, "before"), endOf(cluster, "meanwhile")];
       for (const endMs of [...ends, state.leases.get(1n)?.expiresMs]) {
         assertLeft(cluster, endMs, rightMs + HOUR_MS - 35_000);
