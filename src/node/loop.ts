@@ -255,7 +255,7 @@ export class Loop implements LoopControl {
   }
 
   #haltDamaged(damage: Damage | "clone", finding: string): void {
-    const self = shellWord(this.#options.self);
+    const { self } = this.#options;
     const remedies = {
       forked: forkRemedy(this.#options),
       // Replacing the member would remove the original, which is sound.
@@ -263,7 +263,7 @@ export class Loop implements LoopControl {
       // After all nodes were restored, this directory may be among the best that are left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
         `aside (${savingCommand(this.#options)} saves its writes); if the other nodes have a ` +
-        `leader, run "keva member replace ${self}", and ` +
+        `leader, run "keva member replace ${shellWord(self)}", and ` +
         'otherwise see "A node has stopped for good" in docs/runbooks.md',
     };
     this.haltForGood(`${finding}; ${remedies[damage]}`);
