@@ -10,6 +10,7 @@ import {
   BasicConstraintsExtension,
   ExtendedKeyUsage,
   ExtendedKeyUsageExtension,
+  Extension,
   KeyUsageFlags,
   KeyUsagesExtension,
   Name,
@@ -150,7 +151,9 @@ export type ChainLink = {
   isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
 };
 
+const BASIC_CONSTRAINTS = "2.5.29.19";
 const NAME_CONSTRAINTS = "2.5.29.30";
+const PURPOSES = "2.5.29.37";
 /** Key usage, other names, basic and name constraints, lists of revocations, and purposes. */
 const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
 const RSA_BITS = { min: 2_048, max: 4_096 };
@@ -172,13 +175,26 @@ export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undef
   return link;
 }
 
+/** The library parses all extensions at once, and throws for a malformed one that nobody needs. */
+class LazyCertificate extends X509Certificate {
+  readonly rawExtensions: readonly Extension[] = Array.from(
+    this.asn.tbsCertificate.extensions ?? [],
+    ({ extnID, critical, extnValue }) => new Extension(extnID, critical, extnValue.buffer),
+  );
+
+  parseExtension<T>(id: string, Type: new (der: ArrayBuffer) => T): T | undefined {
+    const raw = this.rawExtensions.find(({ type }) => type === id);
+    return raw && new Type(raw.rawData);
+  }
+}
+
 function parseLink(certificate: string | Uint8Array): ChainLink | undefined {
   try {
-    const parsed = new X509Certificate(certificate.slice());
-    const { subject, issuer, notBefore, notAfter, extensions } = parsed;
+    const parsed = new LazyCertificate(certificate.slice());
+    const { subject, issuer, notBefore, notAfter, rawExtensions: extensions } = parsed;
     const der = new Uint8Array(parsed.rawData);
-    const constraints = parsed.getExtension(BasicConstraintsExtension);
-    const purposes = parsed.getExtension(ExtendedKeyUsageExtension)?.usages;
+    const constraints = parsed.parseExtension(BASIC_CONSTRAINTS, BasicConstraintsExtension);
+    const purposes = parsed.parseExtension(PURPOSES, ExtendedKeyUsageExtension)?.usages;
     const verdicts = new WeakMap<ChainLink, boolean | "unknown">();
     return {
       parsed,

@@ -37,6 +37,14 @@ Deno.test("a valid chain names its authority, in any order and among other certi
   }
 });
 
+Deno.test("a malformed extension matters only if it is needed", async () => {
+  const issue = (id: string) =>
+    ours.issue({ ...WEB, extensions: [new Extension(id, false, Uint8Array.of(5, 0))] });
+  const [policies, purposes] = ["2.5.29.32", "2.5.29.37"];
+  assert.ok((await verify([await issue(policies)]))?.isComplete);
+  assert.equal(chainLinkOf((await issue(purposes)).certificate), undefined);
+});
+
 const INVALID: Readonly<Record<string, () => Promise<Shown[]>>> = {
   "signed by itself": async () => [await Authority.make("CN=web")],
   "of a namesake of the authority": () => through(Authority.make("CN=ours")),
