@@ -27,6 +27,7 @@ import {
 } from "./image.ts";
 import { readCounts } from "./item_codec.ts";
 import { readLease } from "./leases.ts";
+import { levelOf, levelRecord } from "./level.ts";
 import { readRecordBody, readRecordName } from "./records.ts";
 import { readRequestName } from "./requests.ts";
 import { ImageSummary } from "./image_summary.ts";
@@ -170,6 +171,12 @@ class ImageReader<T extends ImageTarget> {
   }
 }
 
+type SalvagedImage = {
+  readonly state: KvState;
+  readonly itemsLost: number;
+  readonly areRecordsLost: boolean;
+};
+
 export class ImageLoader {
   readonly #hash: Hash;
   readonly #reader: ImageReader<ReplicatedData>;
@@ -181,18 +188,21 @@ export class ImageLoader {
 
   /** The state from the blocks that are left of a damaged image. Undefined if its header is lost. */
   static async salvage(
-    blocks: Iterable<Uint8Array>,
+    image: { readonly level: number; blocks(): Iterable<Uint8Array> },
     { hash, pause }: ReadOptions,
-  ): Promise<{ readonly state: KvState; readonly itemsLost: number } | undefined> {
+  ): Promise<SalvagedImage | undefined> {
     const data = new ReplicatedData(hash);
     const reader = new ImageReader(data);
     reader.hasGaps = true;
-    for (const block of blocks) {
+    for (const block of image.blocks()) {
       reader.block(block);
       await pause(block.length);
     }
     if (reader.size === null) return undefined;
-    return { state: new KvState(hash, data), itemsLost: reader.size - data.size };
+    // The level is a record like the tokens and the policy, so it shows whether they are lost.
+    const areRecordsLost = levelOf(data.records) !== image.level;
+    if (areRecordsLost) data.records.set(levelRecord(image.level, data.applied));
+    return { state: new KvState(hash, data), itemsLost: reader.size - data.size, areRecordsLost };
   }
 
   /** Loads the next block. */

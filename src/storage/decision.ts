@@ -283,6 +283,29 @@ export const FRAME_TABLE: readonly Row<FrameConditions, "accept" | "cut" | "refu
   },
 ];
 
+// --- The end of the log -----------------------------------------------------------------------
+
+export type EndConditions = {
+  /** The sound frames end before the one that the file `synced` names. */
+  short: boolean;
+};
+
+export const END_TABLE: readonly Row<EndConditions, "accept" | "refuse">[] = [
+  {
+    id: "E1",
+    when: { short: [false] },
+    action: "accept",
+    reason: "no frame is known to be lost",
+  },
+  {
+    id: "E2",
+    when: { short: [true] },
+    action: "refuse",
+    code: "corrupt",
+    reason: "the log has lost its end, which was durable",
+  },
+];
+
 // --- The snapshot to start from ---------------------------------------------------------------
 
 export type SnapshotConditions = {

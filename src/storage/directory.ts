@@ -33,6 +33,7 @@ import { makeReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
 import { compareOwner, recordsSeed, segmentName, TEMPORARY } from "./segment.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
+import { SyncedEndWriter } from "./synced_end.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
 import { SegmentedWal, type WalOptions } from "./wal.ts";
 import { explain } from "./walk.ts";
@@ -57,6 +58,8 @@ export async function openDataDirectory(
   const identityFile = new KeptFile(disk, identityPath(path), identityBytes(hash, identity));
   scrub.keep(identityFile);
   scrub.keep(joinedFile(options));
+  const synced = new SyncedEndWriter(options, identity);
+  await synced.open(wal.syncedEnd);
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
@@ -67,6 +70,7 @@ export async function openDataDirectory(
     },
     checkPlace() {
       if (!wal.checkPlace()) return false;
+      synced.follow(wal.syncedEnd);
       attempt(() =>
         FOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
       );
@@ -81,6 +85,7 @@ export async function openDataDirectory(
     async release() {
       await identityFile.idle;
       await wal.close();
+      await synced.close(wal.status().state === "failed" ? undefined : wal.syncedEnd);
       lock.release();
     },
   }));

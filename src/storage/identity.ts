@@ -7,7 +7,6 @@ import {
   ByteWriter,
   decode,
   type Disk,
-  DiskError,
   err,
   type Hash,
   LEVELS,
@@ -16,7 +15,7 @@ import {
 } from "../base/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FrameWriter, parseFrame } from "./frame.ts";
-import { ID_BYTES, readOwner, TEMPORARY, writeDurably, writeOwner } from "./segment.ts";
+import { ID_BYTES, readOwner, renewFile, writeDurably, writeOwner } from "./segment.ts";
 import type { Identity } from "./types.ts";
 
 const SEED = 0;
@@ -49,31 +48,14 @@ export async function writeIdentity(
   await writeDurably(disk, identityPath(directory), identityBytes(hash, identity));
 }
 
-/**
- * Replaces an existing identity by one of the same format version. A full device has no space for a
- * temporary file. The old file is then overwritten, so that the node can start. This is safe because
- * both have the same length and fit into one sector.
- */
+/** Replaces an existing identity by one of the same format version, also on a full device. */
 export async function renewIdentity(
   disk: Disk,
   hash: Hash,
   directory: string,
   identity: Identity,
 ): Promise<void> {
-  try {
-    await writeIdentity(disk, hash, directory, identity);
-  } catch (error) {
-    if (!(error instanceof DiskError && error.code === "full")) throw error;
-    const path = identityPath(directory);
-    disk.remove(`${path}${TEMPORARY}`);
-    const file = disk.open(path, "write");
-    try {
-      file.writeAt(0, identityBytes(hash, identity));
-      await file.sync();
-    } finally {
-      file.close();
-    }
-  }
+  await renewFile(disk, identityPath(directory), identityBytes(hash, identity));
 }
 
 export function identityBytes(hash: Hash, identity: Identity): Uint8Array {

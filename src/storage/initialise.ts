@@ -64,7 +64,9 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
   const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
   makeFolders(disk, path);
   // These may be left from data that was deleted by hand.
-  for (const name of [...NOTES, "members", "peers", "authority"]) disk.remove(`${path}/${name}`);
+  for (const name of [...NOTES, "members", "peers", "authority", "synced"]) {
+    disk.remove(`${path}/${name}`);
+  }
   if (joined !== undefined) {
     await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.book));
   }

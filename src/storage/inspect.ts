@@ -21,7 +21,7 @@ import { attempt, describeStorageError, type StorageError } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
-import { readSegment, segmentSequences } from "./recovery.ts";
+import { judgeEnd, readSegment, segmentSequences } from "./recovery.ts";
 import {
   type Owner,
   recordsSeed,
@@ -30,6 +30,7 @@ import {
   segmentSequence,
 } from "./segment.ts";
 import { SnapshotDecoder, type SnapshotPart, snapshotPosition } from "./snapshot_file.ts";
+import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
 import { type ChainEnd, explain, soundFrameBehind, walkSegment } from "./walk.ts";
 
 export type InspectOptions = {
@@ -52,6 +53,7 @@ type Place = {
   readonly owner: Owner | undefined;
   readonly after: ChainEnd | undefined;
   readonly newerSegments: boolean;
+  readonly synced?: SyncedEnd | undefined;
 };
 
 function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined {
@@ -63,7 +65,7 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
   // If the file was renamed, its sequence number is taken from its header.
   const named = place.named ?? sequenceInHead(bytes.value);
   let seed: number | undefined;
-  const walk = walkSegment({ ...place, bytes: bytes.value, hash, named }, {
+  let walk = walkSegment({ ...place, bytes: bytes.value, hash, named }, {
     head(head, frame) {
       seed = recordsSeed(hash, head.directory);
       printHead(print, head, frame);
@@ -71,6 +73,10 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
     },
     records: (frame, offset) => printRecords(options, frame, offset),
   });
+  if (walk.row.action !== "refuse" && walk.end !== undefined && !place.newerSegments) {
+    const judged = judgeEnd(walk.end, place.synced);
+    if (judged.row.action === "refuse") walk = { ...walk, ...judged };
+  }
   if (walk.row.action === "accept") {
     print(`  at ${walk.offset}: end of the segment`);
     return walk.end;
@@ -238,6 +244,8 @@ export function inspectDirectory(options: InspectOptions): void {
 
 function inspectSegments(options: InspectOptions, owner: Owner | undefined): void {
   const walPath = `${options.path}/wal`;
+  // Read before the log, so that it is never ahead of it while a node runs.
+  const synced = owner && readSyncedEnd(options, owner);
   const sequences = attempt(() => segmentSequences(options.disk, walPath));
   if (!sequences.ok) return options.print(describeStorageError(sequences.error));
   if (sequences.value.length === 0) options.print(`  no log segment in ${walPath}`);
@@ -245,7 +253,7 @@ function inspectSegments(options: InspectOptions, owner: Owner | undefined): voi
   for (const [at, named] of sequences.value.entries()) {
     const newerSegments = at < sequences.value.length - 1;
     const path = `${walPath}/${segmentName(named)}`;
-    after = inspectOne({ ...options, path }, { named, owner, after, newerSegments });
+    after = inspectOne({ ...options, path }, { named, owner, after, newerSegments, synced });
   }
 }
 

@@ -14,7 +14,13 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { Entry, Position, Recovered, Released, SnapshotRef } from "../raft/mod.ts";
-import { decide, SNAPSHOT_TABLE, type SnapshotConditions, type Verdict } from "./decision.ts";
+import {
+  decide,
+  END_TABLE,
+  SNAPSHOT_TABLE,
+  type SnapshotConditions,
+  type Verdict,
+} from "./decision.ts";
 import { notePlace, type Place } from "./entry_reader.ts";
 import { attempt, describeStorageError, type StorageError, storageError } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
@@ -25,6 +31,7 @@ import { type Owner, recordsSeed, segmentName, segmentSequence } from "./segment
 import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
+import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
 import type { Loader, LoadStep, SnapshotStore } from "./types.ts";
 import type { Segment } from "./wal.ts";
 import { type ChainEnd, explain, type SegmentWalk, walkSegment } from "./walk.ts";
@@ -48,7 +55,7 @@ export function recoverContent(
   place: DirectoryPlace,
   owner: Owner,
 ): Result<FoundContent, StorageError> {
-  const log = recoverLog({ ...place, walPath: `${place.path}/wal`, owner });
+  const log = recoverLog(sourceOf(place, owner));
   if (!log.ok) return log;
   const snapshots = snapshotsOf(place, owner);
   const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
@@ -65,7 +72,7 @@ export async function loadContent(
 ): Promise<Result<FoundContent, StorageError>> {
   const { path, loader } = place;
   const snapshots = snapshotsOf(place, owner);
-  const reading = readLog({ ...place, walPath: `${path}/wal`, owner }, loader?.needs);
+  const reading = readLog(sourceOf(place, owner), loader?.needs);
   let step = reading.next();
   for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
   const log = step.value;
@@ -74,6 +81,10 @@ export async function loadContent(
   const isSound = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isSound });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
+}
+
+function sourceOf(place: DirectoryPlace, owner: Owner): LogSource {
+  return { ...place, walPath: `${place.path}/wal`, owner, synced: readSyncedEnd(place, owner) };
 }
 
 export function snapshotsOf(
@@ -123,6 +134,8 @@ export type LogSource = {
   readonly hash: Hash;
   readonly walPath: string;
   readonly owner: Owner;
+  /** The log must reach this far. */
+  readonly synced?: SyncedEnd;
 };
 
 /** The first sequence of each segment, in order. */
@@ -178,12 +191,22 @@ function* readLog(
     yield { bytes: walk.offset, share: (position + 1) / sequences.length };
     end = walk.end;
     if (!newerSegments) {
+      const last = { ...walk, ...judgeEnd(end as ChainEnd, source.synced) };
+      if (last.row.action === "refuse") return err(refusalOf(path, last));
       const seed = recordsSeed(hash, owner.directory);
       const reader = new ReleasedReader({ disk, hash, path: walPath, seed }, segments);
       return ok(found(path, bytes.value, { walk, segments, replay: read, reader }));
     }
   }
   return err(storageError("missing", walPath, "there is no log segment"));
+}
+
+export function judgeEnd(end: ChainEnd, synced?: SyncedEnd): Pick<SegmentWalk, "row" | "detail"> {
+  const sequence = synced?.sequence ?? 0;
+  return {
+    row: decide(END_TABLE, { short: end.sequence < sequence }),
+    detail: `it ends with frame ${end.sequence}, but was synced up to frame ${sequence}`,
+  };
 }
 
 function found(

@@ -29,6 +29,7 @@ import {
 } from "./segment.ts";
 import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
 import { soundFrames } from "./sound_frames.ts";
+import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type Salvaged = {
@@ -72,7 +73,10 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
   let log = logAfter(sound?.ok ? sound.value : origin);
   let partial: Salvage["partial"];
   if (log.last.index === 0) {
-    const head = snapshotHeads.find(({ cluster }) => bytesEqual(cluster, identity.cluster));
+    const head = positions.values().map((position) =>
+      snapshotHeadOf(place, fileOf(position)) ??
+        lostHeadOf(place, fileOf(position), { position, cluster: identity.cluster, heads })
+    ).find((one) => one !== undefined && bytesEqual(one.cluster, identity.cluster));
     if (head === undefined) return err(storageError("corrupt", path, NOTHING));
     log = logAfter(head.ref);
     partial = { level: head.level, blocks: () => soundBlocks(place, fileOf(head.ref.position)) };
@@ -112,6 +116,19 @@ function snapshotHeadOf(place: DirectoryPlace, path: string): SnapshotHead | und
   return head.ok && head.value.kind === "head" ? head.value.head : undefined;
 }
 
+/** The name of the file has the position, each block the level, and the log the members. */
+function lostHeadOf(
+  place: DirectoryPlace,
+  path: string,
+  known: { position: Position; cluster: Uint8Array; heads: readonly SegmentHead[] },
+): SnapshotHead | undefined {
+  const { position, cluster, heads } = known;
+  const block = soundFrames(place, path).find((frame) => frame?.header.kind === "block");
+  if (!block) return undefined;
+  const { membership } = heads.at(-1)?.mark ?? NO_START;
+  return { cluster, ref: { position, membership }, level: block.header.version };
+}
+
 function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefined {
   const cluster = (owner ?? snapshot)?.cluster;
   const { node = "", directory = new Uint8Array(ID_BYTES) } = owner ?? {};
@@ -147,6 +164,11 @@ function readLog(
       if (head !== undefined) log.head(head);
       else if (!readRecords(frame.payload, (record) => ok(log.apply(record))).ok) log.gap();
     }
+  }
+  const synced = readSyncedEnd(place, owner);
+  if ((before?.sequence ?? 0) < synced.sequence) {
+    log.gap();
+    log.end = Math.max(log.end, synced.lastIndex);
   }
   return log;
 }

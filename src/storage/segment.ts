@@ -11,6 +11,7 @@ import {
   decode,
   DecodeError,
   type Disk,
+  DiskError,
   type DiskFile,
   type Hash,
   replaceFile,
@@ -136,4 +137,24 @@ export async function createSegment(
 export async function writeDurably(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   await replaceFile(disk, { path, temporary: `${path}${TEMPORARY}` }, bytes);
   await disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
+}
+
+/**
+ * {@link writeDurably} for a file that keeps its length and fits into one sector. A full device has no
+ * space for a temporary file, so the old file is then overwritten, which is safe for such a file.
+ */
+export async function renewFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  try {
+    await writeDurably(disk, path, bytes);
+  } catch (error) {
+    if (!(error instanceof DiskError && error.code === "full")) throw error;
+    disk.remove(`${path}${TEMPORARY}`);
+    const file = disk.open(path, "write");
+    try {
+      file.writeAt(0, bytes);
+      await file.sync();
+    } finally {
+      file.close();
+    }
+  }
 }

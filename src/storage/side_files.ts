@@ -6,6 +6,7 @@
  * - `peers`: the last start of each other node that this node has seen.
  * - `authority`: the newest certificate authority of the cluster that this node knows.
  * - `autopilot`: what a replica has promised, and whether it has seen its cluster.
+ * - `synced`: how far the log was durable; see `synced_end.ts`.
  */
 
 import { ByteWriter, err, type Hash, ok, type Result, u32At } from "../base/mod.ts";
@@ -14,7 +15,7 @@ import { KeptFile } from "./kept_file.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
-type SideFileName = "members" | "peers" | "authority" | "autopilot";
+type SideFileName = "members" | "peers" | "authority" | "autopilot" | "synced";
 
 const CHECK_BYTES = 4;
 const FILE_BYTES_MAX = 1024 * 1024;

@@ -30,6 +30,7 @@ import {
   segmentName,
   type SegmentPlan,
 } from "./segment.ts";
+import type { SyncedEnd } from "./synced_end.ts";
 import type { StorageSettings, Wal, WalEvents, WalStatus } from "./types.ts";
 import type { ChainEnd } from "./walk.ts";
 
@@ -191,6 +192,10 @@ export class SegmentedWal implements Wal {
       ),
       mark: this.#markStored,
     };
+  }
+
+  get syncedEnd(): SyncedEnd {
+    return { sequence: this.#end.sequence, lastIndex: this.#shapeStored.lastIndex };
   }
 
   /** Oldest first. */

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import {
   decide,
   DIRECTORY_TABLE,
+  END_TABLE,
   FRAME_TABLE,
   type Row,
   SEGMENT_TABLE,
@@ -35,6 +36,7 @@ const TABLES: [name: string, table: readonly AnyRow[], values: Values][] = [
     logReaches: BOTH,
     fallback: BOTH,
   }],
+  ["END_TABLE", END_TABLE as unknown as AnyRow[], { short: BOTH }],
 ];
 
 /** Every combination of the values. */

@@ -34,7 +34,14 @@ Deno.test("openDataDirectory() creates a directory with the bootstrap membership
     entries: [],
   });
   assert.deepEqual(decisions, []);
-  assert.deepEqual(disk.list("a/b/data"), ["LOCK", "identity", "incoming", "snapshots", "wal"]);
+  assert.deepEqual(disk.list("a/b/data"), [
+    "LOCK",
+    "identity",
+    "incoming",
+    "snapshots",
+    "synced",
+    "wal",
+  ]);
 });
 
 Deno.test("openDataDirectory() keeps the first membership when the bootstrap changes later", async () => {

@@ -42,6 +42,7 @@ async function sample(frameCount: number, payloadBytes = 0): Promise<Sample> {
     frames.push({ offset, end: (frames[0] as { end: number }).end + bytes });
   }
   await directory.release();
+  disk.remove("data/synced"); // as after a crash
   return { disk, bytes: disk.read(SEGMENT, 1e9), frames };
 }
 
@@ -165,6 +166,7 @@ Deno.test("openDataDirectory() is not misled by frames that a client stored as a
   const stored = concat([new Uint8Array(2), foreign.read(SEGMENT, 1e9)]);
   await appendAll(directory, [write(1, { entries: [entry(7, 1, stored)] })]);
   await directory.release();
+  disk.remove("data/synced"); // as after a crash
   const copy = disk.afterCrash("keep");
   cutTo(copy, SEGMENT, copy.read(SEGMENT, 1e9).length - 8);
   const again = await openOn(copy);

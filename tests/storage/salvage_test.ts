@@ -53,7 +53,7 @@ Deno.test("salvage keeps the entries before each damaged byte, and says what is 
       assert.deepEqual(shown(recovered.entries), shown(entries(1, frame === 0 ? 6 : frame - 1, 1)));
       assert.deepEqual(
         [salvage.knownThrough, salvage.isEndLost],
-        frame === 6 ? [5, true] : [6, false],
+        [6, frame === 6],
       );
     }
     disk.corrupt(SEGMENT, at, 0x10);
@@ -107,4 +107,13 @@ Deno.test("salvage reads around a page that the device cannot read", async () =>
   const { recovered, salvage } = salvaged(disk);
   assert.equal(recovered.entries.length, ends.findLastIndex((end) => end <= 4_096));
   assert.equal(salvage.knownThrough, 200);
+});
+
+Deno.test("salvage reads the blocks of a snapshot whose head is damaged", async () => {
+  const { disk } = await logOf([{ snapshot: snapshotAt(4, 1) }, { entries: entries(5, 6, 1) }]);
+  disk.corrupt(`data/snapshots/${disk.list("data/snapshots")[0]}`, 10, 1);
+  const { recovered, salvage } = salvaged(disk);
+  assert.deepEqual(recovered.snapshot, snapshotAt(4, 1));
+  assert.deepEqual(shown(recovered.entries), shown(entries(5, 6, 1)));
+  assert.equal([...salvage.partial!.blocks()].length, 1);
 });

@@ -106,7 +106,7 @@ export function recoverCommand(context: Context) {
 function report(
   { stdout }: Context,
   { found, rivals, unusable, voterIds: voters, absent, isComplete }: Recovery,
-  { state, itemsLost }: RecoveredState,
+  { state, itemsLost, areRecordsLost }: RecoveredState,
 ): void {
   const [used] = found;
   const lines = [
@@ -119,6 +119,12 @@ function report(
         countOf(itemsLost)
       }. Later writes to these ` +
         "items may have had other results. Expiry times, tokens and rules may be missing too.",
+    );
+  }
+  if (areRecordsLost) {
+    lines.push(
+      "The settings, tokens and policy of the cluster are lost. A cluster without a policy is open " +
+        "to all, so keep clients away from the restored one until you have set them again.",
     );
   }
   const losses = [

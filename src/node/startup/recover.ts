@@ -41,6 +41,8 @@ export type RecoveredState = {
   readonly head: BackupReader["head"];
   /** Only if it was made from the sound parts of a damaged snapshot. */
   readonly itemsLost?: number;
+  /** That snapshot has lost the settings, and probably the tokens and the policy with them. */
+  readonly areRecordsLost?: boolean;
 };
 
 export type FoundNode = {
@@ -314,11 +316,9 @@ async function loadStart(
     const state = await loadSnapshot(snapshots, snapshot, options);
     return state.ok ? ok({ state: state.value }) : state;
   }
-  const saved = await ImageLoader.salvage(salvage.partial.blocks(), options);
-  // The level is a record like the tokens and the policy, without which a cluster would be open to all.
-  return saved?.state.level === salvage.partial.level ? ok(saved) : err(
-    `${describeFault(salvage.fault)}; the snapshot has lost its header or the settings of the ` +
-      "cluster, so restore a backup",
+  const saved = await ImageLoader.salvage(salvage.partial, options);
+  return saved !== undefined ? ok(saved) : err(
+    `${describeFault(salvage.fault)}; the snapshot has lost its first block, so restore a backup`,
   );
 }
 

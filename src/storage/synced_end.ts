@@ -1,0 +1,84 @@
+/**
+ * The side file `synced`: how far the log is known to have been durable. Without it, a log that has
+ * lost its end looks like one whose last write was interrupted.
+ *
+ * It is a lower bound in frames. Their sequences only grow, also when Raft truncates entries, and when
+ * an older version, which leaves this file alone, continues the log.
+ */
+
+import { bytesEqual, ByteWriter, decode } from "../base/mod.ts";
+import type { Index } from "../raft/mod.ts";
+import { attemptAsync } from "./errors.ts";
+import { ID_BYTES, type Owner, renewFile } from "./segment.ts";
+import { readSideFile, sideFileBytes } from "./side_files.ts";
+import type { OpenOptions } from "./types.ts";
+
+type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
+
+/** A durable frame, and the last index of the log after it. */
+export type SyncedEnd = { readonly sequence: number; readonly lastIndex: Index };
+
+const UNKNOWN: SyncedEnd = { sequence: 0, lastIndex: 0 };
+const RECORD_EVERY_MS = 60_000;
+
+/** A file that is missing, damaged or from another data directory demands nothing of the log. */
+export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
+  const file = readSideFile(place, "synced");
+  if (!file.ok || file.value === undefined) return UNKNOWN;
+  const read = decode(file.value, (reader) => {
+    const isOurs = bytesEqual(reader.raw(ID_BYTES), owner.directory);
+    const end = { sequence: reader.u64(), lastIndex: reader.u64() };
+    return isOurs ? end : UNKNOWN;
+  });
+  return read.ok ? read.value : UNKNOWN;
+}
+
+/** A write that fails is ignored, because the file then keeps a lower bound or none. */
+export class SyncedEndWriter {
+  readonly #options: Place & Pick<OpenOptions, "clock">;
+  readonly #owner: Owner;
+  #seen: { readonly end: SyncedEnd; readonly at: number } | undefined;
+  #written = 0;
+  #writing: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(options: Place & Pick<OpenOptions, "clock">, owner: Owner) {
+    this.#options = options;
+    this.#owner = owner;
+  }
+
+  /** Creates the file while there is space for it. On a full disk it can only be overwritten. */
+  async open(end: SyncedEnd): Promise<void> {
+    this.#seen = { end, at: this.#options.clock.now() };
+    await this.#write(end);
+  }
+
+  /**
+   * Records the end of a minute ago. A copy of a running node's directory may take the log before
+   * this file, and would be refused if the file were up to date.
+   */
+  follow(end: SyncedEnd): void {
+    const [seen, at] = [this.#seen, this.#options.clock.now()];
+    if (seen === undefined || at - seen.at < RECORD_EVERY_MS) return;
+    if (this.#isClosed || this.#writing !== undefined) return;
+    this.#seen = { end, at };
+    if (seen.end.sequence === this.#written) return;
+    this.#writing = this.#write(seen.end).finally(() => this.#writing = undefined);
+  }
+
+  /** Without `end`, nothing more is written. */
+  async close(end: SyncedEnd | undefined): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    await this.#writing;
+    if (end !== undefined) await this.#write(end);
+  }
+
+  async #write({ sequence, lastIndex }: SyncedEnd): Promise<void> {
+    const { disk, hash, path } = this.#options;
+    const content = new ByteWriter().raw(this.#owner.directory).u64(sequence).u64(lastIndex);
+    const bytes = sideFileBytes(hash, content.finish());
+    const written = await attemptAsync(() => renewFile(disk, `${path}/synced`, bytes));
+    if (written.ok) this.#written = sequence;
+  }
+}
