@@ -85,10 +85,10 @@ export function recoverCommand(context: Context) {
             return await toDirectory(context, loaded, single);
           }
           await toFile(context, loaded, { ...file, signal });
-          const path = shellPath(pathIn(file.store, file.name));
+          const path = pathIn(file.store, file.name);
           const step = ownConfig(context, old, node) === undefined
-            ? `restore it for all nodes of the new one: keva restore ${path}`
-            : `make a new one, which the other machines join: keva init --from ${path}`;
+            ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
+            : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
           context.stdout.write(`Only if the old cluster is given up, ${step}
 `);
         });
