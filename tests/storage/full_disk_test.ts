@@ -172,6 +172,7 @@ Deno.test("Wal: larger frames can follow after a restart", async () => {
 Deno.test("openDataDirectory() reports a full disk, and works when there is space", async () => {
   const calm = new SimDisk();
   await (await openOn(calm)).release();
+  calm.remove("data/synced"); // a start does not need it
   const needed = calm.usedBytes - limits.walReserveBytes; // a start does not need the reserve
   for (let space = 0; space <= needed; space++) {
     const disk = new SimDisk();
