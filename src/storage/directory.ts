@@ -59,7 +59,12 @@ export async function openDataDirectory(
   scrub.keep(identityFile);
   scrub.keep(joinedFile(options));
   const synced = new SyncedEndWriter(options, identity);
-  await synced.open(wal.syncedEnd);
+  const recorded = await synced.open(wal.syncedEnd);
+  if (!recorded.ok) {
+    await wal.close();
+    lock.release();
+    return recorded;
+  }
   return ok(Object.assign(opened.value, {
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;

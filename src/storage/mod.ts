@@ -48,6 +48,7 @@ export { readSideFile, SideFile } from "./side_files.ts";
 export {
   checkRestorable,
   checkUnused,
+  markRestoring,
   removeUnfinished,
   restoreDataDirectory,
   type RestoredRole,

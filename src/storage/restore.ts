@@ -4,7 +4,7 @@
  * empty cluster, and tells a repetition that the other files may be removed.
  */
 
-import { bytesEqual, EMPTY, err, ok, type Result } from "../base/mod.ts";
+import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
 import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { clusterOf, identityPath, readIdentity } from "./identity.ts";
@@ -17,7 +17,7 @@ import {
   restoringPath,
 } from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
-import { segmentName, TEMPORARY, writeDurably } from "./segment.ts";
+import { segmentName, TEMPORARY } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import type { SnapshotWriter } from "./types.ts";
@@ -75,6 +75,13 @@ export async function restoreDataDirectory<E>(
   }
 }
 
+/** From now on no node starts here, until a restore has finished. Throws DiskError. */
+export async function markRestoring({ disk, path }: Place): Promise<void> {
+  disk.makeDirectory(path);
+  if (!disk.exists(restoringPath(path))) disk.open(restoringPath(path), "create").close();
+  await disk.syncDirectory(path);
+}
+
 /** Whether a restore was interrupted here, and no node has run since. */
 function isUnfinished({ disk, hash, path }: Place & Pick<NewDirectory, "hash">): boolean {
   const isMarked = attempt(() => disk.exists(restoringPath(path)));
@@ -128,7 +135,7 @@ async function restore<E>(
   const { disk, path } = options;
   const { ref, level } = state;
   const made = await attemptAsync(async () => {
-    await writeDurably(disk, restoringPath(path), EMPTY);
+    await markRestoring(options);
     removeData(options);
     makeFolders(disk, path);
     // The identity of an interrupted restore must not return after a loss of power.
@@ -218,11 +225,12 @@ function removeRestored(
     identityPath(path),
     `${path}/wal/${segmentName(1)}`,
     `${path}/snapshots/${snapshotName(ref.position)}`,
-    ...isRepeated ? [] : [restoringPath(path)],
   ];
   for (const file of files.flatMap((file) => [file, file + TEMPORARY])) {
     if (attempt(() => disk.remove(file)).ok) continue;
     const exists = attempt(() => disk.exists(file));
     if (!exists.ok || exists.value) onLeft?.(file);
   }
+  // If it stays, it is no obstacle to a repetition.
+  if (!isRepeated) attempt(() => disk.remove(restoringPath(path)));
 }

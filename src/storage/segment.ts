@@ -149,6 +149,7 @@ export async function renewFile(disk: Disk, path: string, bytes: Uint8Array): Pr
   } catch (error) {
     if (!(error instanceof DiskError && error.code === "full")) throw error;
     disk.remove(`${path}${TEMPORARY}`);
+    if (!disk.exists(path)) throw error;
     const file = disk.open(path, "write");
     try {
       file.writeAt(0, bytes);

@@ -6,9 +6,9 @@
  * an older version, which leaves this file alone, continues the log.
  */
 
-import { bytesEqual, ByteWriter, decode } from "../base/mod.ts";
+import { bytesEqual, ByteWriter, decode, ok, type Result } from "../base/mod.ts";
 import type { Index } from "../raft/mod.ts";
-import { attemptAsync } from "./errors.ts";
+import { attemptAsync, type StorageError } from "./errors.ts";
 import { ID_BYTES, type Owner, renewFile } from "./segment.ts";
 import { readSideFile, sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
@@ -33,13 +33,13 @@ export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
   return read.ok ? read.value : UNKNOWN;
 }
 
-/** A write that fails is ignored, because the file then keeps a lower bound or none. */
+/** After the start, a write that fails is ignored, because the file then keeps a lower bound or none. */
 export class SyncedEndWriter {
   readonly #options: Place & Pick<OpenOptions, "clock">;
   readonly #owner: Owner;
   #seen: { readonly end: SyncedEnd; readonly at: number } | undefined;
   #written = 0;
-  #writing: Promise<void> | undefined;
+  #writing: Promise<unknown> | undefined;
   #isClosed = false;
 
   constructor(options: Place & Pick<OpenOptions, "clock">, owner: Owner) {
@@ -48,9 +48,10 @@ export class SyncedEndWriter {
   }
 
   /** Creates the file while there is space for it. On a full disk it can only be overwritten. */
-  async open(end: SyncedEnd): Promise<void> {
+  async open(end: SyncedEnd): Promise<Result<void, StorageError>> {
     this.#seen = { end, at: this.#options.clock.now() };
-    await this.#write(end);
+    const written = await this.#write(end);
+    return written.ok || written.error.code === "full" ? ok() : written;
   }
 
   /**
@@ -71,14 +72,15 @@ export class SyncedEndWriter {
     if (this.#isClosed) return;
     this.#isClosed = true;
     await this.#writing;
-    if (end !== undefined) await this.#write(end);
+    if (end !== undefined && end.sequence !== this.#written) await this.#write(end);
   }
 
-  async #write({ sequence, lastIndex }: SyncedEnd): Promise<void> {
+  async #write({ sequence, lastIndex }: SyncedEnd): Promise<Result<void, StorageError>> {
     const { disk, hash, path } = this.#options;
     const content = new ByteWriter().raw(this.#owner.directory).u64(sequence).u64(lastIndex);
     const bytes = sideFileBytes(hash, content.finish());
     const written = await attemptAsync(() => renewFile(disk, `${path}/synced`, bytes));
     if (written.ok) this.#written = sequence;
+    return written;
   }
 }

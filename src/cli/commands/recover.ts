@@ -8,7 +8,12 @@ import { pathIn, SUFFIX } from "../../backup/mod.ts";
 import { DiskError, listText, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
-import { checkRestorable, describeStorageError, writeDurably } from "../../storage/mod.ts";
+import {
+  checkRestorable,
+  describeStorageError,
+  markRestoring,
+  writeDurably,
+} from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { countOf, sizeText } from "../io/counter.ts";
 import { CommandError, usageError } from "../error.ts";
@@ -251,7 +256,8 @@ async function carryOver(context: Context, { old, directory, node }: SingleNode)
   try {
     for (const [name, text] of Object.entries(files)) {
       if (text === undefined || disk.exists(`${directory}/${name}`)) continue;
-      disk.makeDirectory(directory);
+      // With a configuration but without data, a node would start an empty cluster.
+      await markRestoring({ disk, path: directory });
       await writeDurably(disk, `${directory}/${name}`, utf8(text));
     }
   } catch (error) {
