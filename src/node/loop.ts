@@ -160,9 +160,10 @@ export class Loop implements LoopControl {
     if (this.#stopped) return; // it was removed, or its history cannot go on
     parts.digests.tick();
     // If no other node could lead before, one may be able to now.
-    // Followers share the history of their leader, so after a fork they would only hand it back.
+    // A fork or a second cluster concerns the followers too, so they would only hand it back.
+    const isShared = parts.forks.verdict !== null || parts.outage.objection !== null;
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
-      parts.forks.verdict === null && raft.role === "leader";
+      !isShared && raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
     parts.reads.expire(now, raft.leader, members.trouble);
     parts.snapshots.tick(to);
