@@ -150,7 +150,10 @@ export function changeCommand(book: StoredBook, change: BookChange): Write {
   for (const entry of book.removed.slice(0, -limits.removedMembersMax)) {
     mutations.push({ kind: "deleteRecord", of: "member", name: recordName(entry) });
   }
+  // The last used one stays, because `membersChangedAt` needs it.
+  const lastUsed = book.invitations.findLast(({ usedBy }) => usedBy !== null);
   for (const { hash } of book.invitations.slice(0, -limits.invitationsMax)) {
+    if (hash === lastUsed?.hash) continue;
     mutations.push({ kind: "deleteRecord", of: "invitation", name: hash });
   }
   for (const entry of entries) {

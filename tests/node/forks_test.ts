@@ -1,7 +1,7 @@
 /** Nodes that return on copies of different ages never serve two histories, and discard none. */
 
 import assert from "node:assert/strict";
-import { ByteReader } from "../../src/base/mod.ts";
+import { ByteReader, limits } from "../../src/base/mod.ts";
 import { diagnose } from "../../src/diagnosis/mod.ts";
 import { readReceipt, type Receipt } from "../../src/members/mod.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
@@ -289,6 +289,26 @@ Deno.test("forks: a receipt counts only with a node that has made and forgotten 
   await restore(cluster, old);
   assert.ok(counts(own));
   assert.ok(!counts(foreign));
+});
+
+Deno.test("forks: unused invitations do not make a grown cluster forget its growth", async () => {
+  const cluster = await SimCluster.started({ nodes: 1 });
+  const old = copies(cluster, ["n1"]);
+  for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+  const before = cluster.node("n2").parts.forks.own.membersChangedAt;
+  for (let count = 0; count < limits.invitationsMax + 5; count++) {
+    const invited = cluster.node("n1").memberOperations.invite("never", cluster.terms());
+    assert.ok((await cluster.wait(invited)).ok);
+  }
+  await cluster.converged();
+  assert.equal(cluster.node("n2").parts.forks.own.membersChangedAt, before);
+  cluster.network.partition(["n1"], ["n2", "n3"]);
+  await restore(cluster, old);
+  await write(cluster, "alone", 1);
+  cluster.network.heal();
+  await cluster.clock.until(() => cluster.halted.size > 0);
+  await cluster.clock.advance(10_000);
+  assert.deepEqual([...cluster.halted.keys()], ["n1"]);
 });
 
 Deno.test("forks: a former sole voter of level 3 notices by the address book", async () => {

@@ -159,7 +159,15 @@ function openWithout(
   // A sound majority has every acknowledged write, so a doubtful log could only add wrong ones.
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(sound, directory).length < latestMembership(directory).voters.length;
-  const { node: used, directory } = bestSound && hasMajority(bestSound) ? bestSound : best;
+  // That does not hold for old copies, which show by lacking entries that another log has committed.
+  const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
+  const isBehind = (one: Candidate, other: Candidate) =>
+    logOf(other).commit > one.node.last.index &&
+    contradictionOf(logOf(one), logOf(other)) === undefined;
+  const { node: used, directory } =
+    bestSound && hasMajority(bestSound) && (best.node.isDiverged || !isBehind(bestSound, best))
+      ? bestSound
+      : best;
   const outdated = opened.filter((one) => opened.some((other) => isOutdated(one, other)))
     .map(({ node }) => node.path);
   const hasChoice = opened.some(({ node }) => node.last.index > 0 && !outdated.includes(node.path));
@@ -182,6 +190,7 @@ function openWithout(
     missing: missingIn(sound, directory),
     isComplete: (state) => {
       if (used.isDoubtful || rivals.length > 0) return false;
+      if (opened.some(({ log }) => log.commit > used.last.index)) return false;
       const lacking = missingIn(sound, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
       const book = storedBook(state, hex(cluster));

@@ -279,3 +279,26 @@ Deno.test("recovery prefers a sound majority to a halted node with a longer log"
   assert.ok(loaded.ok && loaded.value.state.size === 1 && !alone.isComplete(loaded.value.state));
   assert.deepEqual(alone.absent, others);
 });
+
+Deno.test("recovery prefers a halted node to old copies that lack what it has committed", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await cluster.converged();
+  const old = ["n2", "n3"].map((id) => [id, cluster.disk(id).afterCrash("drop")] as const);
+  assert.ok((await cluster.put("n1", "late", "x")).ok);
+  await cluster.clock.advance(1_000);
+  cluster.kill("n1");
+  cluster.disk("n1").open("data/halted", "create");
+  const recovery = open(disksOf(new Map([...old, ["n1", cluster.disk("n1")]])), [
+    "/n2",
+    "/n3",
+    "/n1",
+  ]);
+  const loaded = await recovery.load(() => Promise.resolve());
+  assert.ok(loaded.ok);
+  const { state } = loaded.value;
+  assert.deepEqual([recovery.found[0].id, state.size, recovery.isComplete(state)], [
+    "n1",
+    1,
+    false,
+  ]);
+});
