@@ -1,7 +1,7 @@
 /** Causes the planned faults on real processes, and ends them. */
 
 import type { Cluster, Node } from "../support/cluster.ts";
-import { pause, until } from "../../support/wait.ts";
+import { pause } from "../../support/wait.ts";
 import type { Mesh } from "./mesh.ts";
 import { type Fault, type FaultKind, type Step, stepText } from "./plan.ts";
 
@@ -147,9 +147,12 @@ export class Nemesis {
   }
 
   #stop(node: Node): Undo {
-    if (node.isRunning) node.running.signal("SIGTERM");
+    if (!node.isRunning) return () => start(node);
+    // Another fault of the same step may start the node again, so this waits for the process.
+    const process = node.running;
+    process.signal("SIGTERM");
     return async () => {
-      await until(`the end of ${node.name}`, () => !node.isRunning);
+      await process.end();
       start(node);
     };
   }
