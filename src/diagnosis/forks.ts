@@ -41,8 +41,8 @@ function undecided(nodes: string[]): Finding {
     problem,
     cause: `${CAUSE}. No history has a majority, and all nodes keep their files.`,
     fix:
-      'Start the missing nodes, so that a majority can decide. "keva recover" saves the writes ' +
-      `of a stopped node; see ${RUNBOOK}.`,
+      "Start any missing nodes, so that a majority can decide. If all run, stop those of the side " +
+      `that you give up. "keva recover" saves the writes of a stopped node; see ${RUNBOOK}.`,
     brief: `${problem}; see ${RUNBOOK}`,
   };
 }

@@ -12,7 +12,7 @@
 
 import { hex } from "../base/mod.ts";
 import { majority } from "./quorum.ts";
-import type { Entry, History, Index, Member, Term, TermStart } from "./types.ts";
+import type { Entry, History, Index, Member, SnapshotRef, Term, TermStart } from "./types.ts";
 
 /** The first level with ids of terms. */
 export const HISTORY_LEVEL = 4;
@@ -51,6 +51,22 @@ export function forkOf(ours: readonly TermStart[], theirs: readonly TermStart[])
   const fork = { ours: only(ours, theirs), theirs: only(theirs, ours) };
   const index = Math.min(fork.ours[0]?.index ?? Infinity, fork.theirs[0]?.index ?? Infinity);
   return { index, ...fork };
+}
+
+/**
+ * Whether a snapshot cannot lie in the history that has led to `known`. Clusters of one name share
+ * their id, so only term starts or the data directories of the voters tell them apart.
+ */
+export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean {
+  if (ref.position.index > known.position.index) return false;
+  if (ref.termStarts?.length && known.termStarts?.length) {
+    return forkOf(ref.termStarts, known.termStarts).ours.length > 0;
+  }
+  const [its, ours] = [ref, known].map(({ membership }) =>
+    membership.voters.map(({ directory }) => directory).filter(Boolean)
+  ) as [string[], string[]];
+  return ref.position.index === known.position.index && its.length > 0 && ours.length > 0 &&
+    !its.some((directory) => ours.includes(directory));
 }
 
 /** A full list may have lost its oldest elements. */

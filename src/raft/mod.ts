@@ -16,6 +16,7 @@ export {
   hasMajorityWithout,
   HISTORY_LEVEL,
   isContradiction,
+  isOfOtherHistory,
   restoredOf,
   TERM_ID_BYTES,
   TERM_STARTS_MAX,

@@ -121,6 +121,10 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
     }
     const { bootstrap } = options;
     if (typeof bootstrap === "string") return err(storageError("missing", options.path, bootstrap));
+    if (["synced", "members"].some((name) => disk.exists(`${path}/${name}`))) {
+      const reason = "it has been in use, but its identity and its log are gone";
+      options.log.warn("data directory starts empty", { path, reason });
+    }
     const initialised = await attemptAsync(() => initialise(options, emptyLog(bootstrap)));
     if (!initialised.ok) return initialised;
   }

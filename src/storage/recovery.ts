@@ -58,6 +58,7 @@ export function recoverContent(
   const log = recoverLog(sourceOf(place, owner));
   if (!log.ok) return log;
   const snapshots = snapshotsOf(place, owner);
+  snapshots.startFrom(log.value.replay.shape.mark);
   const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
@@ -78,6 +79,7 @@ export async function loadContent(
   const log = step.value;
   if (!log.ok) return log;
   const { mark } = log.value.replay.shape;
+  snapshots.startFrom(mark);
   const isSound = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isSound });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;

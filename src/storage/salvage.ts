@@ -8,6 +8,7 @@ import { bytesEqual, err, LEVELS, ok, type Result } from "../base/mod.ts";
 import {
   type Entry,
   type Index,
+  isOfOtherHistory,
   ORIGIN,
   type Position,
   type Recovered,
@@ -17,7 +18,13 @@ import { attempt, type StorageError, storageError } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, NO_ERA, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
-import { checkSnapshot, type DirectoryPlace, segmentSequences, snapshotsOf } from "./recovery.ts";
+import {
+  checkSnapshot,
+  type DirectoryPlace,
+  recoverLog,
+  segmentSequences,
+  snapshotsOf,
+} from "./recovery.ts";
 import {
   compareOwner,
   ID_BYTES,
@@ -58,14 +65,22 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
       .reverse(),
   }));
   if (!listed.ok) return listed;
-  const { segments, positions } = listed.value;
+  const { segments } = listed.value;
   const fileOf = (position: Position) => `${path}/snapshots/${snapshotName(position)}`;
-  const snapshotHeads = positions.flatMap((one) => snapshotHeadOf(place, fileOf(one)) ?? []);
+  const snapshotHeads = listed.value.positions.flatMap((one) =>
+    snapshotHeadOf(place, fileOf(one)) ?? []
+  );
   const heads = segments.flatMap((one) => segmentHeadOf(firstFrame(place, one)) ?? []);
   const read = readIdentity(disk, hash, identityPath(path));
   const stored = read.ok ? read.value : undefined;
   const identity = stored ?? identityOf(heads.at(-1), snapshotHeads[0]);
   if (identity === undefined) return err(storageError("corrupt", path, NOTHING));
+  const whole = recoverLog({ disk, hash, walPath: `${path}/wal`, owner: identity });
+  const mark = whole.ok ? whole.value.replay.shape.mark : heads.at(-1)?.mark;
+  const foreign = snapshotHeads.filter(({ ref }) => mark && isOfOtherHistory(ref, mark));
+  const positions = listed.value.positions.filter(({ index }) =>
+    !foreign.some(({ ref }) => ref.position.index === index)
+  );
   const snapshots = snapshotsOf(place, identity);
   const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
   const origin = heads.find(({ mark }) => mark.position.index === 0)?.mark ?? NO_START;

@@ -4,7 +4,7 @@
  */
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
-import type { Index, Position, SnapshotRef } from "../raft/mod.ts";
+import { type Index, isOfOtherHistory, type Position, type SnapshotRef } from "../raft/mod.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { snapshotName, snapshotPosition } from "./snapshot_file.ts";
@@ -51,7 +51,7 @@ export class SnapshotFiles implements SnapshotStore {
     });
   }
 
-  /** Sets the snapshot that recovery has chosen. */
+  /** Sets the snapshot that the log names. Files of another history are refused from now on. */
   startFrom(ref: SnapshotRef | undefined): void {
     this.#latest = ref;
   }
@@ -76,6 +76,11 @@ export class SnapshotFiles implements SnapshotStore {
     const closed = (): void => this.#closed(name);
     const reader = SnapshotFileReader.open(file.value, { hash, cluster, position, closed });
     if (!reader.ok) closed();
+    else if (this.#latest && isOfOtherHistory(reader.value.ref, this.#latest)) {
+      reader.value.close();
+      const reason = "the snapshot belongs to another history than the log";
+      return err(storageError("foreign", file.value.path, reason, 0));
+    }
     return reader;
   }
 

@@ -187,3 +187,21 @@ Deno.test("a node takes its lock again, and makes missing folders", async () => 
   assert.ok(paths.every((path) => cluster.disk("n1").exists(path)));
   assert.ok(!cluster.disk("n1").lock("data/LOCK").ok);
 });
+
+for (const isRunning of [true, false]) {
+  const when = isRunning ? "runs" : "is stopped";
+  Deno.test(`a snapshot of another cluster with the same name is not used if it comes while the node ${when}`, async () => {
+    const [cluster, other] = [await withData(1), new SimCluster({ nodes: 1, ...OPTIONS, seed: 7 })];
+    await other.start("n1");
+    await other.ready();
+    await fill(other, "n1");
+    const newest = files(cluster.disk("n1"), "snapshots").at(-1) as string;
+    if (!isRunning) cluster.crash("n1");
+    cutTo(cluster.disk("n1"), newest, 0);
+    overwrite(cluster.disk("n1"), newest, 0, other.disk("n1").read(newest, 1 << 20));
+    if (isRunning) return await assertRepairedAndStarts(cluster, "n1");
+    const started = await cluster.start("n1");
+    const told = started.ok ? cluster.logged.get("n1")!.join("\n") : started.error.reason;
+    assert.match(told, /belongs to another history/);
+  });
+}

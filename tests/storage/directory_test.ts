@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import { nativeDisk, systemClock } from "../../src/platform/mod.ts";
 import { ancestors } from "../../src/storage/initialise.ts";
+import { MemoryLog } from "../support/memory_log.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import {
   appendAll,
@@ -118,6 +119,16 @@ Deno.test("openDataDirectory() refuses snapshots without an identity, and a miss
   assert.match((await refusalOn(copy)).reason, /beside snapshots/);
   disk.remove("data/wal/0000000000000001.wal");
   assert.match((await refusalOn(disk)).reason, /no log segment/);
+});
+
+Deno.test("openDataDirectory() warns when it starts empty where a log was deleted", async () => {
+  const disk = new SimDisk();
+  await (await openOn(disk)).release();
+  for (const name of disk.list("data/wal")) disk.remove(`data/wal/${name}`);
+  disk.remove("data/identity");
+  const log = new MemoryLog();
+  await openOn(disk, { log });
+  assert.equal(log.of("data directory starts empty").length, 1);
 });
 
 Deno.test("openDataDirectory() removes its own temporary files and no others", async () => {

@@ -155,6 +155,7 @@ function report(
       `This is the data of ${voters.length - absent.length} of ${voters.length} nodes. ` +
         (isWhole ? `It contains all acknowledged writes${except}.` : losses.join(" ")),
     );
+    if (isWhole) lines.push("That holds only if no directory is an older copy of its node's data.");
   }
   // A halted node may not know the members that were added to the cluster.
   if (used.isHalted || (absent.length > 0 && used.damage !== undefined)) {
@@ -173,12 +174,13 @@ function rivalLine({ node, other, index, commit }: Recovery["rivals"][0]): strin
 }
 
 function linesOf(
-  { path, id, last, isHalted, isDiverged, damage }: Recovery["found"][0],
+  { path, id, last, isHalted, isDiverged, isOldCopy, damage }: Recovery["found"][0],
   isUsed: boolean,
 ): string[] {
   const doubts = [
     isHalted && "it has stopped for good, and may lack writes",
     isHalted && !isUsed && "recover it alone to save writes that only it has",
+    isOldCopy && "it is a copy from before a later start of that node, and may lack writes",
     isDiverged && "its data differed from that of the majority, and may be wrong",
   ].filter(Boolean);
   const line = [

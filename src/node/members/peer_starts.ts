@@ -22,8 +22,7 @@ export class PeerStarts implements Starts {
 
   constructor({ ports, directory }: NodeOptions) {
     this.file = new SideFile({ ...ports, path: directory }, "peers");
-    const { found } = this.file;
-    this.#starts = new Map(found.ok && found.value !== undefined ? decodeStarts(found.value) : []);
+    this.#starts = new Map(decodeStarts(this.file.found));
   }
 
   get(peer: NodeId): Start | undefined {
@@ -62,8 +61,10 @@ function encodeStarts(starts: ReadonlyMap<NodeId, Start>): Uint8Array {
   return writer.finish();
 }
 
-function decodeStarts(bytes: Uint8Array): [NodeId, Start][] {
-  const read = decode(bytes, (reader) =>
+/** The content of the file `peers`. It is empty if the file is missing or damaged. */
+export function decodeStarts(file: SideFile["found"]): [NodeId, Start][] {
+  if (!file.ok || file.value === undefined) return [];
+  const read = decode(file.value, (reader) =>
     readFew(reader, (): [NodeId, Start] => {
       const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
       const process = reader.u32();

@@ -11,6 +11,7 @@
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
 import { ImageLoader, type KvState } from "../../kv/mod.ts";
 import { decodeBook, hasChangedMembers, storedBook } from "../../members/mod.ts";
+import type { Start } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
   type BackupReader,
@@ -23,6 +24,7 @@ import {
   type StorageError,
 } from "../../storage/mod.ts";
 import { type LoadOptions, loadSnapshot } from "../applier.ts";
+import { decodeStarts } from "../members/peer_starts.ts";
 import type { Ports } from "../options.ts";
 import { contradictionOf, hasGoneOn, type LogOutline, outlineOf } from "./histories.ts";
 import { clusterId, latestMembership, type StartError } from "./start.ts";
@@ -54,6 +56,8 @@ export type FoundNode = {
   readonly isHalted: boolean;
   /** Its snapshot may have wrong data. */
   readonly isDiverged: boolean;
+  /** Another node has seen a later start of this directory. */
+  readonly isOldCopy: boolean;
   /** Only if the directory is damaged. `last` is then the end of the sound part. */
   readonly damage?: {
     readonly fault: string;
@@ -133,6 +137,8 @@ function openWithout(
     close();
     return err({ reason });
   };
+  const seen = paths.flatMap((path) => decodeStarts(readSideFile({ ...ports, path }, "peers")))
+    .map(([, start]) => start);
   // No other logs are kept, because each may be large.
   let [best, bestSound]: (Candidate | undefined)[] = [];
   for (const path of new Set(paths)) {
@@ -142,7 +148,7 @@ function openWithout(
       unusable.push(describeFault(one.error));
       continue;
     }
-    const next = describe(one.value, { ...ports, path });
+    const next = describe(one.value, { place: { ...ports, path }, seen });
     const stranger = opened.find((other) => !isSameCluster(other, next));
     opened.push(next);
     if (stranger !== undefined) {
@@ -244,7 +250,11 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
   ).map(({ id }) => id);
 }
 
-function describe(directory: StoppedDirectory, place: Parameters<typeof readSideFile>[0]): Opened {
+/** `seen`: the starts of data directories that the other nodes know of. */
+function describe(
+  directory: StoppedDirectory,
+  { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly Start[] },
+): Opened {
   const { identity, halted, isDiverged, salvage, release } = directory;
   const file = readSideFile(place, "members");
   const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
@@ -257,7 +267,11 @@ function describe(directory: StoppedDirectory, place: Parameters<typeof readSide
     knownThrough: salvage.knownThrough,
     isEndLost: salvage.isEndLost,
   };
-  const isDoubtful = isHalted || isDiverged || hasLoss;
+  const isOldCopy = salvage?.hasIdentity !== false &&
+    seen.some((start) =>
+      bytesEqual(start.directory, identity.directory) && start.boot > identity.boot
+    );
+  const isDoubtful = isHalted || isDiverged || isOldCopy || hasLoss;
   return {
     node: {
       path: place.path,
@@ -265,6 +279,7 @@ function describe(directory: StoppedDirectory, place: Parameters<typeof readSide
       last,
       isHalted,
       isDiverged,
+      isOldCopy,
       isDoubtful,
       ...damage && { damage },
     },

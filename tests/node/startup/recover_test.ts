@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Disk } from "../../../src/base/mod.ts";
 import { openRecovery, type Recovery } from "../../../src/node/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
+import { cutTo, overwrite } from "../../storage/support.ts";
 import { disksOf } from "../../support/disks_of.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
 
@@ -162,6 +163,25 @@ Deno.test("recovery does not count a node that came back with an emptied disk", 
   assert.match(refusal(disk, ["/n2"]), /^\/n2 has no data/);
 });
 
+Deno.test("recovery does not count a copy of which another node has seen a later start", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  await write(cluster, "common");
+  cluster.kill("n2");
+  const copy = cluster.disk("n2").afterCrash("drop");
+  await cluster.start("n2");
+  await cluster.ready();
+  await write(cluster, "later");
+  for (const id of cluster.ids) cluster.kill(id);
+  const current = open(stopped(cluster), ["/n2", "/n3"]);
+  assert.equal(await isComplete(current), true);
+  current.close();
+  cluster.copyTo("n2", copy);
+  const recovery = open(stopped(cluster), ["/n2", "/n3"]);
+  const copies = recovery.found.filter(({ isOldCopy }) => isOldCopy);
+  assert.deepEqual(copies.map(({ id }) => id), ["n2"]);
+  assert.equal(await isComplete(recovery), false);
+});
+
 Deno.test("recovery refuses what is no data directory, damaged, or of another cluster", async () => {
   const cluster = await SimCluster.started({ nodes: 3 });
   await cluster.put("n1", "key", "value");
@@ -240,6 +260,32 @@ Deno.test("a salvage uses the best of several directories, and counts only the w
   }
   cluster.disk("n3").remove("data/wal/0000000000000001.wal");
   assert.match(salvage(cluster, cluster.ids).unusable.join(), /^\/n3: neither a snapshot nor/);
+});
+
+Deno.test("a salvage does not use the snapshots of another cluster with the same name", async () => {
+  const [ours, theirs] = await Promise.all([1, 2].map(async (seed) => {
+    const cluster = await SimCluster.started({
+      nodes: 1,
+      snapshotEntries: 25,
+      segmentBytes: 2_048,
+      seed,
+    });
+    for (let count = 0; count < 90; count++) {
+      await cluster.put("n1", `key${count}`, `${seed}`.repeat(50));
+      await cluster.clock.advance(50);
+    }
+    cluster.kill("n1");
+    return { cluster, disk: cluster.disk("n1") };
+  }));
+  assert.ok(ours && theirs);
+  for (const name of ours.disk.list("data/snapshots")) {
+    const path = `data/snapshots/${name}`;
+    cutTo(ours.disk, path, 0);
+    overwrite(ours.disk, path, 0, theirs.disk.read(path, 1 << 20));
+  }
+  const ports = { disk: stopped(ours.cluster), hash: nativeHash(), clock: systemClock() };
+  const opened = openRecovery({ ports, paths: ["/n1"], maySalvage: true });
+  assert.match(opened.ok ? "" : opened.error.reason, /neither a snapshot nor/);
 });
 
 Deno.test("a salvage takes the sound blocks of a snapshot if nothing else is left", async () => {
