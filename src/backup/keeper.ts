@@ -86,14 +86,17 @@ export class Keeper {
   }
 
   /** Deletes the backups that are not kept any longer, and returns how many. */
-  async prune(nowMs: number): Promise<Result<number, string>> {
+  async prune(
+    nowMs: number,
+    doubtfulSince?: (atMs: number) => number,
+  ): Promise<Result<number, string>> {
     const { store, keep } = this.#options.plan;
     const names = await listFiles(store);
     if (!names.ok) return names;
     const own = await this.#ownAmong(names.value, nowMs);
     if (!own.ok) return own;
     const isValid = (name: string) => this.#isValid(name);
-    const expired = await expiredBackups(own.value, { keep, nowMs, isValid });
+    const expired = await expiredBackups(own.value, { keep, nowMs, doubtfulSince, isValid });
     if (!expired.ok) return expired;
     const all = [...expired.value, ...names.value.filter((name) => this.#isAbandoned(name, nowMs))];
     try {

@@ -15,6 +15,8 @@ export type Keep = { readonly allMs: number; readonly daysMs: number; readonly m
 export type RetentionOptions = {
   readonly keep: Keep;
   readonly nowMs: number;
+  /** How much of the time since `atMs` may come from wrong clocks, and does not count. */
+  readonly doubtfulSince?: ((atMs: number) => number) | undefined;
   /** Whether the backup can be restored. An error: it could not be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
 };
@@ -56,8 +58,8 @@ const RECENT = "recent";
 const OVER = "over";
 
 /** Backups of one period are represented by the first of them. */
-function periodOf({ atMs }: Backup, { keep, nowMs }: RetentionOptions): string {
-  const ageMs = nowMs - atMs;
+function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
+  const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;
   const time = timeText(atMs);
   if (ageMs <= keep.daysMs) return time.slice(0, "YYYYMMDD".length);

@@ -22,10 +22,14 @@ export function availabilityFindings(cluster: Topology): Finding[] {
     ...cluster.leader === undefined ? [noLeader(cluster, down)] : [],
     ...cluster.having("wrongData").map(wrongData),
     ...disputedData(cluster),
-    ...cluster.having("outage").map((member) => outage(cluster, member)),
+    ...cluster.having("outage").filter((member) => !isForked(member)).map((member) =>
+      outage(cluster, member)
+    ),
     ...cluster.having("diskStalled").map((member) => diskStalled(cluster, member)),
     ...cluster.having("diskFull").map((member) => diskFull(cluster, member)),
-    ...cluster.having("cutOff").map((member) => cutOff(cluster, member)),
+    ...cluster.having("cutOff").filter((member) => !isForked(member)).map((member) =>
+      cutOff(cluster, member)
+    ),
     ...silent.length === 0 ? [] : [unreachable(cluster, silent)],
     ...misplaced.map((member) => ({
       ...wrongAddress(cluster, member),

@@ -45,8 +45,9 @@ function evenVoters({ voters, members }: Topology): Finding[] {
 function clientAddresses(members: readonly Member[]): Finding[] {
   // Behind an expired certificate, the address may well be right.
   const asked = members.filter((one) => one.status && one.direct && !hasExpiredCertificate(one));
-  const wrong = asked.filter(({ id, direct }) =>
-    !(direct && "answeredBy" in direct && direct.answeredBy === id)
+  // Where histories differ, the reader may have taken the right node for one of another cluster.
+  const wrong = asked.filter(({ id, direct, status }) =>
+    !status?.forks?.length && !(direct && "answeredBy" in direct && direct.answeredBy === id)
   );
   if (wrong.length > 0 && wrong.length === asked.length) {
     return [{

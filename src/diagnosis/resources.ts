@@ -63,7 +63,8 @@ export function expiredCertificates(failures: readonly string[]): Finding {
     severity: "critical",
     nodes: [],
     problem: printableText(failures.join("; ")),
-    cause: "Clients refuse it, so no node could be asked. Or the clock of this machine is ahead.",
+    cause: "Clients refuse it, so no node could be asked. Or a clock is wrong: compare this " +
+      "machine's with those of the nodes first.",
     ...REPLACE_CERTIFICATE,
   };
 }

@@ -42,7 +42,7 @@ export type ForksOptions = {
   readonly level: () => number;
   readonly origin: () => string | null;
   readonly book: () => StoredBook | null;
-  /** `verdict` has changed. */
+  /** `verdict` or `isSuperseded` has changed. */
   readonly onChange: () => void;
   readonly halt: (reason: string) => void;
 };
@@ -78,6 +78,7 @@ export class Forks {
   #commitAtTick = 0;
   #rivals: readonly Report[] = [];
   #verdict: Verdict | null = null;
+  #wasSuperseded = false;
   #haltAt = Infinity;
 
   constructor(options: ForksOptions) {
@@ -121,6 +122,17 @@ export class Forks {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#options.raft.leader !== null) return null;
     return `${this.#finding(present)}; ${forkRemedy(this.#options.node)}`;
+  }
+
+  /** Whether this node has no leader, and hears a majority of another cluster that has its name. */
+  get isSuperseded(): boolean {
+    if (this.#rivals.length === 0 || this.#options.raft.leader !== null) return false;
+    const origin = this.#options.origin();
+    const others = this.#rivals.filter((one) =>
+      this.#isPresent(one) && one.history.origin !== origin
+    )
+      .map(({ history }) => history);
+    return others.some((theirs) => !hasMajorityWithout(theirs, others.map(({ from }) => from)));
   }
 
   /** Also of nodes that have stopped since, which cannot say so themselves. */
@@ -252,6 +264,9 @@ export class Forks {
     }
     this.#rivals = rivals;
     this.#judge();
+    if (this.isSuperseded === this.#wasSuperseded) return;
+    this.#wasSuperseded = !this.#wasSuperseded;
+    this.#options.onChange();
   }
 
   #judge(): void {

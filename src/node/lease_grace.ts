@@ -1,7 +1,7 @@
 /**
  * Spares expired leases whose holders the cluster has kept from renewing them. Whatever the cause is,
- * the leader sees it in one of four ways: its term is new, it has not run, it refuses writes, or they
- * take long.
+ * the leader sees it in one of five ways: its term is new, it has not run, it hears no majority, it
+ * refuses writes, or they take long.
  *
  * A lease ends when the cluster has then worked for the time of its grace. Further interruptions do not
  * start that time again, or a dead holder's lease could live for ever. For the same reason it is stored
@@ -60,7 +60,7 @@ export class LeaseGrace {
       this.#applied = { index: applied, atMs: nowMs };
     }
     const idleMs = nowMs - Math.min(this.#tickedMs, this.#applied.atMs);
-    const isWorking = !isNew && idleMs <= interruptionMs && !isRefusing();
+    const isWorking = !isNew && idleMs <= interruptionMs && raft.hearsMajority && !isRefusing();
     if (!isWorking || nowMs - this.#timed.atMs > interruptionMs) this.#interruptedMs = nowMs;
     if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
     if (isWorking && this.#served !== null) this.#served.servedMs += nowMs - this.#tickedMs;

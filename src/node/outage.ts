@@ -36,13 +36,15 @@ export class Outage {
 
   /** The answer to every request, or null while the node serves clients. */
   get failure(): Failure | null {
-    const { raft: { leader }, digests, forks: { verdict }, members, drain } = this.#parts;
+    const { raft: { leader }, digests, forks, members, drain } = this.#parts;
+    const { verdict } = forks;
     if (verdict !== null) return { code: "dataWrong", effect: "none", reason: verdict, leader };
     const { divergedAt, differsFromLeaderAt } = digests;
     if (divergedAt !== null) return failures.dataWrong(divergedAt, leader);
     if (differsFromLeaderAt !== null) {
       return failures.dataWrong(differsFromLeaderAt, leader, "the leader");
     }
+    if (forks.isSuperseded) return failures.joining(leader, forks.trouble);
     if (members.isLeaving) return failures.leaving(leader);
     if (members.isJoining) return failures.joining(leader, members.trouble);
     if (this.#objection !== null) return failures.joining(leader, this.#objection);

@@ -273,6 +273,8 @@ function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () =>
 }
 
 function onCrash(report: (error: unknown) => void): void {
+  // A write beyond the limit on file sizes would end the process without a word. Now it fails instead.
+  if (Deno.build.os !== "windows") Deno.addSignalListener("SIGXFSZ", () => {});
   globalThis.addEventListener("error", (event) => {
     event.preventDefault();
     report(event.error);

@@ -37,6 +37,7 @@ import {
   onHeartbeat,
   onLogEnd,
   onRejected,
+  reachesMajority,
   replicate,
   sendCommitted,
   tickLeader,
@@ -477,6 +478,12 @@ export class Raft {
     const { leadership, options: { electionTicks } } = this.#core;
     const all = [...leadership?.progress ?? []];
     return all.filter(([, progress]) => !progress.isHeard(electionTicks)).map(([id]) => id);
+  }
+
+  /** Whether this node leads, and has heard a majority within half of an election timeout. */
+  get hearsMajority(): boolean {
+    const { leadership, options: { electionTicks } } = this.#core;
+    return leadership !== null && reachesMajority(this.#core, leadership, electionTicks / 2);
   }
 
   // --- Internals --------------------------------------------------------------------------------

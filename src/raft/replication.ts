@@ -230,11 +230,14 @@ export function sendHeartbeat(core: Core, to: NodeId, progress: Progress): void 
   });
 }
 
-/** Whether messages from a majority have arrived within an election timeout. */
-function reachesMajority(core: Core, { progress }: Leadership): boolean {
-  const { electionTicks } = core.options;
+/** Whether messages from a majority have arrived within `ticks`. */
+export function reachesMajority(
+  core: Core,
+  { progress }: Leadership,
+  ticks = core.options.electionTicks,
+): boolean {
   const heard = core.membership.voters.map(({ id }) =>
-    id === core.id || progress.get(id)?.isHeard(electionTicks) ? 1 : 0
+    id === core.id || progress.get(id)?.isHeard(ticks) ? 1 : 0
   );
   return reachedByMajority(heard, core.quorum) === 1;
 }

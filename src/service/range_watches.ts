@@ -84,8 +84,6 @@ const TICK_MS = 1_000;
 /** In the work of a turn, a watch counts as so many changes. */
 const WATCH_WORK = 32;
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
-/** Programs do not expect a progress without asking, so a watch gets none for fewer revisions. */
-const UNTOLD_REVISIONS_MAX = 16;
 /** Lower than every history begins, so it leads to `compacted`. */
 const LOST = -1;
 
@@ -218,8 +216,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     waker.look();
     return this.#watches.values().flatMap((watch): StreamEvent<W>[] => {
       const revision = watch.stopListening === null ? watch.cursor : state.applied;
-      const isBehind = revision - watch.told > UNTOLD_REVISIONS_MAX;
-      return isBehind ? [{ kind: "progress", watch: watch.own, revision }] : [];
+      return revision > watch.told ? [{ kind: "progress", watch: watch.own, revision }] : [];
     }).toArray();
   }
 

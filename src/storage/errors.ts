@@ -66,7 +66,7 @@ const REMEDIES: Record<StorageErrorCode, string> = {
   version: "Start the version of Keva that wrote this directory, or a newer one.",
   full: "Free space on this file system; what is stored is safe.",
   denied: "Give the user that runs Keva read and write access to the data directory.",
-  io: "Check the device and its file system, then start again.",
+  io: "Check the device, its file system and the limits of the process, then start again.",
   mismatch: "Start the transfer again from its beginning.",
 };
 

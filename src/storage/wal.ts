@@ -295,6 +295,8 @@ export class SegmentedWal implements Wal {
         if (this.#isReserveWanted) await this.#renewReserve();
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
+        // A log that failed while it began a segment has given the frame's sequence to that one.
+        if (this.#state === "failed") break;
         await this.#write(sealed);
         await this.#sync();
         if (this.checkPlace()) this.#stored(sealed);

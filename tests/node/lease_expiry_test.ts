@@ -123,6 +123,20 @@ Deno.test("leases: a short loss of the majority spares one that expires in it", 
   assert.equal(cluster.node(leader).consensus.last.index, cluster.node(leader).applied);
 });
 
+Deno.test("leases: they get their grace after a pause of the followers that an idle leader survives", async () => {
+  const cluster = await SimCluster.started({ nodes: 3 });
+  const leader = await cluster.leader();
+  const { term } = cluster.node(leader).status();
+  await act(cluster, { kind: "grant", id: 1n, ttlMs: 4_000 });
+  await cluster.clock.advance(3_500);
+  const resume = freeze(cluster, cluster.ids.filter((id) => id !== leader));
+  await cluster.clock.advance(700);
+  resume();
+  await cluster.clock.advance(1_500);
+  assert.equal(cluster.node(leader).status().term, term);
+  assert.equal(cluster.node(leader).state.leases.size, 1);
+});
+
 for (const how of ["freezes", "restarts"]) {
   Deno.test(`leases: a dead holder's ends although the node ${how} again and again`, async () => {
     const cluster = await SimCluster.started({ nodes: 1 });

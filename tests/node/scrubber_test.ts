@@ -161,6 +161,22 @@ Deno.test("a node whose open segment is deleted acknowledges nothing, and saves 
   assert.equal(await cluster.get("n1", "k89"), "v".repeat(50));
 });
 
+Deno.test("a node starts again whose open segment was deleted while it began the next one", async () => {
+  const cluster = await withData(1);
+  await cluster.put("n1", "last", "x".repeat(OPTIONS.segmentBytes));
+  const disk = cluster.disk("n1");
+  const open = files(disk, "wal").at(-1)!;
+  disk.holdSyncs();
+  void cluster.offer("n1", "later", "x");
+  await cluster.clock.until(() => disk.list("data/wal").some((name) => name.endsWith(".tmp")));
+  disk.remove(open);
+  disk.releaseSyncs();
+  await cluster.clock.until(() => cluster.halted.has("n1"));
+  const started = await cluster.start("n1");
+  assert.ok(started.ok, started.ok ? "" : started.error.reason);
+  assert.equal(await cluster.get("n1", "last"), "x".repeat(OPTIONS.segmentBytes));
+});
+
 Deno.test("a node whose log is replaced by a copy stops, also at the border of a segment", async () => {
   for (const bytes of [1, OPTIONS.segmentBytes]) {
     const cluster = await withData(1);

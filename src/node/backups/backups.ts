@@ -9,7 +9,7 @@
 
 import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../../backup/mod.ts";
 import { type Clock, hex, limits, type Log, type Result } from "../../base/mod.ts";
-import type { Command, Outcome } from "../../kv/mod.ts";
+import { type Command, doubtfulMs, type Outcome } from "../../kv/mod.ts";
 import { storedBook } from "../../members/mod.ts";
 import { memberIds, type NodeId, type Raft } from "../../raft/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
@@ -191,6 +191,13 @@ export class Backups {
     return clusterTimeMs ?? wallTimeMs;
   }
 
+  /** One start with clocks that are ahead would otherwise make all earlier backups too old to keep. */
+  #doubtfulSince(atMs: number): number {
+    const { timeSetting } = this.#options.applier.kv;
+    const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
+    return doubtfulMs({ ...timeSetting, jumps }, this.#nowMs());
+  }
+
   async #pause(): Promise<void> {
     await this.#pace.pause();
     if (this.#closed) throw new StoreError("the node has stopped");
@@ -215,6 +222,9 @@ export class Backups {
   }
 
   get #isDue(): boolean {
+    const { time } = this.#options;
+    // The node that deletes old backups must find a jump of the time in the log.
+    if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // The clocks of a cluster that was down may be set back.
     const isDue = ageMs >= this.#options.plan.everyMs || ageMs < 0;
@@ -291,7 +301,9 @@ export class Backups {
   async #make(id: string): Promise<void> {
     const made = await this.#maker.make();
     if (made.ok) this.#learn({ ...made.value, by: this.#options.node.self });
-    if (!this.#closed) await this.#maker.prune();
+    if (!this.#closed && this.#options.time.isKnown) {
+      await this.#maker.prune((atMs) => this.#doubtfulSince(atMs));
+    }
     this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
     // Copying and checking take tens of MiB, which would stay with the process.
     if (!this.#closed) this.#options.node.ports.process.returnMemory?.();

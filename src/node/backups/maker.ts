@@ -41,9 +41,9 @@ export class BackupMaker {
   }
 
   /** Also after a failure, because a full disk may be the reason. */
-  async prune(): Promise<void> {
+  async prune(doubtfulSince: (atMs: number) => number): Promise<void> {
     const { keeper, log, nowMs } = this.#options;
-    const pruned = await keeper.prune(nowMs());
+    const pruned = await keeper.prune(nowMs(), doubtfulSince);
     if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
     else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
   }

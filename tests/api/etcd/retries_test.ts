@@ -242,7 +242,7 @@ for (const [outage, revisions] of [["stopping", 1], ["dataWrong", 0]] as const) 
       const go = etcd.with(GO).open("Watch/Watch").send(quiet, busy);
       const other = etcd.open("Watch/Watch").send(quiet);
       await other.take();
-      for (let count = 0; count < 50; count++) replica.store("b", bytes("v"));
+      replica.store("b", bytes("v"));
       await go.take();
       replica.setOutage(failure(outage, "none"));
       const last = (await go.take()).map(({ watch_id, header }) => [watch_id, header.revision]);

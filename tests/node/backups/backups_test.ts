@@ -213,3 +213,16 @@ Deno.test("backups: the unfinished file is removed after a hang in the middle of
   end();
   await cluster.clock.until(() => !isUnfinished(), 1_000);
 });
+
+Deno.test("backups: a start with clocks that are ahead deletes none", async () => {
+  const cluster = await started({ nodes: 1 });
+  const first = await agreed(cluster);
+  await cluster.put("n1", "b", "2");
+  const second = await agreed(cluster, first);
+  cluster.kill("n1");
+  cluster.host("n1").wallOffsetMs = 100 * KEEP.allMs;
+  await cluster.start("n1");
+  await agreed(cluster, second);
+  await cluster.clock.advance(SPREAD_MS);
+  assert.equal(count(cluster), 3);
+});

@@ -126,6 +126,7 @@ for (const count of [2, 3]) {
     await cluster.start("n1");
     await cluster.clock.advance(LONG_MS);
     assert.equal(typeof await cluster.get("n1", "key"), "object", "it answers no read");
+    assert.match(cluster.node("n1").outage?.reason ?? "", /another cluster/, "nor a stale one");
     assert.equal(cluster.peek("n1", "key"), "first");
     assert.match(
       cluster.node("n1").status().trouble ?? "",
