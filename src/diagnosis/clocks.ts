@@ -65,7 +65,7 @@ function clockOff(member: Member, usualMs: number): Finding[] {
   }
   if (!isOff) return [];
   const [ends, others] = aheadMs > 0
-    ? ["late", " A restart of all nodes would shorten every ttl by as much."]
+    ? ["late", " A restart of all nodes can shorten every ttl by as much."]
     : ["early", ""];
   return [{
     kind: "clusterTime",

@@ -134,11 +134,15 @@ export class TimeCorrection {
     const last = timeSetting.jumps.at(-1);
     if (last === undefined) return isUnasked ? 0 : offMs;
     const nowMs = time.estimateMs;
+    const isJustAfter = nowMs < last.toMs + HOLD_MS;
     const isExplained = nowMs + offMs < last.toMs &&
-      -offMs <= doubtfulMs(timeSetting, nowMs) + CLOCK_SKEW_MS;
+      (isJustAfter || -offMs <= doubtfulMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
-    return offMs > undoMs - CLOCK_SKEW_MS ? offMs : undoMs;
+    if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
+    // What is left of a start's jump counts as time that has passed, but only beyond what was set back.
+    const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
+    return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
 
   /** Whether this machine's clock says that the end of a jump has not come yet. */

@@ -272,3 +272,22 @@ Deno.test("time: an image keeps the expiry times that two corrections move meanw
   }
   assert.deepEqual([...view.items(utf8("a"))].map(([, item]) => item.expiresMs), [expiresMs]);
 });
+
+for (const isBehindFirst of [true, false]) {
+  const when = isBehindFirst ? "before" : "after";
+  Deno.test(`time: an item survives a start ahead if the clocks are behind ${when} it`, async () => {
+    const cluster = await SimCluster.started({ nodes: 3 });
+    await store(cluster, "a", { afterMs: 300_000 });
+    if (isBehindFirst) {
+      setClocks(cluster, -HOUR_MS);
+      valueOf(await sync(cluster));
+    }
+    await restart(cluster, () => WRONG_MS);
+    await cluster.clock.advance(3_000);
+    setClocks(cluster, isBehindFirst ? 0 : -HOUR_MS);
+    await cluster.clock.advance(3_000);
+    assertLeft(cluster, endOf(cluster, "a"), 295_000);
+    await cluster.clock.advance(60_000);
+    assert.equal(cluster.peek("n1", "a"), "1");
+  });
+}
