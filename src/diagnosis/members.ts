@@ -179,7 +179,8 @@ function seeds({ id, status }: Member): Found[] {
     severity: "warning",
     problem: `a seed of ${id} leads to no member`,
     cause: `At ${id}, ${problem}.`,
-    fix: "Correct cluster.seeds in its keva.toml, or the records in DNS.",
+    fix:
+      "Unless that member is only down, correct cluster.seeds in its keva.toml, or the records in DNS.",
     brief: `At ${id}, ${problem}.`,
   }));
 }

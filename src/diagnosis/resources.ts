@@ -99,7 +99,8 @@ function memory(id: string, status: Status): Found | undefined {
     problem: `${id} uses ${bytesText(used)} of its ${bytesText(limit)} of memory`,
     cause: `A node keeps all items in memory, now ${bytesText(dataBytes)}. The system ends or ` +
       "throttles a process that exceeds its limit.",
-    fix: "Delete items, or give the machine or container more memory. If systemd sets the limit:",
+    fix: "Delete items, or give the machine or container more memory, and raise " +
+      "storage.memory_bytes if it is set. If systemd sets the limit:",
     command: `systemctl set-property keva MemoryHigh=${wanted} MemoryMax=${wanted}`,
     runOn: id,
   };

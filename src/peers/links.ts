@@ -214,7 +214,12 @@ export class Links {
    * messages wait behind these. The peers learn of their progress by this call, so make it often.
    */
   takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
-    const to = [...this.#outgoing].filter(([, link]) => link.takeProgress()).map(([peer]) => peer);
+    const links = [...this.#outgoing];
+    // A slow transfer fills the queues of the network, which then delay its reports too. If no second
+    // peer reports, such a gap would cost the leader, so it is bridged.
+    const isAlone = links.filter(([, link]) => link.isSlow).length === 1;
+    const to = links.filter(([, link]) => link.takeProgress() || (isAlone && link.isSlow))
+      .map(([peer]) => peer);
     return { to, from: this.#incoming.reportProgress() };
   }
 

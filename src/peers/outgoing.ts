@@ -56,6 +56,9 @@ export type OutgoingOptions = {
   readonly onDown: () => void;
 };
 
+/** A transfer is slow if its progress is reported for so long. */
+const SLOW_TRANSFER_MS = 500;
+
 export class OutgoingLink {
   readonly #options: OutgoingOptions;
   /** Has the connection while the link is up. */
@@ -79,6 +82,8 @@ export class OutgoingLink {
   /** How often the peer has reported progress, and how many of these reports were taken. */
   #reports = 0;
   #reportsTaken = 0;
+  /** When the latest series of reports without a long gap began and ended. */
+  #reported = { fromMs: 0, toMs: -Infinity };
 
   constructor(options: OutgoingOptions) {
     this.#options = options;
@@ -120,9 +125,20 @@ export class OutgoingLink {
 
   /** Whether the peer has said since the last call that it is reading a long frame. */
   takeProgress(): boolean {
-    const isNew = this.#reports > this.#reportsTaken;
+    if (this.#reports === this.#reportsTaken) return false;
     this.#reportsTaken = this.#reports;
-    return isNew;
+    const nowMs = this.#options.ports.clock.now();
+    const { fromMs, toMs } = this.#reported;
+    const goesOn = this.isSlow || nowMs - toMs < SLOW_TRANSFER_MS;
+    this.#reported = { fromMs: goesOn ? fromMs : nowMs, toMs: nowMs };
+    return true;
+  }
+
+  /** Whether a slow transfer has made progress within the time for which a link may be silent. */
+  get isSlow(): boolean {
+    const { fromMs, toMs } = this.#reported;
+    return this.up && toMs - fromMs >= SLOW_TRANSFER_MS &&
+      this.#options.ports.clock.now() - toMs < limits.linkSilenceMsMax;
   }
 
   start(): void {

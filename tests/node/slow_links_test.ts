@@ -79,6 +79,18 @@ Deno.test("slow links: the only follower forwards a large value", async () => {
   slow.assertCalm(LARGE.length);
 });
 
+Deno.test("slow links: the reports of progress wait behind the large value", async () => {
+  const slow = await slowCluster({ nodes: 2 });
+  const { cluster, leader, follower } = slow;
+  slow.throttle(100);
+  const put = cluster.offer(leader, "a", LARGE, MINUTES_MS);
+  await cluster.clock.advance(2_000);
+  cluster.network.route(follower, leader).hold();
+  cluster.clock.after(2_500, () => cluster.network.route(follower, leader).release());
+  valueOf(await slow.settled(put));
+  slow.assertCalm(LARGE.length);
+});
+
 Deno.test("slow links: many entries at once, which questions overtake", async () => {
   const slow = await slowCluster();
   const { cluster, leader } = slow;

@@ -49,7 +49,9 @@ function describe({ cluster, members }: ClusterStatus): string {
     member.status === undefined ? "-" : String(member.status.levelMax ?? 1),
   ]);
   const { level, nextStep } = upgradeState(members);
+  const isUnknown = members.some(({ status }) => status === undefined);
+  const doubt = isUnknown ? " Nodes that have not answered may have another version." : "";
   const safe = [["NODE", "VERSION", "LEVEL"], ...rows].map((row) => row.map(printableText));
   return `Cluster ${printableText(cluster)} has level ${level}.\n\n${table(safe)}\n` +
-    `${nextStep ?? "There is no upgrade to finish."}\n`;
+    `${nextStep ?? `There is no upgrade to finish.${doubt}`}\n`;
 }
