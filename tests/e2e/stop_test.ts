@@ -75,6 +75,27 @@ clusterTest(
 );
 
 clusterTest(
+  "SIGTERM: requests that came during a pause of the process get an answer",
+  { nodes: 1 },
+  async ({ cluster }) => {
+    const [node] = cluster.nodes as [Node];
+    await cluster.start();
+    const process = node.running;
+    process.signal("SIGSTOP");
+    const address = { hostname: "127.0.0.1", port: node.userPort };
+    const sockets = await Promise.all(Array.from({ length: 20 }, () => Deno.connect(address)));
+    for (const socket of sockets) {
+      await socket.write(bytesOf("GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n"));
+    }
+    process.signal("SIGTERM");
+    process.signal("SIGCONT");
+    const answers = await Promise.all(sockets.map(({ readable }) => new Response(readable).text()));
+    for (const answer of answers) assert.match(answer, /^HTTP\/1\.1 (200|503) /);
+    await process.end();
+  },
+);
+
+clusterTest(
   "rolling restart: requests fail only if it is safe to repeat them",
   { waitTime: WAIT_TIME_MS / 1_000 },
   async ({ cluster, random }) => {

@@ -106,6 +106,8 @@ const PAUSE_MS = 1_000;
  * executed.
  */
 const DRAIN_GRACE_MS = 200;
+/** The grace passes in steps, so that a pause of this process cannot use it up while requests wait. */
+const DRAIN_STEP_MS = 20;
 
 /** Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
@@ -180,9 +182,10 @@ export async function serveConnections(
       context.draining = true;
       connections.refuse();
       const deadline = clock.after(timeoutMs, close);
-      if (counters.open.value > 0) {
-        const graceMs = Math.min(DRAIN_GRACE_MS, timeoutMs);
-        await sleep(clock, graceMs);
+      const [wasUsed, refused] = [counters.open.value > 0, counters.refused.value];
+      for (let ms = 0; ms < Math.min(DRAIN_GRACE_MS, timeoutMs); ms += DRAIN_STEP_MS) {
+        await sleep(clock, DRAIN_STEP_MS);
+        if (!wasUsed && counters.refused.value === refused) break;
       }
       listener.close();
       await connections.drained();

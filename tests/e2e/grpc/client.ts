@@ -34,7 +34,12 @@ await assert.rejects(dkv("Put")({ key, value: Buffer.alloc(3_000_000) }), {
   code: status.RESOURCE_EXHAUSTED,
   details: /too large/,
 });
-const { nodeId, cluster } = await promisify(method("web", "dkv.v0.ClusterService", "Status"))({});
+const askStatus = promisify(method("web", "dkv.v0.ClusterService", "Status"));
+type Status = { nodeId: string; cluster: { leader: { id: string }; followers: object } };
+const { nodeId, cluster } = await withAllNodes<Status>(
+  () => askStatus({}),
+  ({ cluster }) => 1 + Object.keys(cluster.followers).length,
+);
 assert.equal(nodeId, "n2");
 assert.deepEqual([cluster.leader.id, ...Object.keys(cluster.followers)].sort(), ["n1", "n2", "n3"]);
 
@@ -53,5 +58,17 @@ await assert.rejects(mokv("Get")({ key: "ö1000" }), {
   details: "no value for key: ö1000",
 });
 
-const { servers } = await mokv("GetServers", "reader")({});
+const getServers = mokv("GetServers", "reader");
+const { servers } = await withAllNodes<{ servers: unknown[] }>(
+  () => getServers({}),
+  ({ servers }) => servers.length,
+);
 process.stdout.write(JSON.stringify(servers), () => process.exit(0));
+
+/** A list of nodes leaves out one that is too busy to answer in time, so this waits for all three. */
+async function withAllNodes<T>(ask: () => Promise<T>, count: (answer: T) => number): Promise<T> {
+  for (const endsAt = Date.now() + 60_000;;) {
+    const answer = await ask();
+    if (count(answer) === 3 || Date.now() > endsAt) return answer;
+  }
+}
