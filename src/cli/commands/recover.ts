@@ -94,8 +94,7 @@ export function recoverCommand(context: Context) {
           const step = ownConfig(context, old, node) === undefined
             ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
             : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
-          context.stdout.write(`Only if the old cluster is given up, ${step}
-`);
+          context.stdout.write(`Only if the old cluster is given up, ${step}\n`);
         });
         context.stdout.write(
           "Before the new cluster starts, stop all nodes that still have the old data, and keep them " +
