@@ -108,6 +108,8 @@ const PAUSE_MS = 1_000;
 const DRAIN_GRACE_MS = 200;
 /** The grace passes in steps, so that a pause of this process cannot use it up while requests wait. */
 const DRAIN_STEP_MS = 20;
+/** The runtime looks at its sockets at least every 61 turns, and accepting takes some more. */
+const ACCEPT_TURNS = 128;
 
 /** Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
@@ -182,10 +184,12 @@ export async function serveConnections(
       context.draining = true;
       connections.refuse();
       const deadline = clock.after(timeoutMs, close);
+      // Connections that came during a pause of this process may not have been accepted yet.
       const [wasUsed, refused] = [counters.open.value > 0, counters.refused.value];
-      for (let ms = 0; ms < Math.min(DRAIN_GRACE_MS, timeoutMs); ms += DRAIN_STEP_MS) {
+      for (let turn = 0; !wasUsed && turn < ACCEPT_TURNS; turn++) await clock.yield();
+      const isUsed = wasUsed || counters.refused.value > refused;
+      for (let ms = 0; isUsed && ms < Math.min(DRAIN_GRACE_MS, timeoutMs); ms += DRAIN_STEP_MS) {
         await sleep(clock, DRAIN_STEP_MS);
-        if (!wasUsed && counters.refused.value === refused) break;
       }
       listener.close();
       await connections.drained();
