@@ -15,6 +15,8 @@ export function availabilityFindings(cluster: Topology): Finding[] {
   const forks = forkFindings(cluster);
   // Starting such a node again does not help, and replacing it at once could lose its writes.
   const isForked = ({ id }: Member) => forks.some(({ nodes }) => nodes.includes(id));
+  const unforked = (state: "outage" | "cutOff") =>
+    cluster.having(state).filter((member) => !isForked(member));
   const misplaced = down.filter((member) => isMisplaced(cluster, member) && !isForked(member));
   const silent = down.filter((member) => !misplaced.includes(member) && !isForked(member));
   return [
@@ -22,14 +24,10 @@ export function availabilityFindings(cluster: Topology): Finding[] {
     ...cluster.leader === undefined ? [noLeader(cluster, down)] : [],
     ...cluster.having("wrongData").map(wrongData),
     ...disputedData(cluster),
-    ...cluster.having("outage").filter((member) => !isForked(member)).map((member) =>
-      outage(cluster, member)
-    ),
+    ...unforked("outage").map((member) => outage(cluster, member)),
     ...cluster.having("diskStalled").map((member) => diskStalled(cluster, member)),
     ...cluster.having("diskFull").map((member) => diskFull(cluster, member)),
-    ...cluster.having("cutOff").filter((member) => !isForked(member)).map((member) =>
-      cutOff(cluster, member)
-    ),
+    ...unforked("cutOff").map((member) => cutOff(cluster, member)),
     ...silent.length === 0 ? [] : [unreachable(cluster, silent)],
     ...misplaced.map((member) => ({
       ...wrongAddress(cluster, member),

@@ -124,15 +124,14 @@ export class Forks {
     return `${this.#finding(present)}; ${forkRemedy(this.#options.node)}`;
   }
 
-  /** Whether this node has no leader, and hears a majority of another cluster that has its name. */
+  /** Whether this node has no leader, and hears at least half of another cluster of its name. */
   get isSuperseded(): boolean {
     if (this.#rivals.length === 0 || this.#options.raft.leader !== null) return false;
     const origin = this.#options.origin();
-    const others = this.#rivals.filter((one) =>
-      this.#isPresent(one) && one.history.origin !== origin
-    )
-      .map(({ history }) => history);
-    return others.some((theirs) => !hasMajorityWithout(theirs, others.map(({ from }) => from)));
+    const others = this.#rivals.filter((one) => this.#isPresent(one)).map(({ history }) => history)
+      .filter((history) => history.origin !== origin);
+    const heard = others.map(({ from }) => from);
+    return others.some((theirs) => !hasMajorityWithout(theirs, heard));
   }
 
   /** Also of nodes that have stopped since, which cannot say so themselves. */

@@ -184,13 +184,7 @@ export async function serveConnections(
       context.draining = true;
       connections.refuse();
       const deadline = clock.after(timeoutMs, close);
-      // Connections that came during a pause of this process may not have been accepted yet.
-      const [wasUsed, refused] = [counters.open.value > 0, counters.refused.value];
-      for (let turn = 0; !wasUsed && turn < ACCEPT_TURNS; turn++) await clock.yield();
-      const isUsed = wasUsed || counters.refused.value > refused;
-      for (let ms = 0; isUsed && ms < Math.min(DRAIN_GRACE_MS, timeoutMs); ms += DRAIN_STEP_MS) {
-        await sleep(clock, DRAIN_STEP_MS);
-      }
+      await waitForLateRequests(context, Math.min(DRAIN_GRACE_MS, timeoutMs));
       listener.close();
       await connections.drained();
       deadline.cancel();
@@ -198,6 +192,20 @@ export async function serveConnections(
     },
     close,
   };
+}
+
+/** Gives requests that are on their way the time to arrive. A server without clients does not wait. */
+async function waitForLateRequests(
+  { clock, counters }: ServerContext,
+  graceMs: number,
+): Promise<void> {
+  if (counters.open.value === 0) {
+    // Connections that came during a pause of this process may not have been accepted yet.
+    const refused = counters.refused.value;
+    for (let turn = 0; turn < ACCEPT_TURNS; turn++) await clock.yield();
+    if (counters.refused.value === refused) return;
+  }
+  for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);
 }
 
 class Connections {
