@@ -140,7 +140,8 @@ export class TimeCorrection {
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;
-    // What is left of a start's jump counts as time that has passed, but only beyond what was set back.
+    // The part of a start's jump that is not undone shortens lifetimes. So this goes further back by as
+    // much as cluster time was set back before; the next step forward then moves the expiry times along.
     const furtherMs = last.revision === 0 ? 0 : Math.min(offMs - undoMs, timeSetting.setBackMs);
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }

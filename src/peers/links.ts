@@ -215,8 +215,8 @@ export class Links {
    */
   takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
     const links = [...this.#outgoing];
-    // A slow transfer fills the queues of the network, which then delay its reports too. If no second
-    // peer reports, such a gap would cost the leader, so it is bridged.
+    // A slow transfer fills the queues of the network, which then delay its reports too. With only one
+    // such peer, the leader would step down in that gap, so the transfer still counts as progress.
     const isAlone = links.filter(([, link]) => link.isSlow).length === 1;
     const to = links.filter(([, link]) => link.takeProgress() || (isAlone && link.isSlow))
       .map(([peer]) => peer);

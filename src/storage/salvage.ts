@@ -75,6 +75,7 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
   const stored = read.ok ? read.value : undefined;
   const identity = stored ?? identityOf(heads.at(-1), snapshotHeads[0]);
   if (identity === undefined) return err(storageError("corrupt", path, NOTHING));
+  // The log tells which snapshots are of another cluster with the same name.
   const whole = recoverLog({ disk, hash, walPath: `${path}/wal`, owner: identity });
   const mark = whole.ok ? whole.value.replay.shape.mark : heads.at(-1)?.mark;
   const foreign = snapshotHeads.filter(({ ref }) => mark && isOfOtherHistory(ref, mark));

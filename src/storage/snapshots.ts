@@ -51,7 +51,7 @@ export class SnapshotFiles implements SnapshotStore {
     });
   }
 
-  /** Sets the snapshot that the log names. Files of another history are refused from now on. */
+  /** Sets the snapshot at which the log starts. `open` refuses files that contradict it. */
   startFrom(ref: SnapshotRef | undefined): void {
     this.#latest = ref;
   }

@@ -295,7 +295,8 @@ export class SegmentedWal implements Wal {
         if (this.#isReserveWanted) await this.#renewReserve();
         if (!this.#passEmpty()) continue;
         const sealed = await this.#nextFrame();
-        // A log that failed while it began a segment has given the frame's sequence to that one.
+        // If the log failed while it began a segment, the head of that segment already has this
+        // frame's sequence. The next start would refuse a log with both.
         if (this.#state === "failed") break;
         await this.#write(sealed);
         await this.#sync();

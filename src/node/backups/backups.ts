@@ -223,7 +223,7 @@ export class Backups {
 
   get #isDue(): boolean {
     const { time } = this.#options;
-    // The node that deletes old backups must find a jump of the time in the log.
+    // A jump of the time must be in the log first, or the chosen node would delete old backups by it.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // The clocks of a cluster that was down may be set back.
