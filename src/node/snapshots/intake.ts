@@ -70,8 +70,10 @@ export class SnapshotIntake {
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;
-    if (chunk.offset === receiver.offset) {
-      const written = receiver.write(chunk.offset, chunk.bytes);
+    // The part that a crash has left of an earlier transfer can end in the middle of a chunk.
+    const knownBytes = receiver.offset - chunk.offset;
+    if (knownBytes >= 0 && knownBytes < chunk.bytes.length) {
+      const written = receiver.write(receiver.offset, chunk.bytes.subarray(knownBytes));
       if (!written.ok) return this.#failed(from, chunk, written.error);
     }
     if (receiver.offset === chunk.sizeBytes) void this.#finish(from, chunk, transfer);
