@@ -486,7 +486,7 @@ export class SegmentedWal implements Wal {
       if (this.#isCutUnsynced) await this.#sync();
       if (!this.checkPlace()) return;
       const next = await create(this.#options.disk, this.#frame, this.#nextSegment);
-      if (this.checkPlace()) this.#goOnIn(next);
+      if (this.checkPlace()) await this.#goOnIn(next);
       else next.file.close();
     } finally {
       this.#isRollWanted = false;
@@ -500,16 +500,22 @@ export class SegmentedWal implements Wal {
     return { walPath, sequence: sequence + 1, previous, head };
   }
 
-  #goOnIn({ file, sizeBytes, fileBytes, check }: NewSegment): void {
+  async #goOnIn({ file, sizeBytes, fileBytes, check }: NewSegment): Promise<void> {
     const sequence = this.#end.sequence + 1;
+    const previous = this.#file;
     this.#cutTo(this.#current.sizeBytes);
-    this.#file.close();
     this.#file = file;
     this.#roomEnd = fileBytes;
     this.#roomRefused = false;
     this.#segments.push({ firstSequence: sequence, sizeBytes, indexMax: 0 });
     this.#end = { sequence, check };
     this.#rollDue = false;
+    try {
+      // A power loss must not bring back the room, because no check has looked for damage in it.
+      await previous.sync();
+    } finally {
+      previous.close();
+    }
   }
 
   async #retireThrough(through: Index): Promise<void> {
