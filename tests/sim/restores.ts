@@ -115,8 +115,7 @@ class Restores {
     for (const id of chosen) {
       const copies = this.#copies.get(id) as SimDisk[];
       const at = this.#random.below(copies.length);
-      // A sole founder with an empty disk is a new cluster, which only `may_found` prevents.
-      const isLost = cluster.configOf(id).members.length > 1 && this.#random.chance(1, 6);
+      const isLost = this.#random.chance(1, 6);
       this.#note(`${id} gets ${isLost ? "an empty disk" : `copy ${at}`}`);
       if (isLost) cluster.wipe(id);
       else cluster.copyTo(id, copies[at] as SimDisk);

@@ -123,7 +123,11 @@ export class Discovery {
     const introduce = (own: Book | null) =>
       this.#introduce(own, introduction.history !== undefined);
     const isAuthorised = links.isAuthorised(caller);
-    const isForgotten = this.#checks.receipts.isForgotten(introduction.receipt);
+    const { receipts } = this.#checks;
+    if (theirs !== null && receipts.isOfLostDirectory(introduction.receipt, theirs)) {
+      this.#checkTwin(theirs);
+    }
+    const isForgotten = receipts.isForgotten(introduction.receipt);
     if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
       if (theirs !== null && lists(theirs, caller)) this.#checkTwin(theirs);
       return introduce(null);
@@ -190,14 +194,17 @@ export class Discovery {
   }
 
   /**
-   * The first node of a cluster that has grown may still be alone in its configuration. With an
-   * emptied disk it founds a second cluster, which would serve clients of the first without its data.
+   * The founders of a cluster that has grown may still be alone in their configuration. With emptied
+   * disks they found a second cluster, which would serve clients of the first without its data.
    */
   #checkTwin(theirs: Book): void {
-    const { node, book, raft } = this.#parts;
-    const isAlone = memberIds(raft.membership).length === 1 && !book.hasJoined;
-    const isOther = theirs.origin !== book.newest?.origin && !lists(theirs, book.self);
-    if (isAlone && isOther && entryOf(theirs, node.self) !== undefined) this.#onTwin();
+    const { book, raft } = this.#parts;
+    if (book.hasJoined || theirs.origin === book.newest?.origin || lists(theirs, book.self)) return;
+    const ids = memberIds(raft.membership);
+    if (!ids.every((id) => entryOf(theirs, id) !== undefined)) return;
+    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
+    const others = voters.filter(({ id }) => !ids.includes(id));
+    if (ids.length === 1 || others.length >= majority(voters.length)) this.#onTwin();
   }
 
   async #search(peers: readonly NodeId[], address: Address): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Lets members reach a voter that has returned on a copy from before they joined. It knows none of
- * their keys, and could go on as a second cluster.
+ * Lets members reach a voter that has returned on a copy from before they joined, or on an empty
+ * disk. It knows none of their keys, and could go on as a second cluster.
  *
  * Whenever the members change, each voter stores a numbered receipt, which only its private key can
  * make. A caller that shows a higher number than the voter has stored proves that the voter has lost
@@ -22,7 +22,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import type { Mutation, Write } from "../../kv/mod.ts";
-import { entryOf, readReceipt, type Receipt, writeReceipt } from "../../members/mod.ts";
+import { type Book, entryOf, readReceipt, type Receipt, writeReceipt } from "../../members/mod.ts";
 import { call, type Called, KeyedTransport } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, isVoter, type NodeId } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
@@ -47,15 +47,32 @@ export class Receipts {
   /** The key with which members that this node has forgotten may call it. */
   get guests(): PublicKeyBytes[] {
     const { keys } = this.#parts.node;
-    return keys === undefined ? [] : [keys.publicKeyOf(this.#derive("caller"))];
+    return keys === undefined ? [] : [keys.publicKeyOf(this.#callerSecret)];
   }
 
   /** Whether this node has made `receipt`, and has lost the data in which it is stored. */
   isForgotten(receipt: Receipt | undefined): boolean {
-    const { node: { keys, ports: { hash } }, book } = this.#parts;
-    if (keys === undefined || receipt === undefined) return false;
-    return receipt.number > (this.#stored(book.self.directory)?.receipt.number ?? 0) &&
-      hash.equal(receipt.proof, this.#derive(`receipt ${receipt.number}`));
+    const { directory } = this.#parts.book.self;
+    return receipt !== undefined && this.#isGenuine(receipt, directory) &&
+      receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
+  }
+
+  /** Whether this node has made `receipt` in another data directory, with which `theirs` lists it. */
+  isOfLostDirectory(receipt: Receipt | undefined, theirs: Book): boolean {
+    const { self } = this.#parts.book;
+    const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
+    return receipt !== undefined && directory !== self.directory &&
+      this.#isGenuine(receipt, directory);
+  }
+
+  #isGenuine({ number, proof }: Receipt, directory: string): boolean {
+    const { keys, ports: { hash } } = this.#parts.node;
+    return keys !== undefined && hash.equal(proof, this.#derive(`receipt ${number}`, directory));
+  }
+
+  /** It does not depend on the directory, so that it still works after the loss of the disk. */
+  get #callerSecret(): Uint8Array {
+    return this.#derive("caller", "");
   }
 
   /** Calls `address` with the receipt of the node that is there, after a usual call has failed. */
@@ -108,7 +125,7 @@ export class Receipts {
     if (stored !== undefined && bytesEqual(stored.stamp, stamp)) return null;
     const number = (stored?.receipt.number ?? 0) + 1;
     const receipt = { number, proof: this.#derive(`receipt ${number}`) };
-    const body = writeReceipt(new ByteWriter(), receipt).raw(this.#derive("caller")).raw(stamp);
+    const body = writeReceipt(new ByteWriter(), receipt).raw(this.#callerSecret).raw(stamp);
     const own = { of: "setting", name: PREFIX + self.directory } as const;
     const deletions = state().records("setting")
       .filter(({ name }) => name.startsWith(PREFIX))
@@ -134,9 +151,9 @@ export class Receipts {
   }
 
   /** Bytes that only this node can compute. The outer hash keeps others from extending the text. */
-  #derive(purpose: string): Uint8Array {
-    const { node: { keys, ports: { hash } }, book } = this.#parts;
-    const text = utf8(`${keys?.privateKey()} ${book.self.directory} ${purpose}`);
+  #derive(purpose: string, directory = this.#parts.book.self.directory): Uint8Array {
+    const { keys, ports: { hash } } = this.#parts.node;
+    const text = utf8(`${keys?.privateKey()} ${directory} ${purpose}`);
     return hash.sha256(hash.sha256(text));
   }
 }

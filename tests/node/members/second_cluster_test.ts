@@ -182,6 +182,26 @@ Deno.test("a first node without keys remembers that it has founded a second clus
   assert.match(await refusal(cluster, "n1"), /member of a running cluster/);
 });
 
+for (const isKeyed of [false, true]) {
+  for (const founders of [["n1"], ["n1", "n2"]]) {
+    const name = `${founders} with empty disks and ${isKeyed ? "their" : "no"} keys`;
+    Deno.test(`${name} do not serve beside their grown cluster`, async () => {
+      const joined = ["n3", "n4", "n5"];
+      const cluster = await grown({ nodes: founders.length, isKeyed }, joined);
+      await cluster.clock.advance(1_000);
+      cluster.network.partition(founders, joined);
+      for (const id of founders) cluster.crash(id);
+      for (const id of founders) cluster.wipe(id);
+      for (const id of founders) await cluster.start(id);
+      assert.ok((await cluster.put("n1", "key", "second", LONG_MS)).ok);
+      cluster.network.heal();
+      await cluster.clock.advance(LONG_MS);
+      for (const id of founders) assert.ok(!(await cluster.put(id, "key", "second")).ok, id);
+      assert.equal(await cluster.get("n5", "key"), "saved");
+    });
+  }
+}
+
 Deno.test("a founder that is restored beside its replaced co-founders does not start", async () => {
   const cluster = await grown({ nodes: 3 }, []);
   for (const id of ["n2", "n3"]) {
