@@ -202,7 +202,12 @@ async function waitForLateRequests(
   if (counters.open.value === 0) {
     // Connections that came during a pause of this process may not have been accepted yet.
     const refused = counters.refused.value;
-    for (let turn = 0; turn < ACCEPT_TURNS; turn++) await clock.yield();
+    // In a busy process turns are long, and a few of them are enough.
+    for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < graceMs; turn++) {
+      const startedAt = clock.now();
+      await clock.yield();
+      ms += Math.min(clock.now() - startedAt, DRAIN_STEP_MS);
+    }
     if (counters.refused.value === refused) return;
   }
   for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);

@@ -9,6 +9,7 @@ import { valueOf } from "../../support/value_of.ts";
 import { PATIENCE_MS } from "../../support/wait.ts";
 import {
   diskWith,
+  type Files,
   filesOf,
   type Machine,
   machine,
@@ -56,6 +57,13 @@ async function logIn(founder: Running): Promise<string> {
 async function backupOf(client: KevaClient): Promise<Uint8Array> {
   const chunks = await Array.fromAsync((await client.backup(PATIENT)).chunks);
   return await new Blob(chunks as BlobPart[]).bytes();
+}
+
+/** Only a few at a time, because many nodes in one busy process would miss the deadline of a stop. */
+async function forEachState(states: Files[], run: (files: Files) => Promise<void>): Promise<void> {
+  for (let at = 0; at < states.length; at += 4) {
+    await Promise.all(states.slice(at, at + 4).map(run));
+  }
 }
 
 Deno.test("init and two joins make a cluster, which the same commands or serve start again", async () => {
@@ -379,22 +387,20 @@ Deno.test("init --from that is killed at any step is repeated, and its old token
   // Later steps are the same as without a backup.
   const count = 1 + states.findIndex((files) => "/keva-data/host1/keva.toml" in files);
   assert.ok(count > 20, `${count} states`);
-  await Promise.all(
-    states.slice(0, count).map(async (files) => {
-      await using site = new Site();
-      site.onClientPort = ({ disk }) => assert.ok(disk.exists("keva-data/host1/keva.toml"));
-      const host = machine(1, { disk: diskWith(files) });
-      if (host.disk.exists("keva-data/host1/keva.toml")) {
-        const served = site.start({ ...host, disk: diskWith(files) }, "serve");
-        await served.line(/serves/);
-        assert.deepEqual(await rulesOf(served), RULES);
-        await served.stop();
-      }
-      const founder = await init(site, host, ...flags);
-      await assert.rejects(clientOf(founder, token).get("greeting"), { code: "forbidden" });
-      assert.notEqual(await clientOf(founder, await logIn(founder)).get("greeting"), undefined);
-    }),
-  );
+  await forEachState(states.slice(0, count), async (files) => {
+    await using site = new Site();
+    site.onClientPort = ({ disk }) => assert.ok(disk.exists("keva-data/host1/keva.toml"));
+    const host = machine(1, { disk: diskWith(files) });
+    if (host.disk.exists("keva-data/host1/keva.toml")) {
+      const served = site.start({ ...host, disk: diskWith(files) }, "serve");
+      await served.line(/serves/);
+      assert.deepEqual(await rulesOf(served), RULES);
+      await served.stop();
+    }
+    const founder = await init(site, host, ...flags);
+    await assert.rejects(clientOf(founder, token).get("greeting"), { code: "forbidden" });
+    assert.notEqual(await clientOf(founder, await logIn(founder)).get("greeting"), undefined);
+  });
 });
 
 Deno.test("init that is killed at any step is repeated", async () => {
@@ -402,13 +408,13 @@ Deno.test("init that is killed at any step is repeated", async () => {
   const states = recordStates(disk);
   await new Site().run(machine(1, { disk }), ["init", "--no-serve"]);
   assert.ok(states.length > 30, `${states.length} states`);
-  await Promise.all(states.map(async (files) => {
+  await forEachState(states, async (files) => {
     await using site = new Site();
     const founder = await init(site, machine(1, { disk: diskWith(files) }));
     assert.deepEqual(await rulesOf(founder), RULES);
     await clientOf(founder, await logIn(founder)).put("greeting", "hello");
     await site.run(machine(2), ["join", await founder.line(JOIN), "--no-serve"]);
-  }));
+  });
 });
 
 Deno.test("join that is killed after any step is repeated as the same member", async () => {
@@ -429,14 +435,12 @@ Deno.test("join that is killed after any step is repeated as the same member", a
   assert.deepEqual([members.length, invitations[0]?.count], [2, 1]);
   // In the others it has not, so the command adds a node.
   await founder.stop();
-  await Promise.all(
-    states.slice(0, states.indexOf(asked[0] ?? {})).map(async (files) => {
-      await using site = new Site();
-      const founder = await init(site, machine(1, { hostname: "box" }));
-      const args = ["join", await founder.line(JOIN), "--no-serve"];
-      assert.match(await site.run({ ...host, disk: diskWith(files) }, args), /^box-2 has joined/);
-    }),
-  );
+  await forEachState(states.slice(0, states.indexOf(asked[0] ?? {})), async (files) => {
+    await using site = new Site();
+    const founder = await init(site, machine(1, { hostname: "box" }));
+    const args = ["join", await founder.line(JOIN), "--no-serve"];
+    assert.match(await site.run({ ...host, disk: diskWith(files) }, args), /^box-2 has joined/);
+  });
 });
 
 Deno.test("serve finds a hand-written configuration and its name in the data directory", async () => {
