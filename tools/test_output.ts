@@ -24,6 +24,10 @@ const SKIP = /^skipped (".*"): (.*)$/;
 // deno-lint-ignore no-control-regex -- terminal colours are control characters
 const COLOURS = /\x1b\[[0-9;]*m/g;
 
+export function withoutColours(output: string): string {
+  return output.replaceAll(COLOURS, "");
+}
+
 /** What a test file prints for a test that it skips. */
 export function skipLine({ test, reason }: Skip): string {
   return `skipped ${JSON.stringify(test)}: ${reason}`;
@@ -34,7 +38,7 @@ export function skipLine({ test, reason }: Skip): string {
  * is ignored without a reason, because nobody would notice that it never runs.
  */
 export function resultsOf(output: string, success: boolean): Results {
-  const lines = output.replaceAll(COLOURS, "").split("\n");
+  const lines = withoutColours(output).split("\n");
   const summary = lines.map((line) => SUMMARY.exec(line)).findLast((match) => match !== null);
   const [, passed = 0, failed = 0, ignored = 0] = summary?.map((text) => Number(text) || 0) ?? [];
   const skips = lines.flatMap((line) => {

@@ -1,6 +1,6 @@
 /** What the gate prints about the jobs that have ended. */
 
-import { NOT_ON_THIS_MACHINE, type Skip } from "./test_output.ts";
+import { NOT_ON_THIS_MACHINE, type Skip, withoutColours } from "./test_output.ts";
 import type { Outcome } from "./test_run.ts";
 
 export interface SkipInJob extends Skip {
@@ -8,6 +8,7 @@ export interface SkipInJob extends Skip {
 }
 
 const SLOWEST = 10;
+const CAUSES_MAX = 2;
 
 export function progressLine(outcome: Outcome, done: number, total: number): string {
   const { name, seconds, passed, failed, skips } = outcome;
@@ -46,10 +47,21 @@ export function summary(outcomes: readonly Outcome[], problems: readonly string[
         skips.map(({ job, test }) => `${job}: ${test}`),
       )
     ),
-    ...section("failed", [...failures.map(({ name }) => name), ...problems]),
+    ...section("failed", [...failures.flatMap(causesOf), ...problems]),
     "",
     `${sum("passed")} passed, ${sum("failed") + problems.length} failed`,
   ].join("\n");
+}
+
+/** The first errors stand at the very end, because a log of CI may show only its last lines. */
+function causesOf({ name, output }: Outcome): string[] {
+  const errors = withoutColours(output).match(/^error: (?!Test failed).*\n?(?:.*\n){0,4}/gm) ?? [];
+  return [
+    name,
+    ...errors.slice(0, CAUSES_MAX).map((text) =>
+      text.trimEnd().replace(/^(.{0,200}).*/gm, "    $1")
+    ),
+  ];
 }
 
 function section(heading: string, lines: readonly string[]): string[] {
