@@ -353,8 +353,9 @@ function attemptError(
       cause,
     });
   }
+  // A node that has answered before has accepted the certificate.
   const message = `the connection to ${where} broke before the answer was complete` +
-    tlsHint(endpoint);
+    (isKept ? "" : tlsHint(endpoint));
   return new KevaError({ code: "connectionLost", effect, message, next, cause });
 }
 

@@ -293,7 +293,10 @@ export class Members {
     const reason = this.trouble;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
-    log.error("this node takes no part", { reason });
+    // To wait for other nodes is an ordinary step of a first start and of a restore.
+    const isWaiting = reason === this.#firstStart.trouble ||
+      (isProvisional(this.#parts.book.newest) && this.#discovery.refusal === null);
+    log[isWaiting && !this.#hasTwin ? "warn" : "error"]("this node takes no part", { reason });
   }
 
   /** Waits until the book is at rest, because nodes that have moved still correct their entries. */
