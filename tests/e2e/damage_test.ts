@@ -5,8 +5,9 @@ import { writeMany } from "./support/bulk.ts";
 import { type ClusterTest, clusterTest, type Node, withCluster } from "./support/cluster.ts";
 import { bytesOf, get, keyTarget, problemOf, put, textOf } from "./support/kv.ts";
 import { Ledger } from "../support/ledger.ts";
+import { printed } from "./support/process.ts";
 import { MOUNTS, withTmpfs } from "./support/tmpfs.ts";
-import { testWith } from "../support/needs.ts";
+import { program, testWith } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
 
 clusterTest(
@@ -42,6 +43,19 @@ clusterTest(
     await assertAllEqual(test, ledger);
   },
 );
+
+clusterTest("limit on file sizes: the node says why it cannot write", {
+  nodes: 1,
+  needs: [program("prlimit (Debian: util-linux)", "prlimit", "--version")],
+}, async ({ cluster, random }) => {
+  await cluster.start();
+  const node = cluster.node("n1");
+  await printed("prlimit", { args: ["--pid", String(node.running.pid), "--fsize=1000"] });
+  const { effect } = await put(node.client, bytesOf("key"), random.bytes(2_000));
+  assert.match(effect, /^(none|unknown)$/);
+  assert.equal((await node.running.end()).code, 1);
+  assert.match(node.running.text, /\.wal: write failed.*limits of the process/);
+});
 
 clusterTest("torn log: the node truncates the end, logs that, and catches up", {}, async (test) => {
   const { cluster, random } = test;
