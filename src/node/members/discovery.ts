@@ -164,9 +164,17 @@ export class Discovery {
   #hasOutgrownBackup(theirs: Book): boolean {
     const { node: { ports: { clock } }, book: { inherited } } = this.#parts;
     if (theirs.origin !== inherited?.origin || clock.now() > this.#youngUntil) return false;
+    // A node that was removed before the backup has an older book, whose members the backup lacks too.
+    return theirs.revision > inherited.revision &&
+      this.#majorityElsewhere(theirs).some((one) => !lists(inherited, one));
+  }
+
+  /** The voters of `theirs` that are no members of this cluster, or none if they are no majority. */
+  #majorityElsewhere(theirs: Book): Member[] {
+    const ids = memberIds(this.#parts.raft.membership);
     const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
-    const others = voters.filter(({ id }) => id !== this.#parts.node.self);
-    return others.length >= majority(voters.length) && others.some((one) => !lists(inherited, one));
+    const others = voters.filter(({ id }) => !ids.includes(id));
+    return others.length >= majority(voters.length) ? others : [];
   }
 
   #introduce(book: Book | null, withHistory = false): Introduction {
@@ -200,11 +208,9 @@ export class Discovery {
   #checkTwin(theirs: Book): void {
     const { book, raft } = this.#parts;
     if (book.hasJoined || theirs.origin === book.newest?.origin || lists(theirs, book.self)) return;
-    const ids = memberIds(raft.membership);
-    if (!ids.every((id) => entryOf(theirs, id) !== undefined)) return;
-    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
-    const others = voters.filter(({ id }) => !ids.includes(id));
-    if (ids.length === 1 || others.length >= majority(voters.length)) this.#onTwin();
+    if (entryOf(theirs, book.self.id) === undefined) return;
+    const isAlone = memberIds(raft.membership).length === 1;
+    if (isAlone || this.#majorityElsewhere(theirs).length > 0) this.#onTwin();
   }
 
   async #search(peers: readonly NodeId[], address: Address): Promise<void> {

@@ -15,6 +15,10 @@ async function grown(options: SimClusterOptions, joiners: readonly string[]): Pr
   return cluster;
 }
 
+function remove(cluster: SimCluster, id: string) {
+  return cluster.node("n1").memberOperations.remove(id, cluster.terms());
+}
+
 async function restore(cluster: SimCluster, backup: StoredBackup, id: string) {
   if (cluster.isRunning(id)) cluster.crash(id);
   cluster.wipe(id);
@@ -212,6 +216,44 @@ Deno.test("a founder that is restored beside its replaced co-founders does not s
   await restore(cluster, StoredBackup.of(cluster, "n1"), "n1");
   assert.match(await refusal(cluster, "n1"), /still runs on n2 and n3/);
 });
+
+Deno.test("a founder that was removed does not serve with one that has lost its disk", async () => {
+  const cluster = await grown({ nodes: 2, isKeyed: true }, ["n3", "n4", "n5"]);
+  assert.ok((await cluster.wait(remove(cluster, "n2"))).ok);
+  await cluster.clock.advance(LONG_MS);
+  for (const id of ["n1", "n2"]) cluster.crash(id);
+  for (const id of ["n1", "n2"]) cluster.wipe(id);
+  cluster.network.partition(["n1", "n2"], ["n3", "n4", "n5"]);
+  for (const id of ["n1", "n2"]) await cluster.start(id);
+  assert.ok((await cluster.put("n2", "key", "second", LONG_MS)).ok);
+  cluster.network.heal();
+  await cluster.clock.advance(LONG_MS);
+  for (const id of ["n1", "n2"]) assert.ok(!(await cluster.put(id, "key", "second")).ok, id);
+});
+
+for (const isKeyed of [false, true]) {
+  for (const when of ["was removed before", "joined after"]) {
+    const name = `a node that ${when} the backup stops no restored cluster, keys: ${isKeyed}`;
+    Deno.test(name, async () => {
+      const founders = ["n1", "n2", "n3"];
+      const cluster = await grown({ nodes: 3, isKeyed }, []);
+      let backup = StoredBackup.of(cluster, "n1");
+      await cluster.grow("n4", "n1");
+      await cluster.clock.advance(1_000);
+      cluster.crash("n4");
+      if (when === "was removed before") {
+        assert.ok((await cluster.wait(remove(cluster, "n4"))).ok);
+        await cluster.clock.advance(1_000);
+        backup = StoredBackup.of(cluster, "n1");
+      }
+      for (const id of founders) cluster.crash(id);
+      for (const id of founders) await restore(cluster, backup, id);
+      for (const id of cluster.ids) await cluster.start(id);
+      await cluster.clock.advance(LONG_MS);
+      for (const id of founders) assert.equal(await cluster.get(id, "key"), "saved");
+    });
+  }
+}
 
 Deno.test("a node that is restored from before its cluster grew gives way to that cluster", async () => {
   const cluster = await grown({ nodes: 1 }, []);
