@@ -15,6 +15,7 @@ import {
   type PublicKeyBytes,
   type Random,
   type SecureEndpoint,
+  utf8,
 } from "../base/mod.ts";
 import type { BackupPlan } from "../backup/mod.ts";
 import type { Authorised } from "../peers/mod.ts";
@@ -104,4 +105,9 @@ export function ownLocation({ self, members }: NodeOptions): Location {
   const member = members.find(({ id }) => id === self);
   assert(member !== undefined, "a node is in its own configuration");
   return member.location;
+}
+
+/** Nodes with the same cluster name belong together. */
+export function clusterId(hash: Hash, name: string): Uint8Array {
+  return hash.sha256(utf8(name)).slice(0, 16);
 }

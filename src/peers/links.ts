@@ -77,6 +77,13 @@ export type LinkKeys = {
   readonly refused: readonly Refusal[];
 };
 
+export type CallTarget = {
+  readonly peers: readonly NodeId[];
+  readonly address: Address;
+  /** As whom this node calls. Default: as in its links. */
+  readonly self?: SelfIdentity;
+};
+
 export class Links {
   readonly #options: LinksOptions;
   readonly #identities: PeerIdentities;
@@ -170,7 +177,7 @@ export class Links {
 
   /** Makes a call to `address`, where one of `peers` is expected. Never rejects. */
   async call(
-    { peers, address }: { readonly peers: readonly NodeId[]; readonly address: Address },
+    { peers, address, self = this.#options.self }: CallTarget,
     request: CallRequest,
   ): Promise<Result<Called, string>> {
     let dialed: Dialed;
@@ -181,7 +188,7 @@ export class Links {
     }
     if (this.#isClosed) dialed.connection.close();
     this.#calls.add(dialed.connection);
-    const answer = await call(this.#options, dialed, request);
+    const answer = await call({ ...this.#options, self }, dialed, request);
     this.#calls.delete(dialed.connection);
     return answer.ok ? answer : err(answer.error.reason);
   }

@@ -9,7 +9,7 @@
 
 export { answerCall, call, type Called, type CallRequest } from "./call.ts";
 export { isNamesakeRefusal, type SelfIdentity } from "./handshake.ts";
-export { type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
+export { type CallTarget, type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
 export {
   type Authorised,
   type Dialed,

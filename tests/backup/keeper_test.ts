@@ -6,7 +6,7 @@ import { Keeper } from "../../src/backup/mod.ts";
 import { backupName } from "../../src/backup/name.ts";
 import { concat, hex } from "../../src/base/mod.ts";
 import { storedBook } from "../../src/members/mod.ts";
-import { clusterId } from "../../src/node/startup/start.ts";
+import { clusterId } from "../../src/node/options.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { fc } from "../support/property.ts";

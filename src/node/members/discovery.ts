@@ -6,10 +6,12 @@
 
 import {
   type Address,
+  hex,
   hostAndPort,
   type Location,
   peerAddressOf,
   printableText,
+  type Result,
 } from "../../base/mod.ts";
 import {
   type Book,
@@ -24,9 +26,9 @@ import {
   successionNotice,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
-import type { Called } from "../../peers/mod.ts";
+import type { Called, CallTarget } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, majority, type Member, memberIds, type NodeId } from "../../raft/mod.ts";
-import { ownLocation } from "../options.ts";
+import { clusterId, ownLocation } from "../options.ts";
 import type { ForeignBook } from "./foreign_book.ts";
 import type { MemberParts } from "./parts.ts";
 import type { Receipts } from "./receipts.ts";
@@ -52,6 +54,8 @@ export class Discovery {
   readonly #youngUntil: number;
   /** The old cluster stays, and this restored one does not. */
   #givesWay = false;
+  /** The nodes of the old cluster that have called while this one was young. */
+  readonly #oldCallers = new Set<NodeId>();
   /** Why the last member that answered has not admitted this node again after a restore. */
   refusal: string | null = null;
 
@@ -95,16 +99,9 @@ export class Discovery {
     peers: readonly NodeId[],
     address: Address,
   ): Promise<Member & { readonly location: Location } | undefined> {
-    const { book, links, level, isStopped } = this.#parts;
+    const { book, links, isStopped } = this.#parts;
     if (isStopped()) return undefined;
-    const request = (levelMax: number, receipt?: Receipt) => {
-      const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
-      return encodeCall({ ...this.#introduce(book.newest, withHistory), receipt });
-    };
-    let answer = await links.call({ peers, address }, request);
-    if (!answer.ok && !isStopped()) {
-      answer = await this.#checks.receipts.call({ peers, address }, request);
-    }
+    const answer = await this.#call({ peers, address });
     if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
     if (!message.ok) return undefined;
@@ -115,6 +112,28 @@ export class Discovery {
     if (message.value.book !== null) book.learn(message.value.book);
     book.found(answer.value, address);
     return { ...answer.value, location: message.value.location };
+  }
+
+  async #call(target: CallTarget): Promise<Result<Called, string>> {
+    const { book, links, level, isStopped } = this.#parts;
+    const request = (levelMax: number, receipt?: Receipt) => {
+      const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
+      return encodeCall({ ...this.#introduce(book.newest, withHistory), receipt });
+    };
+    const answer = await links.call(target, request);
+    return answer.ok || isStopped() ? answer : await this.#checks.receipts.call(target, request);
+  }
+
+  /**
+   * A restored cluster has an id of its own. A founder that has lost its disk has the id of the name
+   * again, and must be called with that one to learn that it is a member here.
+   */
+  async #callEmptied(peers: readonly NodeId[], address: Address): Promise<void> {
+    const { node, book, links, raft, isStopped } = this.#parts;
+    const cluster = clusterId(node.ports.hash, node.clusterName);
+    const isFounder = peers.some((id) => entryOf(book.applied, id)?.isFounder);
+    if (hex(cluster) === book.cluster || !isFounder || raft.leader === null || isStopped()) return;
+    await this.#call({ peers, address, self: { ...links.self, cluster } });
   }
 
   answer(caller: Called, introduction: Introduction): CallMessage {
@@ -146,9 +165,13 @@ export class Discovery {
   }
 
   /** For a node of the cluster from whose data this one was made. Null: it is of another one. */
-  answerPredecessor({ book: theirs }: Introduction): CallMessage | null {
+  answerPredecessor(caller: Called, { book: theirs }: Introduction): CallMessage | null {
     const { predecessor } = this.#parts.book;
     if (theirs !== null && this.#hasOutgrownBackup(theirs)) {
+      // A single old node proves no running cluster. It is not stopped while others may still call.
+      if (lists(theirs, caller)) this.#oldCallers.add(caller.id);
+      const callers = this.#majorityElsewhere(theirs).filter(({ id }) => this.#oldCallers.has(id));
+      if (callers.length < majority(votersOf(theirs).length)) return null;
       this.#onTwin();
       this.#givesWay = true;
     }
@@ -172,7 +195,7 @@ export class Discovery {
   /** The voters of `theirs` that are no members of this cluster, or none if they are no majority. */
   #majorityElsewhere(theirs: Book): Member[] {
     const ids = memberIds(this.#parts.raft.membership);
-    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
+    const voters = votersOf(theirs);
     const others = voters.filter(({ id }) => !ids.includes(id));
     return others.length >= majority(voters.length) ? others : [];
   }
@@ -217,7 +240,11 @@ export class Discovery {
     const name = `${peers} ${hostAndPort(address.host, address.port)}`;
     if (this.#busy.has(name)) return;
     this.#busy.add(name);
-    await this.visit(peers, address);
+    if (await this.visit(peers, address) === undefined) await this.#callEmptied(peers, address);
     this.#busy.delete(name);
   }
+}
+
+function votersOf({ entries }: Book): Member[] {
+  return entries.filter(({ goal }) => goal !== "spare");
 }

@@ -217,7 +217,8 @@ export class Members {
     const invalid = { kind: "refusal", isFinal: true, reason: "the request is not valid" } as const;
     if (request?.kind !== "introduction" && request?.kind !== "application") return invalid;
     if (caller.cluster !== this.#parts.book.cluster) {
-      return request.kind === "introduction" && this.#discovery.answerPredecessor(request) ||
+      return request.kind === "introduction" &&
+          this.#discovery.answerPredecessor(caller, request) ||
         invalid;
     }
     if (request.kind === "introduction" && !isProvisional(request.book)) {

@@ -10,7 +10,6 @@
  */
 
 import {
-  type Address,
   bytesEqual,
   ByteWriter,
   decode,
@@ -23,8 +22,8 @@ import {
 } from "../../base/mod.ts";
 import type { Mutation, Write } from "../../kv/mod.ts";
 import { type Book, entryOf, readReceipt, type Receipt, writeReceipt } from "../../members/mod.ts";
-import { call, type Called, KeyedTransport } from "../../peers/mod.ts";
-import { HISTORY_LEVEL, isVoter, type NodeId } from "../../raft/mod.ts";
+import { call, type Called, type CallTarget, KeyedTransport } from "../../peers/mod.ts";
+import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 const PREFIX = "receipt/";
@@ -77,7 +76,7 @@ export class Receipts {
 
   /** Calls `address` with the receipt of the node that is there, after a usual call has failed. */
   async call(
-    { peers, address }: { readonly peers: readonly NodeId[]; readonly address: Address },
+    { peers, address, self: identity }: CallTarget,
     request: (levelMax: number, receipt: Receipt) => Uint8Array,
   ): Promise<Result<Called, string>> {
     const { node: { ports, self, keys }, book, links } = this.#parts;
@@ -88,7 +87,7 @@ export class Receipts {
       const transport = new KeyedTransport({ endpoint, self, authorised: book.authorised });
       try {
         const dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
-        const side = { ports, self: links.self };
+        const side = { ports, self: identity ?? links.self };
         const answer = await call(side, dialed, (level) => request(level, stored.receipt));
         return answer.ok ? answer : err(answer.error.reason);
       } catch (error) {

@@ -45,8 +45,8 @@ import {
   type JoiningDirectory,
   openJoiningDirectory,
 } from "../../storage/mod.ts";
-import type { MemorySettings, Ports, Seed } from "../options.ts";
-import { clusterId, type StartError } from "./start.ts";
+import { clusterId, type MemorySettings, type Ports, type Seed } from "../options.ts";
+import { type StartError } from "./start.ts";
 import { nameTaken } from "../members/admission.ts";
 import { ownQuotaBytes } from "../members/own_quota.ts";
 import { answerProbes } from "../members/probe.ts";

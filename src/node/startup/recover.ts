@@ -25,9 +25,9 @@ import {
 } from "../../storage/mod.ts";
 import { type LoadOptions, loadSnapshot } from "../applier.ts";
 import { decodeStarts } from "../members/peer_starts.ts";
-import type { Ports } from "../options.ts";
+import { clusterId, type Ports } from "../options.ts";
 import { contradictionOf, hasGoneOn, type LogOutline, outlineOf } from "./histories.ts";
-import { clusterId, latestMembership, type StartError } from "./start.ts";
+import { latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash">;

@@ -27,8 +27,8 @@ import {
   restoreDataDirectory,
   type RestoredRole,
 } from "../../storage/mod.ts";
-import type { Ports } from "../options.ts";
-import { bootstrapMembership, clusterId, type StartError } from "./start.ts";
+import { clusterId, type Ports } from "../options.ts";
+import { bootstrapMembership, type StartError } from "./start.ts";
 
 export type RestoreOptions = Configured & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;

@@ -5,7 +5,6 @@
 import {
   EMPTY,
   err,
-  type Hash,
   LEVELS,
   type Log,
   NetworkError,
@@ -13,7 +12,6 @@ import {
   peerAddressOf,
   type Result,
   shellWord,
-  utf8,
 } from "../../base/mod.ts";
 import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
@@ -34,7 +32,7 @@ import { ClusterLevel, levelMismatch } from "../cluster_level.ts";
 import { AddressBook } from "../members/address_book.ts";
 import { Node } from "../node.ts";
 import type { Started } from "../parts.ts";
-import { type NodeOptions, ownLocation, type Permanence } from "../options.ts";
+import { clusterId, type NodeOptions, ownLocation, type Permanence } from "../options.ts";
 import { PeerStarts } from "../members/peer_starts.ts";
 import { refuseBootstrap, refuseSuccession } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
@@ -120,11 +118,6 @@ function transportOf({ ports, self, keys }: NodeOptions): Transport {
   return keys === undefined
     ? new PlainTransport(ports.network)
     : new KeyedTransport({ ...keys, self });
-}
-
-/** Nodes with the same cluster name belong together. */
-export function clusterId(hash: Hash, name: string): Uint8Array {
-  return hash.sha256(utf8(name)).slice(0, 16);
 }
 
 export function bootstrapMembership(members: readonly { readonly id: NodeId }[]): Membership {

@@ -266,3 +266,32 @@ Deno.test("a node that is restored from before its cluster grew gives way to tha
   assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
   assert.equal(await cluster.get("n2", "key"), "later");
 });
+
+for (const isKeyed of [false, true]) {
+  Deno.test(`one node that joined after the backup stops itself, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 1, isKeyed }, []);
+    const backup = StoredBackup.of(cluster, "n1");
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    await cluster.clock.advance(1_000);
+    for (const id of cluster.ids) cluster.crash(id);
+    await restore(cluster, backup, "n1");
+    for (const id of ["n1", "n2"]) await cluster.start(id);
+    await cluster.clock.advance(LONG_MS);
+    assert.equal(await cluster.get("n1", "key"), "saved");
+    assert.deepEqual(cluster.running, ["n1"]);
+  });
+
+  Deno.test(`an emptied founder of a restored cluster stops serving, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 1, isKeyed }, []);
+    await restoreAll(cluster);
+    await cluster.ready();
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    await cluster.clock.advance(1_000);
+    cluster.crash("n1");
+    cluster.wipe("n1");
+    await cluster.start("n1");
+    await cluster.clock.advance(LONG_MS);
+    assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
+    assert.equal(await cluster.get("n2", "key"), "saved");
+  });
+}
