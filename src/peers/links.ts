@@ -80,7 +80,7 @@ export type LinkKeys = {
 export type CallTarget = {
   readonly peers: readonly NodeId[];
   readonly address: Address;
-  /** As whom this node calls. Default: as in its links. */
+  /** The identity that this node presents. By default it is the same as on its links. */
   readonly self?: SelfIdentity;
 };
 

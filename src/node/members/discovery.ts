@@ -54,7 +54,7 @@ export class Discovery {
   readonly #youngUntil: number;
   /** The old cluster stays, and this restored one does not. */
   #givesWay = false;
-  /** The nodes of the old cluster that have called while this one was young. */
+  /** The nodes of the old cluster that have called before `#youngUntil`. */
   readonly #oldCallers = new Set<NodeId>();
   /** Why the last member that answered has not admitted this node again after a restore. */
   refusal: string | null = null;
@@ -125,8 +125,8 @@ export class Discovery {
   }
 
   /**
-   * A restored cluster has an id of its own. A founder that has lost its disk has the id of the name
-   * again, and must be called with that one to learn that it is a member here.
+   * A restored cluster has an id of its own. A founder that has lost its disk derives its id from the
+   * cluster's name again and refuses any other, so it is called once more with that id.
    */
   async #callEmptied(peers: readonly NodeId[], address: Address): Promise<void> {
     const { node, book, links, raft, isStopped } = this.#parts;
@@ -168,7 +168,7 @@ export class Discovery {
   answerPredecessor(caller: Called, { book: theirs }: Introduction): CallMessage | null {
     const { predecessor } = this.#parts.book;
     if (theirs !== null && this.#hasOutgrownBackup(theirs)) {
-      // A single old node proves no running cluster. It is not stopped while others may still call.
+      // Only a majority shows that the old cluster runs. Until then, no caller is told to stop.
       if (lists(theirs, caller)) this.#oldCallers.add(caller.id);
       const callers = this.#majorityElsewhere(theirs).filter(({ id }) => this.#oldCallers.has(id));
       if (callers.length < majority(votersOf(theirs).length)) return null;

@@ -163,7 +163,7 @@ export class Members {
    * removed member. The new node may then lead this one, but must neither vote for it nor follow it.
    */
   confusesMembers({ kind, from, to }: Message): boolean {
-    // Founders that the other cluster does not call would go on serving with the help of this node.
+    // A node that gives way must not vote, or other founders of the second cluster would go on serving.
     if (this.#hasTwin) return true;
     this.#followMembership();
     return this.#namesakes.size > 0 && this.#namesakes.has(ANSWERS.has(kind) ? from : to);
