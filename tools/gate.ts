@@ -23,7 +23,8 @@ deno task test --skipped  only the files in which the last full run skipped test
 const SOURCES = ["main.ts", "src", "tests", "tools", "bench", "examples"];
 const FORMAT: Job = { name: "format", args: ["fmt", "--check"] };
 const TYPES: Job = { name: "types", args: ["check", "--quiet", ...SOURCES] };
-const LINT: Job = { name: "lint", args: ["lint", "--quiet", ...SOURCES] };
+/** Given paths that span the workspace, Deno would leave out its rules for packages. */
+const LINT: Job = { name: "lint", args: ["lint", "--quiet"] };
 
 /** The tests that the last full run skipped. */
 const SKIPS_FOLDER = `${ROOT}/dist/.cache`;

@@ -46,7 +46,7 @@ import {
   openJoiningDirectory,
 } from "../../storage/mod.ts";
 import { clusterId, type MemorySettings, type Ports, type Seed } from "../options.ts";
-import { type StartError } from "./start.ts";
+import type { StartError } from "./start.ts";
 import { nameTaken } from "../members/admission.ts";
 import { ownQuotaBytes } from "../members/own_quota.ts";
 import { answerProbes } from "../members/probe.ts";
