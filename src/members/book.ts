@@ -43,6 +43,11 @@ export function entryOf(book: Book | null, id: NodeId): BookEntry | undefined {
   return book?.entries.find((entry) => entry.id === id);
 }
 
+/** The members that vote or are about to, which are all but the spares. */
+export function votersOf({ entries }: Book): BookEntry[] {
+  return entries.filter(({ goal }) => goal !== "spare");
+}
+
 /** Whether the book has this name with this data directory. A founder that has never run has none. */
 export function lists(book: Book, { id, directory }: Member): boolean {
   const listed = entryOf(book, id)?.directory;

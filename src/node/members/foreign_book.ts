@@ -5,7 +5,7 @@
  */
 
 import { limits, listText } from "../../base/mod.ts";
-import { type Book, isProvisional, lists } from "../../members/mod.ts";
+import { type Book, isProvisional, lists, votersOf } from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
 import { forkRemedy } from "../forks.ts";
 import type { MemberParts } from "./parts.ts";
@@ -34,7 +34,7 @@ export class ForeignBook {
     const confirmed = await linearize(node.ports.clock.now() + limits.requestTimeoutMs);
     const own = book.applied;
     if (!confirmed.ok || own === null || !this.#isAhead(theirs)) return;
-    const voters = theirs.entries.filter(({ goal }) => goal !== "spare");
+    const voters = votersOf(theirs);
     const unknown = voters.filter((one) => !lists(own, one)).map(({ id }) => id);
     if (unknown.length >= majority(voters.length)) {
       return haltForGood(

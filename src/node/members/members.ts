@@ -28,6 +28,7 @@ import { Discovery } from "./discovery.ts";
 import { FirstStart } from "./first_start.ts";
 import { ForeignBook } from "./foreign_book.ts";
 import { FounderKeys } from "./founder_keys.ts";
+import { OtherCluster } from "./other_cluster.ts";
 import { OwnEntry } from "./own_entry.ts";
 import { OwnQuota } from "./own_quota.ts";
 import type { MemberParts } from "./parts.ts";
@@ -80,8 +81,11 @@ export class Members {
     this.#parts = parts;
     this.receipts = new Receipts(parts);
     this.#foreignBook = new ForeignBook(parts);
-    const checks = { receipts: this.receipts, foreignBook: this.#foreignBook };
-    this.#discovery = new Discovery(parts, checks, () => this.#twinFound());
+    this.#discovery = new Discovery(parts, {
+      receipts: this.receipts,
+      foreignBook: this.#foreignBook,
+      otherCluster: new OtherCluster(parts, () => this.#twinFound()),
+    });
     this.#firstStart = new FirstStart(parts);
     this.#reconciler = new Reconciler(parts);
     this.founderKeys = new FounderKeys(parts);
@@ -218,7 +222,7 @@ export class Members {
     if (request?.kind !== "introduction" && request?.kind !== "application") return invalid;
     if (caller.cluster !== this.#parts.book.cluster) {
       return request.kind === "introduction" &&
-          this.#discovery.answerPredecessor(caller, request) ||
+          this.#discovery.answerOtherCluster(caller, request) ||
         invalid;
     }
     if (request.kind === "introduction" && !isProvisional(request.book)) {

@@ -16,6 +16,7 @@ import {
   encodeCall,
   entryOf,
   type StoredBook,
+  votersOf,
 } from "../../members/mod.ts";
 import { call, KeyedTransport, PlainTransport } from "../../peers/mod.ts";
 import { isVoter, majority, type Membership, type NodeId } from "../../raft/mod.ts";
@@ -49,7 +50,7 @@ export async function refuseSuccession(
 ): Promise<string | null> {
   const before = entryOf(old, node.self);
   if (before === undefined || !isSameLocation(before.location, ownLocation(node))) return null;
-  const voters = old.entries.filter(({ goal }) => goal !== "spare");
+  const voters = votersOf(old);
   const others = voters.filter(({ id }) => !isVoter(founders, id));
   if (others.length < majority(voters.length)) return null;
   const found = await Promise.all(others.map((entry) => lookAt(entry, { node, old, identity })));

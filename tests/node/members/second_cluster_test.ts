@@ -295,3 +295,41 @@ for (const isKeyed of [false, true]) {
     assert.equal(await cluster.get("n2", "key"), "saved");
   });
 }
+
+for (const isKeyed of [false, true]) {
+  Deno.test(`an emptied founder of a restored cluster without a leader stops, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 1, isKeyed }, []);
+    await restoreAll(cluster);
+    await cluster.ready();
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    await cluster.clock.advance(1_000);
+    for (const id of ["n1", "n3"]) cluster.crash(id);
+    cluster.wipe("n1");
+    await cluster.clock.advance(LONG_MS);
+    await cluster.start("n1");
+    await cluster.clock.advance(LONG_MS);
+    assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
+  });
+
+  for (const restores of [1, 2]) {
+    const name = `a backup from before restore ${restores} gives way to the running cluster`;
+    Deno.test(`${name}, keys: ${isKeyed}`, async () => {
+      const cluster = await grown({ nodes: 1, isKeyed }, []);
+      let backup = StoredBackup.of(cluster, "n1");
+      for (let round = 0; round < restores; round++) {
+        backup = StoredBackup.of(cluster, "n1");
+        assert.ok((await cluster.put("n1", "key", "later")).ok);
+        await restoreAll(cluster);
+        await cluster.ready();
+        await cluster.clock.advance(1_000);
+      }
+      for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+      await cluster.clock.advance(1_000);
+      await restore(cluster, backup, "n1");
+      await cluster.start("n1");
+      await cluster.clock.advance(LONG_MS);
+      assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
+      assert.equal(await cluster.get("n2", "key"), "later");
+    });
+  }
+}
