@@ -29,6 +29,12 @@ export type RestoredMembers = {
   readonly leftOut: readonly NodeId[];
 };
 
+/**
+ * The new cluster has no revision that the old one had, so that watches and conditions from before
+ * are never mistaken. The old cluster would need 230 days with 50,000 writes per second for as many.
+ */
+export const REVISIONS_SKIPPED = 1e12;
+
 /** The origin of the book with which a returning node looks for the founders. */
 const UNKNOWN_ORIGIN = "";
 

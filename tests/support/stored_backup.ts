@@ -48,14 +48,14 @@ export class StoredBackup {
   async tryRestore(
     cluster: SimCluster,
     id: string,
-    { asConfigured = false } = {},
+    options: { asConfigured?: boolean; afterRevision?: number } = {},
   ): ReturnType<typeof restoreNode> {
     const digest = (await this.load()).state.digest();
     const random = new SeededRandom(Math.floor(cluster.clock.now()) + cluster.ids.indexOf(id));
     return await cluster.wait(restoreNode({
       ports: { clock: cluster.clock, disk: cluster.disk(id), hash, random },
       ...cluster.configOf(id),
-      asConfigured,
+      ...options,
       clusterName: "sim",
       directory: "data",
       pause: () => Promise.resolve(),

@@ -17,11 +17,12 @@ import {
   removeUnfinished,
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, usageError } from "../error.ts";
 import { countOf } from "../io/counter.ts";
 import { Interruption } from "../io/interruption.ts";
 import {
   addressOption,
+  afterRevisionOption,
   locationOption,
   nodeCountOption,
   setOption,
@@ -96,10 +97,14 @@ export function initCommand(context: Context) {
         .default(USUAL_NODES),
     )
     .option("--from <backup>", 'begin with the data of a backup, as for "keva restore"')
+    .addOption(afterRevisionOption())
     .option("--no-serve", "end after printing, so that a service manager can start the node")
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
+      if (flags.afterRevision !== undefined && flags.from === undefined) {
+        throw usageError("--after-revision is for a restore; give the backup with --from.");
+      }
       const name = givenName(context, flags);
       const directory = workingDirectory(context, flags) ??
         usualDirectory(name ?? usualName(context));
@@ -122,6 +127,7 @@ type Wish = NewNodeFlags & {
   readonly name: string | undefined;
   readonly directory: string;
   readonly from?: string | undefined;
+  readonly afterRevision?: number | undefined;
 };
 
 /** Does what earlier runs have not done. */
@@ -224,7 +230,7 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
     ...given === undefined && isLoopback(host)
       ? [`Only this machine can reach it, because the machine has no other address. ${change}`]
       : [],
-    ...from === undefined ? [] : [await restore(context, config, from)],
+    ...from === undefined ? [] : [await restore(context, config, { ...wish, from })],
   ];
 }
 
@@ -237,13 +243,17 @@ function checkAccess(config: Config): void {
   );
 }
 
-function restore(context: Context, config: Config, argument: string): Promise<string> {
+function restore(
+  context: Context,
+  config: Config,
+  { from, afterRevision }: Wish & { from: string },
+): Promise<string> {
   const { self: { identity, address, ...ports }, cluster, workingDirectory: directory } = config;
   const interruption = new Interruption(context);
   return interruption.during("nothing was restored", async () => {
     const { signal } = interruption;
     const backup = await restorable(context, {
-      argument,
+      argument: from,
       config: config.backup,
       signal,
       directory,
@@ -255,6 +265,7 @@ function restore(context: Context, config: Config, argument: string): Promise<st
         clusterName: cluster.name,
         members: [{ id: identity, location: { ...ports, host: address } }],
         asConfigured: true,
+        afterRevision,
         directory,
         ...hooks,
       }, backup));

@@ -13,6 +13,7 @@ import { Interruption } from "../io/interruption.ts";
 import { hasKey } from "../setup/key_file.ts";
 import { keyPath } from "../setup/node_keys.ts";
 import {
+  afterRevisionOption,
   configFileOption,
   nodeIdentityOption,
   setOption,
@@ -28,7 +29,8 @@ The nodes in keva.toml found the new cluster. A node that had joined the old one
 keva.toml and key, and the founders admit it again when it starts. The output names all members.
 
 Nothing is restored over existing data. Items, tokens, policy and remembered requests are kept. Revisions
-continue 1,000,000,000,000 higher, and watches from before get a reset.
+continue 1,000,000,000,000 higher, and watches from before get a reset. If the cluster has been restored
+since this backup was made, give --after-revision, or its revisions are used a second time.
 
 Examples:
   keva restore shop.snap --node-identity host1
@@ -48,6 +50,7 @@ export function restoreCommand(context: Context) {
       "--as-configured",
       "let the nodes in keva.toml found the cluster, also one that had joined",
     )
+    .addOption(afterRevisionOption())
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
@@ -74,6 +77,7 @@ export function restoreCommand(context: Context) {
             })),
             isOfJoinedNode: isOfJoinedNode(config),
             asConfigured: options.asConfigured === true,
+            afterRevision: options.afterRevision,
             directory: config.workingDirectory,
             ...hooks,
           }, backup));

@@ -179,6 +179,13 @@ export function pastRevisionOption() {
   });
 }
 
+export function afterRevisionOption() {
+  return new Option(
+    "--after-revision <revision>",
+    "a revision of the cluster that ran last, if that was restored after the backup was made",
+  ).argParser(wholeNumber("It must be a whole number."));
+}
+
 export function versionsOption() {
   return new Option("--versions", "print JSON, with createdRevision and version of each item")
     .implies({ json: true });

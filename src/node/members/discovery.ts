@@ -125,11 +125,11 @@ export class Discovery {
     const isAuthorised = links.isAuthorised(caller);
     const { receipts, foreignBook, otherCluster } = this.#checks;
     if (theirs !== null && receipts.isOfLostDirectory(introduction.receipt, theirs)) {
-      otherCluster.examine(theirs);
+      otherCluster.examine(caller, theirs);
     }
     const isForgotten = receipts.isForgotten(introduction.receipt);
     if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
-      if (theirs !== null && lists(theirs, caller)) otherCluster.examine(theirs);
+      if (theirs !== null && lists(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
     // A copy from below level 4 has no ids of terms, so only the book may show the contradiction.
@@ -140,7 +140,7 @@ export class Discovery {
       return { kind: "refusal", isFinal: true, reason: "the key is not authorised" };
     }
     if (theirs !== null && lists(theirs, caller) && !book.learn(theirs)) {
-      otherCluster.examine(theirs);
+      otherCluster.examine(caller, theirs);
     }
     // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
     if (caller.key !== null && !links.isUp(caller.id)) book.found(caller, peerAddressOf(location));

@@ -143,7 +143,8 @@ export class Members {
     if (forks.trouble !== null) return forks.trouble;
     if (isProvisional(book.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
-        (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`);
+        (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
+        `; if keys have changed since the backup, move its data aside and invite ${self} again`;
     }
     const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
     if (raft.leader === null && refusals.length > 0) {

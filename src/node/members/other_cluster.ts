@@ -9,6 +9,7 @@ import {
   type BookEntry,
   entryOf,
   lists,
+  REVISIONS_SKIPPED,
   successionNotice,
   votersOf,
 } from "../../members/mod.ts";
@@ -17,21 +18,24 @@ import { clusterId } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** Members call a missing one at least every four seconds, so this is time for three calls. */
-const FIRST_CALLS_MS = 12_000;
+const CALLS_MS = 12_000;
 
 export class OtherCluster {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
-  readonly #firstCallsUntil: number;
-  /** The nodes of the other cluster that have called before `#firstCallsUntil`. */
-  readonly #earlyCallers = new Set<NodeId>();
+  readonly #startedAt: number;
+  /** Whether this process has begun with an empty or a restored data directory. */
+  readonly #isNew: boolean;
+  /** When nodes of another cluster have last called, by their data directories. */
+  readonly #calledAt = new Map<string, number>();
   #hasGivenWay = false;
 
   /** `onGiveWay` is called when the other cluster is the one that goes on. */
   constructor(parts: MemberParts, onGiveWay: () => void) {
     this.#parts = parts;
     this.#onGiveWay = onGiveWay;
-    this.#firstCallsUntil = parts.node.ports.clock.now() + FIRST_CALLS_MS;
+    this.#startedAt = parts.node.ports.clock.now();
+    this.#isNew = parts.book.newest === null;
   }
 
   /**
@@ -40,10 +44,11 @@ export class OtherCluster {
    * id in its backup.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
-    const { node, book } = this.#parts;
+    const { node, book, raft } = this.#parts;
     if (!peers.some((id) => entryOf(book.applied, id)?.isFounder)) return [];
     const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
-    if (book.predecessor !== null) ids.add(book.predecessor.cluster);
+    // Without a leader, this cluster may be a restore that was given up in favour of its predecessor.
+    if (book.predecessor !== null && raft.leader !== null) ids.add(book.predecessor.cluster);
     ids.delete(book.cluster);
     return [...ids].map((id) => Uint8Array.fromHex(id));
   }
@@ -52,10 +57,13 @@ export class OtherCluster {
    * Examines the book of a caller with this cluster's id. The founders of a cluster that has grown may
    * still be alone in their configuration, so with empty disks they bootstrap without the others.
    */
-  examine(theirs: Book): void {
+  examine(caller: Member, theirs: Book): void {
     const { book, raft } = this.#parts;
     if (book.hasJoined || theirs.origin === book.newest?.origin || lists(theirs, book.self)) return;
     if (entryOf(theirs, book.self.id) === undefined) return;
+    // A single node may be left over from a restore that was given up in favour of this node's data.
+    const mayBeLeftOver = !this.#isNew && theirs.revision > REVISIONS_SKIPPED;
+    if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
     const isAlone = memberIds(raft.membership).length === 1;
     if (isAlone || this.#majorityElsewhere(theirs).length > 0) this.#onGiveWay();
   }
@@ -66,32 +74,46 @@ export class OtherCluster {
    */
   noticeFor(caller: Member, theirs: Book | null): Book | null {
     const { predecessor } = this.#parts.book;
-    if (theirs !== null && this.#mayHaveRunAtStart(theirs)) {
+    if (theirs === null) return null;
+    if (this.#isOtherRestore(theirs) || this.#hasOutgrownBackup(theirs)) {
       // Only a majority shows that the other cluster runs. Until then, no caller is told to stop.
-      if (lists(theirs, caller)) this.#earlyCallers.add(caller.id);
-      const callers = this.#majorityElsewhere(theirs)
-        .filter(({ id }) => this.#earlyCallers.has(id));
-      if (callers.length < majority(votersOf(theirs).length)) return null;
+      if (!this.#hasMajorityCalled(caller, theirs)) return null;
       this.#onGiveWay();
       this.#hasGivenWay = true;
     }
-    if (this.#hasGivenWay || predecessor === null) return null;
-    return theirs?.origin === predecessor.origin ? successionNotice(predecessor) : null;
+    if (this.#hasGivenWay || theirs.origin !== predecessor?.origin) return null;
+    return successionNotice(predecessor);
+  }
+
+  /** Whether `theirs` is of another cluster that was restored from the old one, and expects this node. */
+  #isOtherRestore(theirs: Book): boolean {
+    const { inherited, predecessor, newest, self } = this.#parts.book;
+    return ![inherited, predecessor, newest].some((known) => known?.origin === theirs.origin) &&
+      entryOf(theirs, self.id) !== undefined;
   }
 
   /**
-   * Whether the cluster of `theirs` calls right after a restore, and this node could not ask it at its
-   * start. It has either grown since the backup, or was itself restored and has a new identity.
+   * Whether the old cluster has a majority with voters that joined after the backup, which this node
+   * could not ask at its start. If they call at once, they were running before it.
    */
-  #mayHaveRunAtStart(theirs: Book): boolean {
-    const { node: { ports: { clock } }, book: { inherited, newest, self } } = this.#parts;
-    if (inherited === null || clock.now() > this.#firstCallsUntil) return false;
-    if (theirs.origin !== inherited.origin) {
-      return theirs.origin !== newest?.origin && entryOf(theirs, self.id) !== undefined;
+  #hasOutgrownBackup(theirs: Book): boolean {
+    const { node: { ports: { clock } }, book: { inherited } } = this.#parts;
+    if (theirs.origin !== inherited?.origin || clock.now() > this.#startedAt + CALLS_MS) {
+      return false;
     }
     // A node that was removed before the backup has an older book, whose members the backup lacks too.
     return theirs.revision > inherited.revision &&
       this.#majorityElsewhere(theirs).some((one) => !lists(inherited, one));
+  }
+
+  /** Counts this call. Returns whether a majority of `theirs` has called within the last seconds. */
+  #hasMajorityCalled(caller: Member, theirs: Book): boolean {
+    const now = this.#parts.node.ports.clock.now();
+    for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
+    if (lists(theirs, caller)) this.#calledAt.set(caller.directory, now);
+    const callers = this.#majorityElsewhere(theirs)
+      .filter(({ directory }) => this.#calledAt.has(directory));
+    return callers.length >= majority(votersOf(theirs).length);
   }
 
   /** The voters of `theirs` that are no members of this cluster, or none if they are no majority. */

@@ -66,7 +66,7 @@ export function twoClustersRemedy(self: NodeId): string {
   return `to repair ${self}, move its data aside, run "keva member replace ${
     shellWord(self)
   }" there, and join ` +
-    'again; to give that cluster up, stop its nodes and delete the file "halted" in this one';
+    'again; to give that cluster up, stop its nodes, delete the file "halted" in this one, and restart it';
 }
 
 /** Calls a member as a node of the old cluster. */

@@ -19,6 +19,7 @@ import {
   provisionalBook,
   type RestoredMembers,
   restoredMembers,
+  REVISIONS_SKIPPED,
   storedBook,
 } from "../../members/mod.ts";
 import {
@@ -34,6 +35,8 @@ export type RestoreOptions = Configured & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
   readonly clusterName: string;
   readonly directory: string;
+  /** A revision of the cluster that ran last, which the backup may know nothing of. */
+  readonly afterRevision?: number | undefined;
   /** Called after each block. If it throws, what was written is removed. */
   readonly pause: (blockBytes: number) => Promise<void>;
   /** Called after a failure with each file that could not be removed. */
@@ -47,11 +50,6 @@ export type RestoredNode = RestoredMembers & {
   readonly revision: number;
 };
 
-/**
- * The new cluster has no revision that the old one had, so that watches and conditions from before
- * are never mistaken. The old cluster would need 230 days with 50,000 writes per second for as many.
- */
-const REVISIONS_SKIPPED = 1e12;
 /** Clients send revisions with up to 15 digits. */
 const REVISION_MAX = 1e15 - REVISIONS_SKIPPED;
 const ID_BYTES = 16;
@@ -65,12 +63,13 @@ export async function restoreNode(
   const { hash } = ports;
   return await readBackup(backup, async (reader) => {
     const { index, term } = reader.head.ref.position;
-    const revision = index + REVISIONS_SKIPPED;
+    const last = Math.max(index, options.afterRevision ?? 0);
+    const revision = last + REVISIONS_SKIPPED;
     if (revision > REVISION_MAX) {
-      return refused(`revision ${index} is too high to continue from; use keva import`);
+      return refused(`revision ${last} is too high to continue from; use keva import`);
     }
     const cluster = clusterId(hash, clusterName);
-    const era = eraOf(hash, reader, backup);
+    const era = eraOf(hash, reader, { digest: backup.digest, last });
     const place = { ...ports, path: directory, cluster, era, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
     const image = new BackupCopy(reader, { backup, revision, hash, pause });
@@ -111,10 +110,15 @@ function refused(reason: string): Result<never, BackupFault> {
 
 /**
  * The era keeps nodes of the old cluster out of the new one, even if both have the same name. It is
- * made from the backup, so all nodes that are restored from one backup have the same era.
+ * made from the backup, so all nodes that are restored from one backup have the same era,
+ * unless they continue after different revisions.
  */
-function eraOf(hash: Hash, { head }: BackupReader, { digest }: RestorableBackup): Uint8Array {
-  const { index, term } = head.ref.position;
-  const source = new ByteWriter().raw(head.cluster).u64(index).u64(term).text(digest);
+function eraOf(
+  hash: Hash,
+  { head }: BackupReader,
+  { digest, last }: { readonly digest: string; readonly last: number },
+): Uint8Array {
+  const { term } = head.ref.position;
+  const source = new ByteWriter().raw(head.cluster).u64(last).u64(term).text(digest);
   return hash.sha256(source.finish()).slice(0, ID_BYTES);
 }

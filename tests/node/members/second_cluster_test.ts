@@ -333,3 +333,40 @@ for (const isKeyed of [false, true]) {
     });
   }
 }
+
+for (const isKeyed of [false, true]) {
+  /** Leaves n1 stopped, and n2 and n3 stopped with the data of a cluster that was restored on it. */
+  const restoredAndGrown = async (cluster: SimCluster) => {
+    await restoreAll(cluster);
+    await cluster.ready();
+    for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+    await cluster.clock.advance(1_000);
+    for (const id of cluster.ids) cluster.crash(id);
+  };
+
+  Deno.test(`one node of a restore that was given up stops nobody, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 1, isKeyed }, []);
+    await cluster.clock.advance(1_000);
+    const original = cluster.disk("n1").afterCrash("drop");
+    await restoredAndGrown(cluster);
+    cluster.copyTo("n1", original);
+    for (const id of ["n1", "n2"]) await cluster.start(id);
+    await cluster.clock.advance(LONG_MS);
+    assert.equal(await cluster.get("n1", "key"), "saved");
+  });
+
+  Deno.test(`two restores of a cluster do not both go on serving, keys: ${isKeyed}`, async () => {
+    const cluster = await grown({ nodes: 1, isKeyed }, []);
+    const backup = StoredBackup.of(cluster, "n1");
+    assert.ok((await cluster.put("n1", "key", "later")).ok);
+    await restoredAndGrown(cluster);
+    await restore(cluster, backup, "n1");
+    for (const id of ["n1", "n2"]) await cluster.start(id);
+    await cluster.clock.advance(LONG_MS);
+    assert.equal(await cluster.get("n1", "key"), "saved");
+    await cluster.start("n3");
+    await cluster.clock.advance(LONG_MS);
+    assert.match(cluster.node("n1").outage?.reason ?? "", /member of a running cluster/);
+    assert.equal(await cluster.get("n2", "key"), "later");
+  });
+}

@@ -107,3 +107,22 @@ Deno.test("a restored cluster has the policy and requests of the old one, and re
   assert.ok(again.ok && again.value.kind === "repeated");
   assert.deepEqual(again.value.first, first.value);
 });
+
+Deno.test("a second restore continues above the revisions of the first", async () => {
+  const { cluster, backup } = await withBackup();
+  const revisionOfNewWrite = async () => {
+    await startAll(cluster);
+    await cluster.ready();
+    assert.ok((await cluster.put("n1", "key", "new")).ok);
+    return cluster.node("n1").status().applied;
+  };
+  crashAll(cluster);
+  await restore(cluster, backup, cluster.ids);
+  const afterRevision = await revisionOfNewWrite();
+  crashAll(cluster);
+  for (const id of cluster.ids) {
+    cluster.wipe(id);
+    assert.ok((await backup.tryRestore(cluster, id, { afterRevision })).ok);
+  }
+  assert.ok(await revisionOfNewWrite() > afterRevision + 1e12);
+});

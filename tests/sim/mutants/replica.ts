@@ -344,7 +344,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "restored-revisions-reused",
     story: "A restored cluster assigns the revisions after its backup again.",
-    ...of("node/startup/restore.ts"),
+    ...of("members/restored.ts"),
     find: "const REVISIONS_SKIPPED = 1e12;",
     replace: "const REVISIONS_SKIPPED = 1;",
   },

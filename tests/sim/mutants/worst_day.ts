@@ -25,7 +25,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-predecessor-not-told",
     story: "A restored cluster does not stop the nodes of the old one.",
     ...of("node/members/other_cluster.ts"),
-    find: "return theirs?.origin === predecessor.origin ? successionNotice(predecessor) : null;",
+    find: "return successionNotice(predecessor);",
     replace: "return null;",
   },
   {
