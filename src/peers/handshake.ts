@@ -135,7 +135,8 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
   if (!bytesEqual(cluster, self.cluster)) {
     return err(
       `${name} belongs to cluster ${hex(cluster)}, but ${self.id} to ${hex(self.cluster)}: the ` +
-        "names of their clusters differ, or they were not restored from the same backup",
+        "names of their clusters differ, or they were not restored from the same backup with the " +
+        "same --after-revision",
     );
   }
   if (to !== self.id) return err(`${name} wants to reach ${shown(to)}, but this is ${self.id}`);

@@ -161,7 +161,10 @@ async function setUp(context: Context, wish: Wish): Promise<NodeStart> {
 }
 
 /** `begun`: there is data, but still only the draft. Refuses the directories of other commands. */
-function stageOf(context: Context, { directory, from }: Wish): "empty" | "begun" | "complete" {
+function stageOf(
+  context: Context,
+  { directory, from, afterRevision }: Wish,
+): "empty" | "begun" | "complete" {
   const { disk } = context.ports;
   const place = { disk, path: directory };
   const note = readInitNote(context, directory);
@@ -186,7 +189,7 @@ function stageOf(context: Context, { directory, from }: Wish): "empty" | "begun"
     );
   }
   if (!hasConfig && !hasData) return "empty";
-  if (from !== undefined && from !== note?.from) {
+  if (from !== undefined && (from !== note?.from || afterRevision !== note.afterRevision)) {
     throw refusal("has a cluster already, so nothing was restored", "leave out --from");
   }
   return hasConfig ? "complete" : "begun";
@@ -220,7 +223,7 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
   checkAccess(config);
   await checkStart(context, config);
   await writeTextFile(context, draftFile, text);
-  await writeInitNote(context, directory, { from });
+  await writeInitNote(context, directory, { from, afterRevision: wish.afterRevision });
   await ownKey(context, config);
   const removed = removeUnfinished({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));

@@ -14,6 +14,7 @@ export type PrintedInvitation = {
 export type InitNote = {
   /** The argument of `--from`. */
   readonly from?: string | undefined;
+  readonly afterRevision?: number | undefined;
   readonly join?: PrintedInvitation | undefined;
   readonly login?: PrintedInvitation | undefined;
   /** The invitation for nodes was used or withdrawn. */

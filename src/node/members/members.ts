@@ -144,7 +144,8 @@ export class Members {
     if (isProvisional(book.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
-        `; if keys have changed since the backup, move its data aside and invite ${self} again`;
+        `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
+        `${self} needs an empty data directory and a new invitation`;
     }
     const refusals = [...links.refusals].map(([peer, reason]) => `${peer}: ${reason}`);
     if (raft.leader === null && refusals.length > 0) {

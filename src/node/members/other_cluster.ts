@@ -23,9 +23,8 @@ const CALLS_MS = 12_000;
 export class OtherCluster {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
-  readonly #startedAt: number;
-  /** Whether this process has begun with an empty or a restored data directory. */
-  readonly #isNew: boolean;
+  /** A node is new for some seconds after a restore, and for its whole first run if it began empty. */
+  readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
   readonly #calledAt = new Map<string, number>();
   #hasGivenWay = false;
@@ -34,8 +33,9 @@ export class OtherCluster {
   constructor(parts: MemberParts, onGiveWay: () => void) {
     this.#parts = parts;
     this.#onGiveWay = onGiveWay;
-    this.#startedAt = parts.node.ports.clock.now();
-    this.#isNew = parts.book.newest === null;
+    const { newest, inherited } = parts.book;
+    if (inherited !== null) this.#newUntil = parts.node.ports.clock.now() + CALLS_MS;
+    else this.#newUntil = newest === null ? Infinity : -Infinity;
   }
 
   /**
@@ -58,11 +58,11 @@ export class OtherCluster {
    * still be alone in their configuration, so with empty disks they bootstrap without the others.
    */
   examine(caller: Member, theirs: Book): void {
-    const { book, raft } = this.#parts;
+    const { node: { ports: { clock } }, book, raft } = this.#parts;
     if (book.hasJoined || theirs.origin === book.newest?.origin || lists(theirs, book.self)) return;
     if (entryOf(theirs, book.self.id) === undefined) return;
     // A single node may be left over from a restore that was given up in favour of this node's data.
-    const mayBeLeftOver = !this.#isNew && theirs.revision > REVISIONS_SKIPPED;
+    const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
     const isAlone = memberIds(raft.membership).length === 1;
     if (isAlone || this.#majorityElsewhere(theirs).length > 0) this.#onGiveWay();
@@ -98,7 +98,7 @@ export class OtherCluster {
    */
   #hasOutgrownBackup(theirs: Book): boolean {
     const { node: { ports: { clock } }, book: { inherited } } = this.#parts;
-    if (theirs.origin !== inherited?.origin || clock.now() > this.#startedAt + CALLS_MS) {
+    if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
     // A node that was removed before the backup has an older book, whose members the backup lacks too.

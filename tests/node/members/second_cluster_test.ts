@@ -370,3 +370,19 @@ for (const isKeyed of [false, true]) {
     assert.equal(await cluster.get("n2", "key"), "later");
   });
 }
+
+Deno.test("one node of an earlier restore of the same backup stops nobody later", async () => {
+  const cluster = await grown({ nodes: 1 }, []);
+  const backup = StoredBackup.of(cluster, "n1");
+  await restore(cluster, backup, "n1");
+  await cluster.start("n1");
+  await cluster.ready();
+  for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");
+  for (const id of cluster.ids) cluster.crash(id);
+  await restore(cluster, backup, "n1");
+  for (const id of ["n1", "n2"]) {
+    await cluster.start(id);
+    await cluster.clock.advance(LONG_MS);
+  }
+  assert.equal(await cluster.get("n1", "key"), "saved");
+});
