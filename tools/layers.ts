@@ -100,7 +100,12 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["server"],
     ["threads", "proxy"],
   ],
-  cli: [["io"], ["setup", "reports"], ["completion"], ["commands"]],
+  cli: [["io"], ["config", "reports"], ["connect"], ["setup", "backup", "programs", "completion"], [
+    "commands",
+  ]],
+  kv: [["items"], ["commands", "history"], ["snapshot"]],
+  platform: [["workarounds"], ["process", "net"], ["disk", "tls"]],
+  service: [["kv", "auth"], ["watch", "admin"]],
   ui: [["common"], ["overview", "keys", "leases"]],
 };
 

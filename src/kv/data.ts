@@ -4,18 +4,18 @@
  */
 
 import { type Hash, invariant, limits } from "../base/mod.ts";
-import { ItemsDigest } from "./digest.ts";
-import { Expiries } from "./expiries.ts";
+import { ItemsDigest } from "./items/digest.ts";
+import { Expiries } from "./items/expiries.ts";
 import { HEAD_BYTES, Image } from "./image.ts";
-import { Items, type StoredItem } from "./items.ts";
-import { Leases } from "./leases.ts";
+import { countsAfter, Items, type StoredItem } from "./items/items.ts";
+import { Leases } from "./items/leases.ts";
 import { levelOf } from "./level.ts";
 import { usedBytesOf } from "./quota.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
-import { NO_SLOT, type Slot } from "./slots.ts";
+import { NO_SLOT, type Slot } from "./items/slots.ts";
 import type { Item, KeyRange, LeaseId } from "./types.ts";
-import { type View, Views } from "./views.ts";
+import { type View, Views } from "./items/views.ts";
 
 /** The digest of all data, of which parts may be known only by their own digests. */
 export function digestOf(
@@ -35,14 +35,6 @@ export function digestOf(
     ...leases.size === 0 ? [] : leases.digest(),
     ...compacted === 0 ? [] : [compacted],
   );
-}
-
-/** The counts of an item that replaces `previous`. Several writes in one entry count as one. */
-export function countsAfter(
-  { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
-  revision: number,
-): { readonly created: number; readonly version: number } {
-  return { created, version: last === revision ? version : version + 1 };
 }
 
 export class ReplicatedData {

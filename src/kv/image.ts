@@ -26,12 +26,12 @@
 
 import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
 import type { Run } from "./byte_queue.ts";
-import type { StoredItem } from "./items.ts";
-import { COUNTS_BYTES_MAX, writeCounts } from "./item_codec.ts";
-import { LEASE_BYTES, writeLease } from "./leases.ts";
+import type { StoredItem } from "./items/items.ts";
+import { COUNTS_BYTES_MAX, writeCounts } from "./items/item_codec.ts";
+import { LEASE_BYTES, writeLease } from "./items/leases.ts";
 import { writeRecordName } from "./records.ts";
 import type { Item, Lease, StateRecord } from "./types.ts";
-import type { View } from "./views.ts";
+import type { View } from "./items/views.ts";
 
 export const HEADER = 1;
 export const ITEMS = 2;

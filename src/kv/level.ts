@@ -4,7 +4,7 @@
  */
 
 import { LEVELS } from "../base/mod.ts";
-import { decodeCommand, WRITE } from "./command.ts";
+import { decodeCommand, WRITE } from "./commands/command.ts";
 import type { RecordName } from "./records.ts";
 import type { StateRecord, Write } from "./types.ts";
 

@@ -8,7 +8,7 @@
  * that maintain them. May import: base.
  */
 
-export { actionBytes, eachOperation } from "./action_codec.ts";
+export { actionBytes, eachOperation } from "./commands/action_codec.ts";
 export {
   commandBytes,
   decodeCommand,
@@ -19,16 +19,16 @@ export {
   stampCommand,
   type StampedCommand,
   writeOutcome,
-} from "./command.ts";
-export { describeCommand } from "./describe.ts";
-export type { Change, Cursor, EntryBatch, EntryQuery } from "./history.ts";
+} from "./commands/command.ts";
+export { describeCommand } from "./commands/describe.ts";
+export type { Change, Cursor, EntryBatch, EntryQuery } from "./history/history.ts";
 export type { Image } from "./image.ts";
-export { checkImage, ImageCopy, ImageLoader, loadImage } from "./image_loader.ts";
-export { type ImageHead, ImageWriter } from "./image_writer.ts";
+export { checkImage, ImageCopy, ImageLoader, loadImage } from "./snapshot/image_loader.ts";
+export { type ImageHead, ImageWriter } from "./snapshot/image_writer.ts";
 export { KvState } from "./store.ts";
 export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./level.ts";
-export { leaseOf } from "./leases.ts";
-export type { Past } from "./past.ts";
+export { leaseOf } from "./items/leases.ts";
+export type { Past } from "./history/past.ts";
 export {
   comparedBytes,
   holds,
@@ -37,7 +37,7 @@ export {
   rangeOfKeys,
   sort,
   withoutValue,
-} from "./query.ts";
+} from "./commands/query.ts";
 export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
 export {
   correctTimeCommand,
@@ -47,4 +47,4 @@ export {
   type TimeJump,
 } from "./time_setting.ts";
 export type * from "./types.ts";
-export type { View } from "./views.ts";
+export type { View } from "./items/views.ts";

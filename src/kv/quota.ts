@@ -12,7 +12,7 @@
  */
 
 import { ByteWriter, decode, latin1Text, limits, utf8 } from "../base/mod.ts";
-import type { StoredItem } from "./items.ts";
+import type { StoredItem } from "./items/items.ts";
 import type { Check, Mutation, RecordSource, Write } from "./types.ts";
 
 export const QUOTA_LEVEL = 3;

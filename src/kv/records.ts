@@ -15,7 +15,7 @@ import {
   limits,
   utf8,
 } from "../base/mod.ts";
-import { type Digestible, ItemsDigest } from "./digest.ts";
+import { type Digestible, ItemsDigest } from "./items/digest.ts";
 import type { Mutation, RecordKind, StateRecord } from "./types.ts";
 
 const KINDS: readonly RecordKind[] = [

@@ -25,7 +25,7 @@ import {
   u32At,
 } from "../base/mod.ts";
 import { ByteQueue, type Place, type Run } from "./byte_queue.ts";
-import { type Digestible, ItemsDigest } from "./digest.ts";
+import { type Digestible, ItemsDigest } from "./items/digest.ts";
 
 /** The length before a name. */
 const LENGTH_BYTES = 2;

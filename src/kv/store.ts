@@ -21,23 +21,23 @@ import {
   type Result,
   utf8,
 } from "../base/mod.ts";
-import { isOperation } from "./action_codec.ts";
+import { isOperation } from "./commands/action_codec.ts";
 import {
   decodeCommand,
   decodeFirstOutcome,
   type Named,
   type StampedCommand,
   writeOutcome,
-} from "./command.ts";
+} from "./commands/command.ts";
 import { ReplicatedData } from "./data.ts";
-import { Draft } from "./draft.ts";
-import { expiryOf } from "./expiries.ts";
-import { type Cursor, History } from "./history.ts";
+import { Draft } from "./commands/draft.ts";
+import { expiryOf } from "./items/expiries.ts";
+import { type Cursor, History } from "./history/history.ts";
 import type { Image } from "./image.ts";
-import { leaseOf, type Leases } from "./leases.ts";
+import { leaseOf, type Leases } from "./items/leases.ts";
 import { ACTIONS_LEVEL, levelOf } from "./level.ts";
-import { planOperation } from "./operation.ts";
-import { type Past, Pasts } from "./past.ts";
+import { planOperation } from "./commands/operation.ts";
+import { type Past, Pasts } from "./history/past.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
 import {
@@ -48,7 +48,7 @@ import {
   type TimeSetting,
   timeSettingOf,
 } from "./time_setting.ts";
-import { planSteps } from "./transaction.ts";
+import { planSteps } from "./commands/transaction.ts";
 import type {
   Action,
   ActionResult,
@@ -69,7 +69,7 @@ import type {
   Transaction,
   Write,
 } from "./types.ts";
-import type { View } from "./views.ts";
+import type { View } from "./items/views.ts";
 
 /** Reading or writing this many bytes counts as much as accessing one item. */
 const BYTES_PER_WORK = 4096;

@@ -13,7 +13,7 @@
 
 import { type ByteReader, ByteWriter, decode } from "../base/mod.ts";
 import type { ReplicatedData } from "./data.ts";
-import { readMany, writeBoolean, writeMany } from "./item_codec.ts";
+import { readMany, writeBoolean, writeMany } from "./items/item_codec.ts";
 import type { RecordSource, Revision, Write } from "./types.ts";
 
 export const TIME_LEVEL = 4;

@@ -20,39 +20,39 @@ import type {
   SecureNetwork,
   TlsNetwork,
 } from "../base/mod.ts";
-import { certificateSigner } from "./certificate_signer.ts";
+import { certificateSigner } from "./tls/certificate_signer.ts";
 import { systemClock } from "./clock.ts";
-import { nativeDisk } from "./disk.ts";
+import { nativeDisk } from "./disk/disk.ts";
 import { ed25519 } from "./ed25519.ts";
 import { nativeHash } from "./hash.ts";
-import { network } from "./network.ts";
-import { secureNetwork } from "./secure_network.ts";
-import { tlsNetwork } from "./tls_network.ts";
-import { systemProcess } from "./usage.ts";
+import { network } from "./net/network.ts";
+import { secureNetwork } from "./tls/secure_network.ts";
+import { tlsNetwork } from "./tls/tls_network.ts";
+import { systemProcess } from "./process/usage.ts";
 import { systemRandom } from "./random.ts";
 
-export * from "./browser.ts";
-export * from "./certificate_signer.ts";
+export * from "./process/browser.ts";
+export * from "./tls/certificate_signer.ts";
 export * from "./clock.ts";
-export * from "./disk.ts";
+export * from "./disk/disk.ts";
 export * from "./ed25519.ts";
-export * from "./guarded_program.ts";
-export { inputPrograms } from "./input_program.ts";
+export * from "./process/guarded_program.ts";
+export { inputPrograms } from "./process/input_program.ts";
 export * from "./gunzip.ts";
 export * from "./hash.ts";
-export { launchIfFirstProcess } from "./launcher.ts";
-export * from "./log.ts";
-export * from "./network.ts";
-export * from "./outside.ts";
-export * from "./privileges.ts";
-export * from "./process.ts";
+export { launchIfFirstProcess } from "./process/launcher.ts";
+export * from "./process/log.ts";
+export * from "./net/network.ts";
+export * from "./tls/outside.ts";
+export * from "./process/privileges.ts";
+export * from "./process/process.ts";
 export * from "./random.ts";
-export * from "./secure_network.ts";
+export * from "./tls/secure_network.ts";
 export * from "./threads.ts";
-export * from "./tls_dial.ts";
-export { tlsFetch } from "./tls_fetch.ts";
-export * from "./tls_network.ts";
-export * from "./usage.ts";
+export * from "./tls/tls_dial.ts";
+export { tlsFetch } from "./tls/tls_fetch.ts";
+export * from "./tls/tls_network.ts";
+export * from "./process/usage.ts";
 
 export type RealPorts = {
   readonly clock: Clock;

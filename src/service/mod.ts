@@ -26,7 +26,7 @@ export type {
 export { numberOf } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
-export { Administration } from "./administration.ts";
+export { Administration } from "./admin/administration.ts";
 export {
   type ErrorCode,
   refusal,
@@ -40,8 +40,8 @@ export {
   NO_CREDENTIALS,
   type OperatorToken,
   TOKEN_IN_DOUBT,
-} from "./authentication.ts";
-export { type AuthorityInUse, createAuthority } from "./authority.ts";
+} from "./auth/authentication.ts";
+export { type AuthorityInUse, createAuthority } from "./auth/authority.ts";
 export {
   type Authority,
   decodeTrust,
@@ -50,9 +50,9 @@ export {
   storedTrust,
   type Trust,
   trustedCertificates,
-} from "./authority_records.ts";
-export { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
-export { GuardedAccess } from "./guarded_access.ts";
+} from "./auth/authority_records.ts";
+export { newAuthority, signCertificate, type SigningPorts } from "./auth/authority_signing.ts";
+export { GuardedAccess } from "./auth/guarded_access.ts";
 export {
   byNode,
   KeyRing,
@@ -60,19 +60,19 @@ export {
   type NodeKey,
   type NodeKeys,
   type OwnKey,
-} from "./key_ring.ts";
-export type { ListAnswer, ListRequest } from "./list.ts";
-export { Logins } from "./logins.ts";
+} from "./admin/key_ring.ts";
+export type { ListAnswer, ListRequest } from "./kv/list.ts";
+export { Logins } from "./auth/logins.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
-export type { MemberRequest } from "./members.ts";
-export type { WantedOperation } from "./operations.ts";
-export type { ManyItems, ReadResult } from "./range.ts";
-export type { RangeWatchRequest, StreamEvent, WatchStream } from "./range_watches.ts";
-export { Policies, type PolicyAddOptions, type PolicyQuestion } from "./policies.ts";
-export { type PolicyFiles, PolicyInForce } from "./policy_in_force.ts";
+export type { MemberRequest } from "./admin/members.ts";
+export type { WantedOperation } from "./kv/operations.ts";
+export type { ManyItems, ReadResult } from "./kv/range.ts";
+export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
+export { Policies, type PolicyAddOptions, type PolicyQuestion } from "./auth/policies.ts";
+export { type PolicyFiles, PolicyInForce } from "./auth/policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
-export { type NewToken, storeChosenToken, Tokens } from "./tokens.ts";
-export type { KeyCheck, TransactAnswer, TransactRequest, WantedStep } from "./transaction.ts";
+export { type NewToken, storeChosenToken, Tokens } from "./auth/tokens.ts";
+export type { KeyCheck, TransactAnswer, TransactRequest, WantedStep } from "./kv/transaction.ts";
 export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";
-export type { Watch, WatchEvent, WatchRequest } from "./watch.ts";
+export type { Watch, WatchEvent, WatchRequest } from "./watch/watch.ts";

@@ -18,14 +18,14 @@ import type { Replica } from "../node/mod.ts";
 import { ACTIONS_LEVEL, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
 import { type Access, type Caller, type Credentials, nobody, openAccess } from "./access.ts";
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
-import { Administration, type AdministrationOptions } from "./administration.ts";
-import { AuthorityService, type AuthorityServiceOptions } from "./authority.ts";
-import { sharedClusterView } from "./cluster_view.ts";
+import { Administration, type AdministrationOptions } from "./admin/administration.ts";
+import { AuthorityService, type AuthorityServiceOptions } from "./auth/authority.ts";
+import { sharedClusterView } from "./admin/cluster_view.ts";
 import { Commands, requestName } from "./commands.ts";
-import { checksOf, conditionFailed } from "./conditions.ts";
+import { checksOf, conditionFailed } from "./kv/conditions.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
-import { KeyWatch } from "./key_watch.ts";
-import { LeaseService } from "./leases.ts";
+import { KeyWatch } from "./watch/key_watch.ts";
+import { LeaseService } from "./kv/leases.ts";
 import { linearize } from "./linearize.ts";
 import {
   itemsIn,
@@ -35,12 +35,12 @@ import {
   pageAt,
   pageOf,
   rangeOf,
-} from "./list.ts";
-import { MemberService } from "./members.ts";
-import { OperationService } from "./operations.ts";
-import { RangeWatches } from "./range_watches.ts";
-import { ReadinessWatch } from "./readiness_watch.ts";
-import { Reading } from "./reading.ts";
+} from "./kv/list.ts";
+import { MemberService } from "./admin/members.ts";
+import { OperationService } from "./kv/operations.ts";
+import { RangeWatches } from "./watch/range_watches.ts";
+import { ReadinessWatch } from "./watch/readiness_watch.ts";
+import { Reading } from "./kv/reading.ts";
 import {
   appendLimits,
   levelFor,
@@ -50,7 +50,7 @@ import {
   type TransactAnswer,
   transactionOf,
   type TransactRequest,
-} from "./transaction.ts";
+} from "./kv/transaction.ts";
 import type {
   CommandOptions,
   DeleteAnswer,
@@ -62,8 +62,8 @@ import type {
   RequestView,
   WriteOptions,
 } from "./types.ts";
-import { Waker } from "./waker.ts";
-import { Watch, type WatchRequest } from "./watch.ts";
+import { Waker } from "./watch/waker.ts";
+import { Watch, type WatchRequest } from "./watch/watch.ts";
 import {
   checkContentType,
   checkIdempotencyKey,

@@ -18,9 +18,9 @@ import {
 } from "../../src/base/mod.ts";
 import { privateKeyPem } from "../../src/keys/mod.ts";
 import { ed25519, secureNetwork } from "../../src/platform/mod.ts";
-import { certificateOf, signerOf } from "../../src/platform/certificate.ts";
+import { certificateOf, signerOf } from "../../src/platform/tls/certificate.ts";
 import { signWith } from "../../src/platform/ed25519.ts";
-import { proofMessage } from "../../src/platform/tls_endpoint.ts";
+import { proofMessage } from "../../src/platform/tls/tls_endpoint.ts";
 import { Authority } from "../support/certificates.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { until } from "../support/wait.ts";

@@ -17,9 +17,9 @@ import {
   utf8,
 } from "../../src/base/mod.ts";
 import { tlsNetwork } from "../../src/platform/mod.ts";
-import { SocketConnection } from "../../src/platform/socket_connection.ts";
-import { guardSocket } from "../../src/platform/sockets.ts";
-import { mapErrors, TcpConnection } from "../../src/platform/network.ts";
+import { SocketConnection } from "../../src/platform/net/socket_connection.ts";
+import { guardSocket } from "../../src/platform/workarounds/sockets.ts";
+import { mapErrors, TcpConnection } from "../../src/platform/net/network.ts";
 import {
   asVersion1,
   Authority,

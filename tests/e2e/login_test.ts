@@ -1,7 +1,10 @@
 /** `keva login` with real files and TLS: the profile follows its cluster, and serves other programs. */
 
 import assert from "node:assert/strict";
-import { loginInvitationText, parseLoginInvitation } from "../../src/cli/setup/login_invitation.ts";
+import {
+  loginInvitationText,
+  parseLoginInvitation,
+} from "../../src/cli/connect/login_invitation.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { ROOT } from "../../tools/paths.ts";
 import { CURL, ETCDCTL } from "../support/needs.ts";

@@ -11,7 +11,7 @@ import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
 import { latin1Text, limits, ok, sleep, U64_TYPE, utf8, V8_TYPE } from "../../src/base/mod.ts";
 import { type Listed, nobody, type Service, type WantedStep } from "../../src/service/mod.ts";
-import type { KeyWatch } from "../../src/service/key_watch.ts";
+import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 import { Asking } from "./asking.ts";

@@ -63,7 +63,9 @@ Deno.test("no-ambient ignores properties with the names of globals", () => {
 
 Deno.test("no-ambient applies to src, apart from src/platform", () => {
   const source = "Deno.exit(); new Date(); console.log(Math.random());";
-  for (const path of ["main.ts", "tests/raft/a_test.ts", "bench/a.ts", "src/platform/disk.ts"]) {
+  for (
+    const path of ["main.ts", "tests/raft/a_test.ts", "bench/a.ts", "src/platform/disk/disk.ts"]
+  ) {
     assert.deepEqual(problems(path, source), [], path);
   }
   assert.equal(problems("src/cli/get.ts", source).length, 4);

@@ -23,7 +23,7 @@ const BUFFER_FLAGS = "--external-memory-accounted-in-global-limit" +
 
 /**
  * For `deno compile` and `deno run`. No file in the working directory configures Deno. The datagram
- * socket for systemd (src/platform/systemd.ts) needs `--unstable-net`.
+ * socket for systemd (src/platform/process/systemd.ts) needs `--unstable-net`.
  */
 export const FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-check", "--no-prompt"]
   .concat("--unstable-net", `--v8-flags=${HEAP_FLAGS},${BUFFER_FLAGS}`);
@@ -58,6 +58,6 @@ export const FORMER_PREFIX = "_KEVA_FORMER_";
 export function variablesFor(flags) {
   return {
     DENO_NO_UPDATE_CHECK: "1", // Otherwise Deno asks its download server for a newer version.
-    _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/launcher.ts.
+    _KEVA_DENO_FLAGS: flags.join(" "), // For child processes; see src/platform/process/launcher.ts.
   };
 }

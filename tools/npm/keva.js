@@ -77,7 +77,7 @@ function chainToNpx() {
 
 const flags = [...FLAGS, ...PERMISSIONS];
 const env = { ...process.env, ...variablesFor(flags) };
-env.KEVA_LAUNCHER = String(process.pid); // See src/platform/launcher.ts.
+env.KEVA_LAUNCHER = String(process.pid); // See src/platform/process/launcher.ts.
 for (const name of [...FOREIGN_VARIABLES, ...Object.keys(variablesFor(flags))]) {
   env[FORMER_PREFIX + name] = name in process.env ? `=${process.env[name]}` : "";
 }

@@ -6,7 +6,7 @@ import { Command } from "@commander-js/extra-typings";
 import { backupName, type LoadedBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
 import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { Counter, countOf, sizeText } from "../io/counter.ts";
 import { usageError } from "../error.ts";
@@ -14,7 +14,7 @@ import { Interruption } from "../io/interruption.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
-import { backupTitle, loadStored, placeFor, saveStored } from "../setup/stored_backup.ts";
+import { backupTitle, loadStored, placeFor, saveStored } from "../backup/stored_backup.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that

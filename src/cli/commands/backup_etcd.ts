@@ -8,9 +8,9 @@ import type { Context } from "../context.ts";
 import { Counter, countOf, sizeText } from "../io/counter.ts";
 import { Interruption } from "../io/interruption.ts";
 import { timeoutOption } from "../io/options.ts";
-import { connectEtcd } from "../setup/etcd_connect.ts";
-import { CompactedError, EtcdReader } from "../setup/etcd_data.ts";
-import { type NewBackup, placeFor, saveStored } from "../setup/stored_backup.ts";
+import { connectEtcd } from "../backup/etcd_connect.ts";
+import { CompactedError, EtcdReader } from "../backup/etcd_data.ts";
+import { type NewBackup, placeFor, saveStored } from "../backup/stored_backup.ts";
 
 const EPILOGUE = `
 Stop the programs that write to etcd first. The backup has all keys at one revision, with their

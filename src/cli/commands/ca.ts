@@ -9,7 +9,7 @@ import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_DEFAULT = 365;

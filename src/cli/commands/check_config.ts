@@ -21,18 +21,18 @@ import {
   type NodeChoice,
   reachable,
   readConfig,
-} from "../setup/config_file.ts";
+} from "../config/config_file.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { checkNodeKeys } from "../setup/node_keys.ts";
+import { checkNodeKeys } from "../config/node_keys.ts";
 import {
   configFileOption,
   nodeIdentityOption,
   setOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { storeAt } from "../setup/stored_backup.ts";
-import { readCredentials } from "../setup/tls_files.ts";
+import { storeAt } from "../backup/stored_backup.ts";
+import { readCredentials } from "../config/tls_files.ts";
 import { table } from "../io/table.ts";
 
 const EPILOGUE = `

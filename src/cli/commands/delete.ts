@@ -1,7 +1,7 @@
 /** `keva delete`: removes one key, or all keys with a prefix. */
 
 import { type KevaClient, KevaError } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { countOf } from "../io/counter.ts";
 import { CommandError, explainError, usageError } from "../error.ts";

@@ -7,8 +7,8 @@ import type { Context } from "../context.ts";
 import { CommandError, EXIT_USAGE, explainError, QuietExit } from "../error.ts";
 import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
 import { type Report, reportText, verdictOf } from "../reports/findings.ts";
-import { type ConnectOptions, findTarget, type Target } from "../setup/connect.ts";
-import { survey } from "../setup/survey.ts";
+import { type ConnectOptions, findTarget, type Target } from "../connect/connect.ts";
+import { survey } from "../connect/survey.ts";
 
 const EPILOGUE = `
 It checks leader, links, addresses, disks, memory, open files, clocks, certificates, backups, upgrades

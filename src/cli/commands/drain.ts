@@ -1,7 +1,7 @@
 /** `keva drain`: prepares a node for being stopped. */
 
 import { listText, printableText } from "../../base/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
@@ -40,7 +40,7 @@ export function drainCommand(context: Context) {
         throw usageError("give either the name of the node, or its --working-directory");
       }
       const { node, ...access } = given === undefined
-        ? (await import("../setup/own_node.ts")).ownAccess(context, options)
+        ? (await import("../connect/own_node.ts")).ownAccess(context, options)
         : { node: given };
       const client = await connect(context, { ...access, ...options }, node);
       const name = printableText(node);

@@ -9,8 +9,8 @@ import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { jsonOption } from "../io/options.ts";
-import { connect } from "../setup/connect.ts";
-import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../setup/holding.ts";
+import { connect } from "../connect/connect.ts";
+import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../programs/holding.ts";
 
 const EPILOGUE = `${HOLDING_HELP}
 

@@ -2,7 +2,7 @@
 
 import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { Counter, countOf } from "../io/counter.ts";
 import { CommandError, usageError } from "../error.ts";

@@ -2,7 +2,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { printedKey, terminalText } from "../../base/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { jsonLine } from "../io/json_line.ts";

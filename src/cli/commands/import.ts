@@ -3,7 +3,7 @@
 import { limits } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { Option } from "@commander-js/extra-typings";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { Counter, countOf } from "../io/counter.ts";
 import { CommandError, explainError, usageError } from "../error.ts";

@@ -35,7 +35,7 @@ import {
   openFirstLog,
   readConfig,
   workingDirectory,
-} from "../setup/config_file.ts";
+} from "../config/config_file.ts";
 import { admitsLogins, prepareCluster, printInvitations } from "../setup/first_access.ts";
 import { readInitNote, writeInitNote } from "../setup/init_note.ts";
 import { firstHost, freePorts, USUAL_PORTS } from "../setup/new_address.ts";
@@ -56,9 +56,9 @@ import {
   serveText,
   usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../setup/node_keys.ts";
+import { ownKey } from "../config/node_keys.ts";
 import { refuseRunningNode, refuseStoppedNode } from "../setup/other_nodes.ts";
-import { restorable, restoring } from "../setup/stored_backup.ts";
+import { restorable, restoring } from "../backup/stored_backup.ts";
 import { runNode } from "./serve.ts";
 
 const EPILOGUE = `

@@ -14,7 +14,7 @@ import {
   openFirstLog,
   reachable,
   readConfig,
-} from "../setup/config_file.ts";
+} from "../config/config_file.ts";
 import type { Context, RunningNode } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { readInvitation } from "../io/input.ts";
@@ -41,7 +41,7 @@ import {
   serveText,
   usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../setup/node_keys.ts";
+import { ownKey } from "../config/node_keys.ts";
 import {
   addressOption,
   locationOption,

@@ -4,7 +4,7 @@ import { Command } from "@commander-js/extra-typings";
 import { fingerprint, isComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { createKey, KEY_FILE, readKey } from "../setup/key_file.ts";
+import { createKey, KEY_FILE, readKey } from "../config/key_file.ts";
 
 const EPILOGUE = `
 The private key is written to DIR/node.key, which only its owner can read (mode 0600). An existing

@@ -3,7 +3,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type KeysView } from "../../client/mod.ts";
-import { connectEach, type ConnectOptions } from "../setup/connect.ts";
+import { connectEach, type ConnectOptions } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError, explainError } from "../error.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";

@@ -18,7 +18,7 @@ import {
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 
 const EPILOGUE = `
 Example, in which the item exists as long as the last command runs, and up to 30 seconds more:

@@ -3,7 +3,7 @@
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { parseKey } from "../io/key_argument.ts";
-import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../setup/holding.ts";
+import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../programs/holding.ts";
 
 const EPILOGUE = `${HOLDING_HELP}
 

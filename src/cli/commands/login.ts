@@ -12,11 +12,11 @@ import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { readInvitation } from "../io/input.ts";
 import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
-import { overridingSource } from "../setup/configured_nodes.ts";
-import { givenTrust, trusting, type TrustOptions } from "../setup/credentials.ts";
-import { type LoginInvitation, parseLoginInvitation } from "../setup/login_invitation.ts";
-import { isOfOtherAuthority, update } from "../setup/profile_update.ts";
-import { checkProfileName, type Profile, Profiles } from "../setup/profiles.ts";
+import { overridingSource } from "../connect/configured_nodes.ts";
+import { givenTrust, trusting, type TrustOptions } from "../connect/credentials.ts";
+import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
+import { isOfOtherAuthority, update } from "../connect/profile_update.ts";
+import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 
 const EPILOGUE = `
 "keva init" and "keva token invite" print invitations. Each works once. If this command fails or is

@@ -3,7 +3,7 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { limits, listText, locationText, printableText } from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { Interruption } from "../io/interruption.ts";

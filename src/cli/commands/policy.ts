@@ -3,7 +3,7 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";

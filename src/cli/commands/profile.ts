@@ -8,11 +8,11 @@ import { CommandError } from "../error.ts";
 import { jsonOption, profileOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { profileTrust } from "../setup/connect.ts";
-import { givenTrust, type Trust } from "../setup/credentials.ts";
-import { certificatesIn, certificatesText } from "../setup/login_invitation.ts";
-import { isAmong, update } from "../setup/profile_update.ts";
-import { checkProfileName, type Profile, Profiles } from "../setup/profiles.ts";
+import { profileTrust } from "../connect/connect.ts";
+import { givenTrust, type Trust } from "../connect/credentials.ts";
+import { certificatesIn, certificatesText } from "../connect/login_invitation.ts";
+import { isAmong, update } from "../connect/profile_update.ts";
+import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 
 const EPILOGUE = `
 Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless

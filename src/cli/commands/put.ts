@@ -2,7 +2,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { utf8 } from "../../base/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { readWhole } from "../io/input.ts";

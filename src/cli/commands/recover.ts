@@ -20,15 +20,15 @@ import { CommandError, usageError } from "../error.ts";
 import { givenFile } from "../io/given_path.ts";
 import { Interruption } from "../io/interruption.ts";
 import { readTextFile } from "../io/text_file.ts";
-import { CONFIG_FILE } from "../setup/config_file.ts";
-import { KEY_FILE } from "../setup/key_file.ts";
+import { CONFIG_FILE } from "../config/config_file.ts";
+import { KEY_FILE } from "../config/key_file.ts";
 import {
   backupOf,
   type NewBackup,
   placeFor,
   restoring,
   saveStored,
-} from "../setup/stored_backup.ts";
+} from "../backup/stored_backup.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the

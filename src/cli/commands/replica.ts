@@ -34,9 +34,9 @@ import {
   openFirstLog,
   reachable,
   workingDirectory,
-} from "../setup/config_file.ts";
+} from "../config/config_file.ts";
 import { ADMIN, prepareCluster } from "../setup/first_access.ts";
-import { warningOnce } from "../setup/key_file.ts";
+import { warningOnce } from "../config/key_file.ts";
 import { listedHost, USUAL_PORTS } from "../setup/new_address.ts";
 import {
   checkStart,
@@ -48,8 +48,8 @@ import {
   SECURE_SETTINGS,
   usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../setup/node_keys.ts";
-import { checkAdminToken, readSecrets } from "../setup/replica_secrets.ts";
+import { ownKey } from "../config/node_keys.ts";
+import { checkAdminToken, readSecrets } from "../config/replica_secrets.ts";
 import { runNode } from "./serve.ts";
 
 const USUAL_SIZE = 3;

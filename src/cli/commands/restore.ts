@@ -6,12 +6,12 @@ import { Command } from "@commander-js/extra-typings";
 import { listText, printableText } from "../../base/mod.ts";
 import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
 import { type RestoredNode, restoreNode } from "../../node/mod.ts";
-import { chooseNode, joinedConfig, readConfig } from "../setup/config_file.ts";
+import { chooseNode, joinedConfig, readConfig } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
 import { countOf } from "../io/counter.ts";
 import { Interruption } from "../io/interruption.ts";
-import { hasKey } from "../setup/key_file.ts";
-import { keyPath } from "../setup/node_keys.ts";
+import { hasKey } from "../config/key_file.ts";
+import { keyPath } from "../config/node_keys.ts";
 import {
   afterRevisionOption,
   configFileOption,
@@ -19,7 +19,7 @@ import {
   setOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { restorable, restoring } from "../setup/stored_backup.ts";
+import { restorable, restoring } from "../backup/stored_backup.ts";
 
 const EPILOGUE = `
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then

@@ -10,14 +10,14 @@ import {
   type NodeChoice,
   openFirstLog,
   reachable,
-} from "../setup/config_file.ts";
+} from "../config/config_file.ts";
 import type { Context, RunningNode, StartOptions } from "../context.ts";
 import { cuttableNetwork } from "./dev/cuts.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
-import { keyFiles, nodeKeys } from "../setup/node_keys.ts";
-import { ownNode } from "../setup/own_node.ts";
-import { Reloader } from "../setup/reloader.ts";
-import { nodeTls } from "../setup/tls_files.ts";
+import { keyFiles, nodeKeys } from "../config/node_keys.ts";
+import { ownNode } from "../connect/own_node.ts";
+import { Reloader } from "../config/reloader.ts";
+import { nodeTls } from "../config/tls_files.ts";
 import {
   configFileOption,
   nodeIdentityOption,

@@ -9,7 +9,7 @@ import { linesOf } from "../io/lines.ts";
 import { clientCommand } from "../io/options.ts";
 import { ShellHistory } from "../io/shell_history.ts";
 import { wordsOf } from "../io/words.ts";
-import { variablesFor } from "../setup/connect.ts";
+import { variablesFor } from "../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options

@@ -4,7 +4,7 @@ import { printableText } from "../../base/mod.ts";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
 import { Assessment } from "../reports/assessment.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";

@@ -8,15 +8,15 @@ import {
   type TokenChange,
   type TokenView,
 } from "../../client/mod.ts";
-import { clientOf, connect, findTarget } from "../setup/connect.ts";
+import { clientOf, connect, findTarget } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { clientCommand, jsonOption, secondsFrom, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { describeCluster } from "../setup/invited_cluster.ts";
-import { loginInvitationText } from "../setup/login_invitation.ts";
+import { describeCluster } from "../connect/invited_cluster.ts";
+import { loginInvitationText } from "../connect/login_invitation.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must

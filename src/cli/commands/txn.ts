@@ -2,7 +2,7 @@
 
 import { fromUtf8, limits } from "../../base/mod.ts";
 import type { Transaction, TransactionResult } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { openInput } from "../io/input.ts";

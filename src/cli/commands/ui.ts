@@ -8,7 +8,7 @@ import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { anyAborted, untilSignal } from "../io/interruption.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
-import { clientOf, findTarget, type Target } from "../setup/connect.ts";
+import { clientOf, findTarget, type Target } from "../connect/connect.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;
 const LINE_FEED = 0x0a;

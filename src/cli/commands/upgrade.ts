@@ -4,7 +4,7 @@ import { Argument } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
-import { connect } from "../setup/connect.ts";
+import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";

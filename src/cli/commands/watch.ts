@@ -3,8 +3,8 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { printedKey, printedValue } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
-import { connect } from "../setup/connect.ts";
-import { EventProgram, GRACE_SECONDS } from "../setup/event_program.ts";
+import { connect } from "../connect/connect.ts";
+import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { untilSignal } from "../io/interruption.ts";

@@ -3,8 +3,8 @@
 import { limits } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { connect } from "../setup/connect.ts";
-import { Profiles } from "../setup/profiles.ts";
+import { connect } from "../connect/connect.ts";
+import { Profiles } from "../connect/profiles.ts";
 import { keyLevel } from "./key_level.ts";
 import type { Candidate, Place } from "./place.ts";
 
@@ -73,8 +73,8 @@ const NAMES = {
 
 /** What reads a configuration is loaded only here, so that other completions are quicker. */
 async function devNames(context: Context, given: string | undefined): Promise<string[]> {
-  const { CONFIG_FILE, readConfig } = await import("../setup/config_file.ts");
-  const { DEV_DATA, devNodes } = await import("../setup/dev_config.ts");
+  const { CONFIG_FILE, readConfig } = await import("../config/config_file.ts");
+  const { DEV_DATA, devNodes } = await import("../config/dev_config.ts");
   const data = given ?? DEV_DATA;
   const configFile = `${data}/${CONFIG_FILE}`;
   const { config } = readConfig(context, { configFile });

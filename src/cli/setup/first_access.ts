@@ -6,7 +6,7 @@ import type { Config } from "../../config/mod.ts";
 import { ANY_NAME } from "../../members/mod.ts";
 import type { Context } from "../context.ts";
 import { type InitNote, type PrintedInvitation, readInitNote, writeInitNote } from "./init_note.ts";
-import { loginInvitationText } from "./login_invitation.ts";
+import { loginInvitationText } from "../connect/login_invitation.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN = "admin";

@@ -17,7 +17,7 @@ import { addressTowards, type Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { CONFIG_FILE, workingDirectory } from "./config_file.ts";
+import { CONFIG_FILE, workingDirectory } from "../config/config_file.ts";
 import { addressesOf, freePorts, isAddress, isHere, outerAddresses } from "./new_address.ts";
 import { claim, inUse, type NewNodeFlags, nodeIn, usualName } from "./new_node.ts";
 

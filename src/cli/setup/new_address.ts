@@ -13,7 +13,7 @@ import {
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { resolve } from "./config_file.ts";
+import { resolve } from "../config/config_file.ts";
 
 export type PortPair = Pick<Location, "peerPort" | "userPort">;
 

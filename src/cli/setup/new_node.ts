@@ -23,9 +23,9 @@ import {
 } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { CONFIG_FILE, configPath, parseConfig, readConfig } from "./config_file.ts";
+import { CONFIG_FILE, configPath, parseConfig, readConfig } from "../config/config_file.ts";
 import { obstacle } from "./new_address.ts";
-import { readCredentials } from "./tls_files.ts";
+import { readCredentials } from "../config/tls_files.ts";
 
 /** The flags of both commands. */
 export type NewNodeFlags = {

@@ -5,7 +5,7 @@ import { USUAL_DATA } from "../../config/mod.ts";
 import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { DEV_CONFIG_FILE } from "./dev_config.ts";
+import { DEV_CONFIG_FILE } from "../config/dev_config.ts";
 import { readInitNote } from "./init_note.ts";
 import { isInUse, outerAddresses, type PortPair, USUAL_PORTS } from "./new_address.ts";
 import { onDisk } from "./new_node.ts";

@@ -5,7 +5,7 @@ import type { EtcdItem } from "../../../src/api/mod.ts";
 import { foreignBackup, loadBackup } from "../../../src/backup/mod.ts";
 import { type Connection, limits, NetworkError, ok, utf8 } from "../../../src/base/mod.ts";
 import { run } from "../../../src/cli/mod.ts";
-import { EtcdReader, type EtcdReaderOptions } from "../../../src/cli/setup/etcd_data.ts";
+import { EtcdReader, type EtcdReaderOptions } from "../../../src/cli/backup/etcd_data.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { valueOf } from "../../support/value_of.ts";

@@ -5,7 +5,7 @@ import { ok } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
 import { KevaClient, KevaNode } from "../../../src/mod.ts";
 import { realPorts } from "../../../src/platform/mod.ts";
-import { clientTls } from "../../../src/platform/tls_fetch.ts";
+import { clientTls } from "../../../src/platform/tls/tls_fetch.ts";
 import { readConfig, silence } from "../../../src/server/embedded_options.ts";
 import { decodeTrust, signCertificate } from "../../../src/service/mod.ts";
 import { readSideFile } from "../../../src/storage/mod.ts";

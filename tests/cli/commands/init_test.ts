@@ -1,7 +1,7 @@
 /** `keva init`, `keva join` and `keva serve` on machines in memory. */
 
 import assert from "node:assert/strict";
-import { parseLoginInvitation } from "../../../src/cli/setup/login_invitation.ts";
+import { parseLoginInvitation } from "../../../src/cli/connect/login_invitation.ts";
 import { KevaClient } from "../../../src/client/mod.ts";
 import { createTestCluster } from "../../../src/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";

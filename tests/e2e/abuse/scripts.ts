@@ -14,7 +14,7 @@ import { encodeBare } from "../../../src/peers/frame.ts";
 import { encodeCallGreeting, encodeHello } from "../../../src/peers/handshake.ts";
 import { signWith } from "../../../src/platform/ed25519.ts";
 import { ed25519, nativeHash } from "../../../src/platform/mod.ts";
-import { proofMessage } from "../../../src/platform/tls_endpoint.ts";
+import { proofMessage } from "../../../src/platform/tls/tls_endpoint.ts";
 import { writeRequest } from "../../api/http2/client.ts";
 import type { Pair } from "../../support/certificates.ts";
 import type { RawSocket } from "../../support/raw_socket.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
-import { ImageLoader } from "../../../src/kv/image_loader.ts";
+import { ImageLoader } from "../../../src/kv/snapshot/image_loader.ts";
 import { nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
 import { snapshotFrames } from "../../../src/storage/mod.ts";
 import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";

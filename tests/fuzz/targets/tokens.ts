@@ -6,10 +6,10 @@ import {
   certificatesText,
   loginInvitationText,
   parseLoginInvitation,
-} from "../../../src/cli/setup/login_invitation.ts";
+} from "../../../src/cli/connect/login_invitation.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { decodeLogin, encodeLogin } from "../../../src/service/login_records.ts";
-import { decodeTokenCheck, encodeTokenCheck } from "../../../src/service/token_text.ts";
+import { decodeLogin, encodeLogin } from "../../../src/service/auth/login_records.ts";
+import { decodeTokenCheck, encodeTokenCheck } from "../../../src/service/auth/token_text.ts";
 import type { Target } from "../target.ts";
 import { expectSame } from "./check.ts";
 

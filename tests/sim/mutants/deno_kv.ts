@@ -10,14 +10,14 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
-    ...of("kv/transaction.ts"),
+    ...of("kv/commands/transaction.ts"),
     find: "combine(draft.get(step.key), step)",
     replace: "combine(null, step)",
   },
   {
     name: "deno-stamp-of-earlier-entry",
     story: "A key gets the versionstamp of the write before.",
-    ...of("kv/transaction.ts"),
+    ...of("kv/commands/transaction.ts"),
     find: "versionstampOf(draft.revision)",
     replace: "versionstampOf(draft.revision - 1)",
   },
@@ -38,7 +38,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
   {
     name: "deno-watch-misses-change",
     story: "A watch of keys reports only their first values.",
-    ...of("service/key_watch.ts"),
+    ...of("service/watch/key_watch.ts"),
     find: "(item?.revision ?? 0) !== this.#revisions[at]",
     replace: "this.#revisions[at] === undefined",
   },

@@ -3,7 +3,7 @@
 import type { Swarm } from "../swarm.ts";
 import type { Mutant } from "./mutant.ts";
 
-const WATCHES = "service/range_watches.ts";
+const WATCHES = "service/watch/range_watches.ts";
 
 function of(file: string, suits = (_: Swarm) => true): Pick<Mutant, "file" | "net" | "suits"> {
   const usesEtcd = ({ etcdClients, oldNodes }: Swarm) => etcdClients > 0 && oldNodes === 0;
@@ -55,7 +55,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-event-twice",
     story: "A transaction that changes a key twice causes two events.",
-    ...of("kv/history.ts"),
+    ...of("kv/history/history.ts"),
     find: "const key = latin1Text(log.key(at));",
     replace: "const key = String(at);",
   },
@@ -78,14 +78,14 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-revision-goes-back-after-crash",
     story: "A read names the revision of the last change in the history, which a restart empties.",
-    ...of("service/operations.ts", restarts),
+    ...of("service/kv/operations.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
     replace: "ok({ revision: state.history.log.end && present.revision, result: result.value })",
   },
   {
     name: "etcd-paused-leader-reads",
     story: "A node that takes itself for the leader, such as a paused one, reads without asking.",
-    ...of("service/operations.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
+    ...of("service/kv/operations.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
     find: 'if (options.consistency === "linearizable" || ',
     replace: 'if ((options.consistency === "linearizable" && replica.leader !== replica.id) || ',
   },
@@ -99,7 +99,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-old-count-is-present",
     story: "A read of an earlier revision counts the items that have been created since.",
-    ...of("kv/past.ts"),
+    ...of("kv/history/past.ts"),
     find: " - Number(log.isCreation(at));",
     replace: ";",
   },

@@ -121,10 +121,10 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: "closes-tcp-under-a-tls-write",
     story: "A deadline closes the TCP socket, and leaves its TLS socket open for a deferred write.",
-    file: "src/platform/sockets.ts",
+    file: "src/platform/workarounds/sockets.ts",
     find: "socket.emit(DESTROYING);",
     replace: "",
-    net: "tests/platform/sockets_test.ts",
+    net: "tests/platform/workarounds/sockets_test.ts",
     expects: /the runtime panics: RefCell already/,
   },
 ];

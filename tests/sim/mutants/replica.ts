@@ -184,7 +184,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-index-not-in-image",
     story: "An image lacks its applied index, so that a restart applies some entries again.",
-    ...of("kv/image_loader.ts"),
+    ...of("kv/snapshot/image_loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
   },
@@ -198,14 +198,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "image-not-frozen",
     story: "Later entries change the state while a snapshot of it is written.",
-    ...of("kv/views.ts"),
+    ...of("kv/items/views.ts"),
     find: "items.order.freeze()",
     replace: "items.order.runs",
   },
   {
     name: "time-not-in-image",
     story: "Images lack the cluster time.",
-    ...of("kv/image_loader.ts"),
+    ...of("kv/snapshot/image_loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied, 0 * reader.u64());",
   },
@@ -242,14 +242,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
-    ...of("kv/history.ts"),
+    ...of("kv/history/history.ts"),
     find: "    if (!this.#isWholeBehind(cursor)) return null;\n",
     replace: "",
   },
   {
     name: "watch-resumes-at-now",
     story: "A watch with a cursor starts with the next change instead.",
-    ...of("service/watch.ts"),
+    ...of("service/watch/watch.ts"),
     find: "const { after = now } = request;",
     replace: "const after = now;",
   },
@@ -278,7 +278,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expires-too-early",
     story: "An item expires up to half a second early, together with others.",
-    ...of("kv/expiries.ts"),
+    ...of("kv/items/expiries.ts"),
     find: "this.#items.expiresMs(slot) > timeMs)",
     replace: "this.#items.expiresMs(slot) > timeMs + 500)",
   },
@@ -306,7 +306,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "lifetime-starts-over",
     story: "Lifetimes start again when a node loads an image.",
-    ...of("kv/image_loader.ts"),
+    ...of("kv/snapshot/image_loader.ts"),
     find: "      const expiresMs = reader.u64();",
     replace: "      const expiresMs = reader.u64() + 1_000;",
   },
@@ -337,7 +337,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "backup-without-latest-writes",
     story: "A backup begins without asking the leader for the latest acknowledged write.",
-    ...of("service/administration.ts"),
+    ...of("service/admin/administration.ts"),
     find: 'await linearize(replica, deadline()) ?? access.refuse(caller, "admin");',
     replace: "null;",
   },

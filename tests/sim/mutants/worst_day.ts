@@ -45,7 +45,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
   {
     name: "worst-day-invitation-used-twice",
     story: "Two users who log in at the same moment both get a token.",
-    ...of("service/logins.ts"),
+    ...of("service/auth/logins.ts"),
     find: '[{ kind: "record", of: "login", name, revision: login.revision }];',
     replace: "[];",
   },

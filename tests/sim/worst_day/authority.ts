@@ -4,7 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import { storedAuthority, storedCertificates } from "../../../src/service/authority_records.ts";
+import {
+  storedAuthority,
+  storedCertificates,
+} from "../../../src/service/auth/authority_records.ts";
 import { createAuthority, nobody } from "../../../src/service/mod.ts";
 import { fakeSigner } from "../../support/fake_signer.ts";
 import { MemoryLog } from "../../support/memory_log.ts";

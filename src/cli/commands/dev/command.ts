@@ -4,7 +4,7 @@ import { Argument, Command, InvalidArgumentError } from "@commander-js/extra-typ
 import { NetworkError } from "../../../base/mod.ts";
 import type { NodeConfig } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
-import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../setup/dev_config.ts";
+import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../config/dev_config.ts";
 import { CommandError } from "../../error.ts";
 import { wholeNumber } from "../../io/options.ts";
 import { ofKind } from "../../io/value_kind.ts";

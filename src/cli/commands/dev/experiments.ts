@@ -14,7 +14,7 @@ import {
   devNodes,
   markRemoved,
   nextDevNode,
-} from "../../setup/dev_config.ts";
+} from "../../config/dev_config.ts";
 import type { Order } from "./orders.ts";
 import type { DevRun } from "./run.ts";
 

@@ -4,7 +4,7 @@ import { hostAndPort, printableText, shellWord, sleep } from "../../../base/mod.
 import { KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Child, Context } from "../../context.ts";
 import { CommandError, EXIT_FAILED } from "../../error.ts";
-import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../setup/dev_config.ts";
+import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../config/dev_config.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const READY_POLL_MS = 50;

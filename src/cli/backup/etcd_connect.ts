@@ -1,0 +1,93 @@
+/** Connects to etcd, with the flags and variables that etcdctl has. */
+
+import { EtcdClient, type EtcdClientOptions, type EtcdEndpoint } from "../../api/mod.ts";
+import { DiskError, type Network, printableText, readableText, Secret } from "../../base/mod.ts";
+import { parseEndpoints } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { readTrust, type TrustOptions } from "../connect/credentials.ts";
+
+export type EtcdOptions = TrustOptions & {
+  readonly endpoints?: string | undefined;
+  readonly user?: string | undefined;
+  readonly passwordFile?: string | undefined;
+  /** Seconds. */
+  readonly timeout: number;
+};
+
+const PORT = 2379;
+const PASSWORD_BYTES_MAX = 4096;
+
+/** Throws {@link CommandError}. The first call opens the connection. */
+export async function connectEtcd(context: Context, options: EtcdOptions): Promise<EtcdClient> {
+  const timeoutMs = options.timeout * 1000;
+  const dialTls = tlsDial(context, options);
+  const given = options.endpoints ?? context.env["ETCDCTL_ENDPOINTS"] ?? "127.0.0.1";
+  const withPorts = given.split(",").map((part) =>
+    part.trim().replace(/\/$/, "").replace(/^(?!\d+$|.*:\d+$).+/, `$&:${PORT}`)
+  );
+  const parsed = parseEndpoints(withPorts.join(","), dialTls === undefined ? "http" : "https");
+  if (!parsed.ok) throw usageError(parsed.error.replace("3801", String(PORT)));
+  const endpoints = parsed.value.map(({ scheme, host, port, warning }): EtcdEndpoint => {
+    if (warning !== undefined) context.stderr.write(`keva: warning: ${warning}\n`);
+    const { network } = context.ports;
+    const dial = scheme === "https" ? dialTls : network.dial.bind(network);
+    if (dial === undefined) throw usageError(`https://${host}:${port} ${NEEDS_AUTHORITY}`);
+    const address = { host: host.replace(/^\[|\]$/g, ""), port };
+    return { scheme, authority: `${host}:${port}`, dial: () => dial(address, timeoutMs) };
+  });
+  const user = await givenUser(context, options);
+  return new EtcdClient({ clock: context.ports.clock, endpoints, timeoutMs, user });
+}
+
+const NEEDS_AUTHORITY = "needs --cacert with the authority of etcd's certificate";
+
+function tlsDial(context: Context, options: TrustOptions): Network["dial"] | undefined {
+  return readTrust(context, { ...options, prefix: "ETCDCTL_" }, ({ authorities, own }) => {
+    if (authorities === undefined) throw usageError(`--cert ${NEEDS_AUTHORITY}`);
+    return context.tlsDialer({ authorities, own });
+  });
+}
+
+async function givenUser(
+  context: Context,
+  { user, passwordFile }: EtcdOptions,
+): Promise<EtcdClientOptions["user"]> {
+  if (user?.includes(":")) {
+    throw usageError(
+      "other users of this machine can see a password in --user; give only the name, and the " +
+        "password in --password-file or $ETCDCTL_PASSWORD",
+    );
+  }
+  const { ETCDCTL_USER, ETCDCTL_PASSWORD } = context.env;
+  const [, name, inUser] = /^([^:]+)(?::(.*))?$/s.exec(user ?? ETCDCTL_USER ?? "") ?? [];
+  if (name === undefined) {
+    if (passwordFile === undefined) return undefined;
+    throw usageError("--password-file needs --user");
+  }
+  const password = passwordFile === undefined
+    ? ETCDCTL_PASSWORD ?? inUser
+    : await passwordIn(context, passwordFile);
+  if (password) return { name, password: new Secret(password) };
+  throw usageError(
+    `the user ${printableText(name)} needs a password, in --password-file or $ETCDCTL_PASSWORD`,
+  );
+}
+
+/** The first line. */
+async function passwordIn({ ports: { disk }, stdin }: Context, path: string): Promise<string> {
+  const failed = (reason: string): CommandError =>
+    new CommandError(`cannot read the password in ${printableText(path)}: ${reason}`);
+  if (path === "-" && stdin.isTerminal) throw failed("a terminal would show it; use a pipe");
+  try {
+    const bytes = path === "-"
+      ? await stdin.read(PASSWORD_BYTES_MAX)
+      : disk.read(path, PASSWORD_BYTES_MAX);
+    if (bytes === null) throw failed("it is too long");
+    const text = readableText(bytes);
+    if (!text.ok) throw failed(text.error);
+    return text.value.replace(/[\r\n].*/s, "");
+  } catch (error) {
+    throw error instanceof DiskError ? failed(error.reason) : error;
+  }
+}

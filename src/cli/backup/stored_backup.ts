@@ -1,0 +1,260 @@
+/** Backups in files and in stores that arguments name, for `keva backup` and `keva restore`. */
+
+import {
+  type BackupFault,
+  type BackupStore,
+  checkBackup,
+  type CheckedBackup,
+  endOf,
+  listFiles,
+  loadBackup,
+  type LoadedBackup,
+  openStore,
+  pathIn,
+  type RestorableBackup,
+  saveBackup,
+  splitLocation,
+  Spool,
+  type StoredFile,
+  SUFFIX,
+  unpacked,
+} from "../../backup/mod.ts";
+import {
+  type BackupLocation,
+  type Clock,
+  EMPTY,
+  listText,
+  parseBackupLocation,
+  printableText,
+  type Result,
+  unlessAborted,
+} from "../../base/mod.ts";
+import type { BackupConfig } from "../../config/mod.ts";
+import type { RestoreOptions, StartError } from "../../node/mod.ts";
+import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
+import type { Context } from "../context.ts";
+import { Counter } from "../io/counter.ts";
+import { CommandError, explainError, usageError } from "../error.ts";
+import { openInput } from "../io/input.ts";
+import { LeftBehindError } from "../io/interruption.ts";
+
+/** How late a command may notice a signal. */
+const TURN_MS = 200;
+
+/**
+ * For long work of a command. Unlike a node it has no clients that wait, and each pause costs a
+ * millisecond or more.
+ */
+function seldomYielding(clock: Clock): Clock {
+  let yieldedAt = clock.now();
+  return {
+    ...clock,
+    yield: async () => {
+      if (clock.now() - yieldedAt < TURN_MS) return;
+      await clock.yield();
+      yieldedAt = clock.now();
+    },
+  };
+}
+
+/** Throws {@link CommandError}. */
+function backupLocation(argument: string): BackupLocation {
+  const location = parseBackupLocation(argument);
+  if (location.ok) return location.value;
+  throw usageError(`the place of the backup ${location.error}`);
+}
+
+/** Settings for stores are optional, so only they need a configuration. */
+export async function storeAt(
+  context: Context,
+  location: BackupLocation,
+  config?: BackupConfig,
+): Promise<BackupStore> {
+  const settings = location.kind === "path"
+    ? {}
+    : config?.store ?? (await import("../connect/configured_nodes.ts")).configuredStore(context);
+  return openStore(location, {
+    ports: context.ports,
+    settings,
+    outside: context.outside,
+    mayReadPipes: true,
+  });
+}
+
+export type StoredBackup = {
+  /** The argument of the command. */
+  readonly argument: string;
+  readonly config?: BackupConfig | undefined;
+  readonly signal?: AbortSignal;
+};
+
+type Source = { readonly path: string; readonly chunks: StoredFile };
+
+/** What messages call the backup. */
+export function backupTitle(argument: string): string {
+  return argument === "-" ? "standard input" : argument;
+}
+
+async function open(context: Context, { argument, config, signal }: StoredBackup): Promise<Source> {
+  if (argument === "-") return { path: backupTitle(argument), chunks: piped(context, signal) };
+  const { place, name } = splitLocation(backupLocation(argument));
+  const store = await storeAt(context, place, config);
+  interruptBy(signal, store);
+  return { path: pathIn(store, name), chunks: store.read(name) };
+}
+
+function piped(context: Context, signal = new AbortController().signal): StoredFile {
+  const missing = "standard input is a terminal; name a backup, or pipe one in";
+  const chunks = openInput(context, { file: "-", missing }).chunks[Symbol.asyncIterator]();
+  return {
+    end: () => Promise.resolve(EMPTY),
+    [Symbol.asyncIterator]: () => ({ next: () => unlessAborted(chunks.next(), signal) }),
+  };
+}
+
+/** Throws a {@link CommandError} that says why the backup cannot be restored. */
+export async function loadStored(context: Context, stored: StoredBackup): Promise<LoadedBackup> {
+  const source = unpacked(await open(context, stored), context.gunzip);
+  return valueOf(
+    await withCounter(context, stored.signal, (options) => loadBackup(source, options)),
+  );
+}
+
+/**
+ * For the new data directory `directory`. Throws a {@link CommandError} that says why the backup
+ * cannot be restored.
+ */
+export async function restorable(
+  context: Context,
+  stored: StoredBackup & { readonly directory: string },
+): Promise<RestorableBackup> {
+  const { ports, gunzip } = context;
+  const { path, chunks } = await open(context, stored);
+  const { digest, mayBePipe } = valueOf(await endOf(chunks, ports.hash));
+  if (digest !== undefined) return { path, chunks, digest };
+  // The digest is needed first, so the data is read twice. If the end is damaged, the first pass
+  // finds where the damage begins.
+  const unused = checkRestorable({ ...ports, path: stored.directory });
+  if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
+  const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
+  try {
+    const first = unpacked({ path, chunks: spool?.filledBy(chunks) ?? chunks }, gunzip);
+    const checked = valueOf(
+      await withCounter(context, stored.signal, (options) => checkBackup(first, options)),
+    );
+    const again = spool ?? (await open(context, stored)).chunks;
+    return { ...unpacked({ path, chunks: again }, gunzip), digest: checked.digest };
+  } catch (error) {
+    spool?.close();
+    throw error;
+  }
+}
+
+/** Throws the fault as a {@link CommandError}. */
+function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
+  if (result.ok) return result.value;
+  const { reason, left } = result.error;
+  throw left === undefined ? new CommandError(reason) : new LeftBehindError(reason, left);
+}
+
+/** Runs a restore with a counter. Its errors name the files that it could not remove. */
+export async function restoring<T>(
+  context: Context,
+  signal: AbortSignal,
+  restore: (
+    options: Required<Pick<RestoreOptions, "pause" | "onLeft">>,
+  ) => Promise<Result<T, StartError>>,
+): Promise<T> {
+  const files: string[] = [];
+  const onLeft = (path: string) => void files.push(path);
+  try {
+    return valueOf(await withCounter(context, signal, ({ pause }) => restore({ pause, onLeft })));
+  } catch (error) {
+    if (files.length === 0) throw error;
+    const left = `${listText(files)} could not be removed; do that before you try again`;
+    throw new LeftBehindError(`${explainError(error, false).text}\n${left}`, left);
+  }
+}
+
+/** A loaded state as a backup. */
+export function backupOf(
+  { ports: { hash } }: Context,
+  { state, head }: Pick<LoadedBackup, "state" | "head">,
+): RestorableBackup {
+  const image = state.freeze();
+  const chunks = ReadableStream.from(snapshotFrames(hash, head, image));
+  return { path: "the backup", chunks, digest: image.digest };
+}
+
+/**
+ * Where a new backup is stored. `target` is a file that does not exist yet, or a directory; then
+ * the name is empty. Throws {@link CommandError}.
+ */
+export async function placeFor(
+  context: Context,
+  target: string,
+  signal?: AbortSignal,
+): Promise<{ readonly store: BackupStore; readonly name: string }> {
+  const location = backupLocation(target);
+  const { place, name } = target.endsWith(SUFFIX)
+    ? splitLocation(location)
+    : { place: location, name: "" };
+  const store = await storeAt(context, place);
+  interruptBy(signal, store);
+  // Sooner than after the whole backup was made.
+  const names = await listFiles(store);
+  if (!names.ok) throw new CommandError(names.error);
+  if (name === "" || !names.value.includes(name)) return { store, name };
+  throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
+}
+
+export type NewBackup = {
+  readonly store: BackupStore;
+  readonly name: string;
+  readonly chunks: AsyncIterable<Uint8Array>;
+  readonly signal: AbortSignal;
+};
+
+/** Throws {@link CommandError}. */
+export async function saveStored(
+  context: Context,
+  { store, name, chunks, signal }: NewBackup,
+): Promise<CheckedBackup> {
+  interruptBy(signal, store);
+  const saved = await withCounter(
+    context,
+    signal,
+    (options) => saveBackup(store, { name, chunks }, options),
+  );
+  if (saved.ok || saved.error.left !== undefined) return valueOf(saved);
+  throw new CommandError(`${saved.error.reason}; nothing is left of the backup`);
+}
+
+function interruptBy(signal: AbortSignal | undefined, store: BackupStore): void {
+  if (signal?.aborted) store.interrupt?.();
+  signal?.addEventListener("abort", () => store.interrupt?.());
+}
+
+/** Shows how much of a backup is read, and ends the work if `signal` does. */
+async function withCounter<T>(
+  context: Context,
+  signal: AbortSignal | undefined,
+  read: (options: Parameters<typeof loadBackup>[1]) => Promise<T>,
+): Promise<T> {
+  const { hash } = context.ports;
+  const clock = seldomYielding(context.ports.clock);
+  const counter = new Counter(context, { verb: "read" });
+  try {
+    return await read({
+      hash,
+      pause: async (blockBytes) => {
+        // Nothing is read back while a backup arrives, and another counter is shown then.
+        if (blockBytes > 0) counter.addBytes(blockBytes);
+        await clock.yield();
+        signal?.throwIfAborted();
+      },
+    });
+  } finally {
+    counter.clear();
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * What a configuration says to client commands. Loaded only when something is not given as an option,
+ * since what reads a configuration would be a third of the modules of `keva get`.
+ */
+
+import { hostAndPort, namesClusterAuthority } from "../../base/mod.ts";
+import {
+  AUTHORITY_FILE,
+  type BackupConfig,
+  type ClusterConfig,
+  usualDirectory,
+} from "../../config/mod.ts";
+import {
+  CONFIG_FILE,
+  configPath,
+  joinedConfig,
+  readConfig,
+  workingDirectory,
+} from "../config/config_file.ts";
+import type { Context } from "../context.ts";
+import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "../config/dev_config.ts";
+import { readTextFile } from "../io/text_file.ts";
+import { certificatesIn } from "./login_invitation.ts";
+
+/** As URLs, beginning with the node `first`. Null without a configuration. */
+export function configuredNodes(context: Context, first?: string): string[] | null {
+  const config = configFor(context, first);
+  if (config === null) return null;
+  const scheme = config.tls === undefined ? "http" : "https";
+  return config.nodes
+    .toSorted((a, b) => Number(b.identity === first) - Number(a.identity === first))
+    .map(({ address, userPort }) => `${scheme}://${hostAndPort(address, userPort)}`);
+}
+
+/** The variable or file that client commands follow here instead of the current profile, if any. */
+export function overridingSource(context: Context, profile: string): string | undefined {
+  const { env, ports: { disk } } = context;
+  const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
+    .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
+    .find((name) => env[name] !== undefined);
+  return variable ?? [CONFIG_FILE, DEV_CONFIG_FILE].find((path) => disk.exists(path));
+}
+
+/** What is configured about the store for backups. */
+export function configuredStore(context: Context): BackupConfig["store"] {
+  return configHere(context)?.backup?.store ?? {};
+}
+
+/** What a node of the configuration has written for its clients, if this user can read it. */
+export function configuredAuthority(context: Context, first?: string): string | undefined {
+  const config = configFor(context, first);
+  if (config?.tls?.authority === undefined) return undefined;
+  const directories = [
+    workingDirectory(context, {}) ?? [],
+    config.nodes.map(({ identity }) => usualDirectory(identity)),
+  ].flat();
+  const beside = configPath(context, {}).replace(/[^/]*$/, AUTHORITY_FILE);
+  return [...directories.map((path) => `${path}/${AUTHORITY_FILE}`), beside].values()
+    .map((path) => readTextFile(context, path)).find((text) =>
+      certificatesIn(text ?? "").some(namesClusterAuthority)
+    );
+}
+
+function configFor(context: Context, first: string | undefined): ClusterConfig | null {
+  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
+  return joined === undefined ? configHere(context) : readConfig(context, joined).config;
+}
+
+/** In order: the configuration here, that of a `keva dev` here; null without either. */
+function configHere(context: Context): ClusterConfig | null {
+  const isNamed = configPath(context, {}) !== CONFIG_FILE;
+  for (const configFile of [configPath(context, {}), DEV_CONFIG_FILE]) {
+    if (!isNamed && !context.ports.disk.exists(configFile)) continue;
+    const { config } = readConfig(context, { configFile });
+    if (configFile !== DEV_CONFIG_FILE) return config;
+    return { ...config, nodes: devNodes(context, { data: DEV_DATA, configFile, config }) };
+  }
+  return null;
+}

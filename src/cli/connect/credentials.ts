@@ -1,0 +1,106 @@
+/** Finds the token, the trusted authorities and the client certificate of a command. */
+
+import {
+  DiskError,
+  ok,
+  printableText,
+  readableText,
+  type Result,
+  Secret,
+  type TlsTrust,
+} from "../../base/mod.ts";
+import type { Fetch } from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
+import { givenFile } from "../io/given_path.ts";
+import { readPem } from "../config/tls_files.ts";
+
+export type TokenOptions = {
+  readonly token?: string | undefined;
+  readonly tokenFile?: string | undefined;
+};
+
+const FILE_BYTES_MAX = 4096;
+
+/** From a flag, else from a variable. Undefined if there is none. */
+export function givenToken(context: Context, options: TokenOptions): Secret | undefined {
+  const { token, tokenFile } = options;
+  if (token !== undefined && tokenFile !== undefined) {
+    throw usageError("give --token or --token-file, not both");
+  }
+  if (token !== undefined) return checked("--token", token);
+  const { KEVA_TOKEN } = context.env;
+  if (tokenFile === undefined && KEVA_TOKEN !== undefined) return checked("KEVA_TOKEN", KEVA_TOKEN);
+  const path = givenFile(context, {
+    flag: "--token-file",
+    given: tokenFile,
+    variable: "KEVA_TOKEN_FILE",
+  });
+  return path === undefined ? undefined : fromFile(context, path);
+}
+
+function fromFile(context: Context, path: string): Secret {
+  try {
+    const text = readableText(context.ports.disk.read(path, FILE_BYTES_MAX));
+    return checked(path, text.ok ? text.value : "");
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot read the token in ${printableText(path)}: ${error.reason}`);
+  }
+}
+
+/** The token is sent in a header field, which cannot contain other characters. */
+function checked(source: string, given: string): Secret {
+  const text = given.trim();
+  if (/^[\x21-\x7e]+$/.test(text)) return new Secret(text);
+  throw new CommandError(
+    `${printableText(source)}: a token must be one word of visible ASCII characters`,
+  );
+}
+
+export type TrustOptions = {
+  readonly cacert?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+};
+
+/** TLS settings, and a `fetch` that uses them. */
+export type Trust = TlsTrust & { readonly fetch: Fetch };
+
+/** From flags, else from variables. Undefined if there are none. */
+export function givenTrust(context: Context, options: TrustOptions): Trust | undefined {
+  return readTrust(context, { ...options, prefix: "KEVA_" }, (trust) => trusting(context, trust));
+}
+
+export function trusting(context: Context, trust: TlsTrust): Result<Trust, string> {
+  const made = context.tlsFetch(trust);
+  return made.ok ? ok({ ...trust, fetch: made.value }) : made;
+}
+
+/** The same for variables with any `prefix`. `use` makes a client, or says what is wrong. */
+export function readTrust<T>(
+  context: Context,
+  options: TrustOptions & { readonly prefix: string },
+  use: (trust: TlsTrust) => Result<T, string>,
+): T | undefined {
+  const path = (name: keyof TrustOptions) =>
+    givenFile(context, {
+      flag: `--${name}`,
+      given: options[name],
+      variable: options.prefix + name.toUpperCase(),
+    });
+  const [cacert, cert, key] = [path("cacert"), path("cert"), path("key")];
+  if ((cert === undefined) !== (key === undefined)) {
+    throw usageError("a client certificate needs its private key: give both --cert and --key");
+  }
+  if (cacert === undefined && cert === undefined) return undefined;
+  const made = use({
+    authorities: cacert === undefined ? undefined : readPem(context, cacert),
+    own: cert === undefined || key === undefined
+      ? undefined
+      : { certificate: readPem(context, cert), privateKey: readPem(context, key) },
+  });
+  if (made.ok) return made.value;
+  const paths = [cacert, cert, key].filter((path) => path !== undefined);
+  throw new CommandError(`cannot use ${paths.join(", ")} for TLS: ${made.error}`);
+}

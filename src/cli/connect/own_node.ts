@@ -1,0 +1,57 @@
+/** Finds the configuration and the name of the node that a data directory belongs to. */
+
+import { hostAndPort } from "../../base/mod.ts";
+import { AUTHORITY_FILE, type Config, type LoadedConfig } from "../../config/mod.ts";
+import { ownerName } from "../../storage/mod.ts";
+import type { Context } from "../context.ts";
+import {
+  chooseNode,
+  type ConfigChoice,
+  givenIdentity,
+  joinedConfig,
+  type NodeChoice,
+  readConfig,
+  workingDirectory,
+} from "../config/config_file.ts";
+import type { ConnectOptions } from "./connect.ts";
+import type { TokenOptions } from "./credentials.ts";
+
+export type OwnNode = {
+  /** The given flags, with the configuration file that applies. */
+  readonly choice: ConfigChoice & NodeChoice;
+  readonly loaded: LoadedConfig;
+  readonly config: Config;
+};
+
+/** Throws `CommandError`. */
+export function ownNode(context: Context, given: ConfigChoice & NodeChoice): OwnNode {
+  const choice = { ...given, ...joinedConfig(context, given) };
+  const loaded = readConfig(context, choice);
+  const lists = (name?: string) => loaded.config.nodes.some(({ identity }) => identity === name);
+  const directory = workingDirectory(context, choice);
+  const isNamed = givenIdentity(context, given) !== undefined || lists(context.hostname());
+  const owner = isNamed || directory === undefined
+    ? undefined
+    : ownerName(context.ports, directory);
+  const named = lists(owner) ? { ...choice, nodeIdentity: owner } : choice;
+  return { choice, loaded, config: chooseNode(context, loaded, named) };
+}
+
+type OwnAccess = Omit<ConnectOptions, "timeout"> & { readonly node: string };
+
+/** How a command on its machine reaches that node, with the files in its data directory. */
+export function ownAccess(context: Context, given: NodeChoice & TokenOptions): OwnAccess {
+  const { config } = ownNode(context, given);
+  const { self: { identity, address, userPort }, tls, workingDirectory } = config;
+  const [tokenFile, cacert] = [
+    `${workingDirectory}/operator.token`,
+    `${workingDirectory}/${AUTHORITY_FILE}`,
+  ];
+  const hasAuthority = tls !== undefined && tls.certificate === "";
+  return {
+    node: identity,
+    endpoints: `${tls === undefined ? "http" : "https"}://${hostAndPort(address, userPort)}`,
+    ...config.access.clients === "authenticated" && given.token === undefined && { tokenFile },
+    ...hasAuthority && { cacert },
+  };
+}

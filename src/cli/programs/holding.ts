@@ -1,0 +1,315 @@
+/** What `keva lock` and `keva elect` share: wait for a lock, run a program, release the lock. */
+
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import {
+  fromUtf8,
+  type GuardedProgram,
+  printableText,
+  printedKey,
+  type SignalName,
+  SIGNALS,
+  sleep,
+  unlessAborted,
+} from "../../base/mod.ts";
+import {
+  type KevaClient,
+  KevaError,
+  type Listed,
+  type Lock,
+  type LockOptions,
+} from "../../client/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, QuietExit, usageError } from "../error.ts";
+import { anyAborted } from "../io/interruption.ts";
+import { clientCommand, secondsFrom, timeoutOption } from "../io/options.ts";
+import { cannotRun } from "../io/program_failure.ts";
+import { connect, type ConnectOptions } from "../connect/connect.ts";
+
+const EXIT_BUSY = 75;
+const EXIT_LOST = 76;
+/** As in shells. */
+const EXIT_SIGNALLED = 128;
+
+const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const TTL_SECONDS = 15;
+/** SIGKILL is sent this long before the lease can expire, because timers can be late. */
+const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
+/** How often to look for processes that could not be stopped, and to try to keep the lock for them. */
+const RETRY_MS = 250;
+
+export const HOLDING_HELP = `
+COMMAND gets the variables KEVA_FENCING_TOKEN, a number that is higher for every later holder,
+KEVA_LOCK_KEY and KEVA_LOCK_LEASE. Signals are passed on to it. If the lease cannot be renewed, or
+keva is killed or frozen, COMMAND and its children get SIGTERM and then SIGKILL, before the lease
+expires. If somebody deletes the key or revokes the lease, they are stopped when that is noticed.
+Processes of another user, as under sudo, cannot be stopped; keva says so, and keeps the lock as far
+as it can until they end. Without COMMAND, the key is printed and kept until Ctrl-C.
+
+Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if the key was lost.`;
+
+export function holdingCommand(name: string) {
+  return clientCommand(name)
+    .addOption(
+      new Option("--ttl <seconds>", "others wait this long for a holder that has died")
+        .argParser(ttlFrom).default(TTL_SECONDS),
+    )
+    .addOption(
+      new Option("--wait <seconds>", "give up after this time; 0: do not wait (default: no limit)")
+        .argParser(secondsOrZero),
+    )
+    .addOption(
+      new Option(
+        "--grace <seconds>",
+        "the time between SIGTERM and SIGKILL, at most half of --ttl (default: a third)",
+      ).argParser(secondsOrZero),
+    )
+    .addOption(timeoutOption());
+}
+
+function ttlFrom(text: string): number {
+  const seconds = secondsFrom(text);
+  if (seconds >= 1) return seconds;
+  throw new InvalidArgumentError("It must be at least 1 second.");
+}
+
+function secondsOrZero(text: string): number {
+  return /^0+(\.0+)?$/.test(text) ? 0 : secondsFrom(text);
+}
+
+/** Separates the arguments before `--` from the command after it. */
+export function splitCommand(
+  { args }: Context,
+  words: readonly string[],
+): { readonly before: readonly string[]; readonly command: readonly string[] } {
+  const at = args.indexOf("--");
+  const command = at === -1 ? [] : args.slice(at + 1);
+  // With an empty variable in its place, a script would hold the lock forever.
+  if (at !== -1 && !command[0]) throw usageError("there is no command after --");
+  const before = words.slice(0, words.length - command.length);
+  if (before.length === 0) throw usageError("the name is missing; it comes before --");
+  return { before, command };
+}
+
+export type Holding = ConnectOptions & {
+  readonly name: Uint8Array;
+  readonly value: string;
+  /** Empty: hold the lock until a signal arrives. */
+  readonly command: readonly string[];
+  /** All three in seconds. */
+  readonly ttl: number;
+  readonly wait?: number | undefined;
+  readonly grace?: number | undefined;
+};
+
+export async function hold(context: Context, holding: Holding): Promise<void> {
+  const { command, ttl, grace = ttl / 3 } = holding;
+  if (grace > ttl / 2) throw usageError(`--grace must be at most half of --ttl, which is ${ttl}`);
+  const client = await connect(context, holding);
+  const graceMs = command.length === 0 ? 0 : grace * 1000;
+  const prepared = command.length === 0 ? null : await context.prepareProgram({ command, graceMs });
+  if (prepared?.ok === false) {
+    throw cannotRun(command, { isMissing: false, reason: prepared.error });
+  }
+  await new Holder(context, { ...holding, graceMs, program: prepared?.value }).run(client);
+}
+
+type HolderOptions = Holding & {
+  readonly graceMs: number;
+  readonly program: GuardedProgram | undefined;
+};
+
+class Holder {
+  readonly #context: Context;
+  readonly #options: HolderOptions;
+  readonly #marginMs: number;
+  /** Its reason is the name of the signal. */
+  readonly #interruption = new AbortController();
+  #lock: Lock | undefined;
+  #isRunning = false;
+  #hasWaited = false;
+  /** The processes of the command that run although it was stopped. */
+  #survivors: readonly number[] = [];
+
+  constructor(context: Context, options: HolderOptions) {
+    this.#context = context;
+    this.#options = options;
+    this.#marginMs = Math.min(options.ttl * 1000 * MARGIN.shareOfTtl, MARGIN.msMax);
+  }
+
+  async run(client: KevaClient): Promise<void> {
+    const { program } = this.#options;
+    const names = program ? Object.keys(SIGNALS) as SignalName[] : ENDING_SIGNALS;
+    const handlers = names.map((name) => this.#context.onSignal(name, () => this.#signalled(name)));
+    try {
+      const lock = this.#lock = await this.#acquire(client);
+      if (program === undefined) return await this.#holdUntilSignal(lock);
+      const exitCode = await this.#runProgram(lock, program);
+      const end = await this.#endProgram(client, program);
+      if (exitCode === null) throw lost(lock, `; the command ${end}`);
+      if (exitCode !== 0) throw new QuietExit(exitCode);
+    } finally {
+      // In this order, so that no process of this holder runs when the next one begins.
+      await program?.stop();
+      if (this.#survivors.length === 0) await this.#release();
+      for (const remove of handlers) remove();
+    }
+  }
+
+  #signalled(name: SignalName): void {
+    if (this.#isRunning) return void this.#passOn(name);
+    if (name === "SIGWINCH" || name === "SIGUSR1" || name === "SIGUSR2") return;
+    if (this.#interruption.signal.aborted) this.#context.exit(EXIT_SIGNALLED + SIGNALS[name]);
+    this.#interruption.abort(name);
+  }
+
+  async #passOn(name: SignalName): Promise<void> {
+    const refusedBy = await this.#options.program?.signal(name) ?? [];
+    if (refusedBy.length === 0 || name === "SIGWINCH") return;
+    this.#warn(`${name} has not reached ${foreign(refusedBy)}`);
+  }
+
+  get #lockOptions(): LockOptions {
+    const { value, ttl, graceMs } = this.#options;
+    return { value, ttlMs: ttl * 1000, noticeMs: graceMs + this.#marginMs };
+  }
+
+  async #acquire(client: KevaClient): Promise<Lock> {
+    const { name, wait } = this.#options;
+    try {
+      return await client.lock(name, {
+        ...this.#lockOptions,
+        ...wait !== undefined && { waitMs: wait * 1000 },
+        signal: this.#interruption.signal,
+        onWait: (ahead) => this.#reportWait(ahead),
+        onRenewed: () => this.#setDeadline(),
+      });
+    } catch (error) {
+      this.#endIfInterrupted();
+      if (!(error instanceof KevaError) || error.code !== "lockBusy") throw error;
+      throw new CommandError(error.message, EXIT_BUSY);
+    }
+  }
+
+  /** Scripts get no line for ordinary waiting, because cron would mail it. */
+  #reportWait({ key, lease }: Listed): void {
+    const { stderr } = this.#context;
+    if (lease === undefined) {
+      const advice =
+        "it has no lease, so it is probably other data; choose another name for the lock";
+      stderr.write(`keva: waiting behind ${printedKey(key)}; ${advice}\n`);
+    } else if (stderr.isTerminal && !this.#hasWaited) {
+      stderr.write(`keva: waiting behind ${printedKey(key)}\n`);
+    }
+    this.#hasWaited = true;
+  }
+
+  async #holdUntilSignal(lock: Lock): Promise<void> {
+    this.#context.stdout.write(`${printedKey(lock.key)}\n`);
+    await anyAborted(lock.signal, this.#interruption.signal);
+    if (!lock.isHeld()) throw lost(lock, "");
+  }
+
+  /** Returns its exit code, or null as soon as the lock is lost. */
+  async #runProgram(lock: Lock, program: GuardedProgram): Promise<number | null> {
+    this.#endIfInterrupted();
+    if (!lock.isHeld()) throw lost(lock, "; the command was not started");
+    const text = fromUtf8(lock.key);
+    this.#setDeadline();
+    const started = program.start({
+      KEVA_FENCING_TOKEN: String(lock.fencingToken),
+      KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
+      KEVA_LOCK_LEASE: lock.lease,
+    });
+    if (!started.ok) throw cannotRun(this.#options.command, started.error);
+    this.#isRunning = true;
+    await new Promise((resolve) => {
+      started.value.then(resolve);
+      anyAborted(lock.signal).then(resolve);
+    });
+    return lock.isHeld() ? await started.value : null;
+  }
+
+  /** Stops the processes of the command, waits for those that cannot be stopped, and says which it was. */
+  async #endProgram(client: KevaClient, program: GuardedProgram): Promise<string> {
+    const ended = new AbortController();
+    const keeping = this.#keepOthersWaiting(client, ended.signal);
+    try {
+      await program.stop();
+      this.#isRunning = false;
+      this.#survivors = await program.signal("SIGKILL");
+      if (this.#survivors.length === 0) return "was stopped";
+      const { aborted, reason } = (this.#lock as Lock).signal;
+      const danger = aborted ? `; another holder may run beside it, because ${reason.message}` : "";
+      this.#warn(`cannot stop ${foreign(this.#survivors)}; waiting for its end${danger}`);
+      while (this.#survivors.length > 0) {
+        const { aborted, reason } = this.#interruption.signal;
+        if (aborted) {
+          const message = "the command still runs, and the lock is free once its lease expires";
+          throw new CommandError(message, EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+        }
+        await sleep(this.#context.ports.clock, RETRY_MS);
+        this.#survivors = await program.signal("SIGKILL");
+      }
+      return "could not be stopped, and has ended only now";
+    } finally {
+      ended.abort();
+      await keeping;
+    }
+  }
+
+  /** A lock counts as lost before its lease expires, so a renewal may still keep the next holder out. */
+  async #keepOthersWaiting(client: KevaClient, signal: AbortSignal): Promise<void> {
+    await anyAborted((this.#lock as Lock).signal, signal);
+    while (!signal.aborted) {
+      const isKept = await this.#renewOrRetake(client, signal).catch((error) => {
+        if (!(error instanceof KevaError)) throw error;
+      });
+      const pauseMs = isKept ? this.#options.ttl * 1000 / 4 : RETRY_MS;
+      await unlessAborted(sleep(this.#context.ports.clock, pauseMs), signal).catch(() => {});
+    }
+  }
+
+  /** Returns whether the lock is this holder's again. */
+  async #renewOrRetake(client: KevaClient, signal: AbortSignal): Promise<boolean> {
+    const lock = this.#lock as Lock;
+    if (lock.isHeld()) return true;
+    if (await client.get(lock.key, { signal }) !== null) {
+      await client.renewLease(lock.lease, { signal });
+      return true;
+    }
+    if (this.#survivors.length === 0) return false;
+    this.#lock = await client.lock(this.#options.name, { ...this.#lockOptions, signal });
+    return true;
+  }
+
+  #setDeadline(): void {
+    if (this.#lock) this.#options.program?.setDeadline(this.#lock.remainingMs - this.#marginMs);
+  }
+
+  #endIfInterrupted(): void {
+    const { aborted, reason } = this.#interruption.signal;
+    if (aborted) throw new QuietExit(EXIT_SIGNALLED + SIGNALS[reason as SignalName]);
+  }
+
+  /** A failure does not change the exit code, because the work is done and the lease expires. */
+  async #release(): Promise<void> {
+    try {
+      await this.#lock?.release();
+    } catch (error) {
+      if (!(error instanceof KevaError)) throw error;
+      this.#warn(`the key stays until its lease expires: ${error.message}`);
+    }
+  }
+
+  #warn(text: string): void {
+    this.#context.stderr.write(`keva: warning: ${printableText(text)}\n`);
+  }
+}
+
+function foreign(pids: readonly number[]): string {
+  return `the part of the command that runs as another user (pid ${pids.join(", ")})`;
+}
+
+function lost({ signal }: Lock, consequence: string): CommandError {
+  return new CommandError(`${(signal.reason as KevaError).message}${consequence}`, EXIT_LOST);
+}

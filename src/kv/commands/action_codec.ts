@@ -1,0 +1,297 @@
+/**
+ * The binary encoding of actions, which are the commands of level 3, and of their results. Enumerations
+ * are positions in the lists of this file.
+ *
+ * ```
+ * action    kind u8 and
+ *             1 range          keys, limit u64, sort by u8, descending u8, returns u8,
+ *                              lowest and highest revision u64, the same of the creation
+ *             2 set            key, has value u8, value, has lease u8, lease i64, previous u8
+ *             3 remove         keys, previous u8
+ *             4 if             compares, success and failure: each count u16, then its elements
+ *             16 grant         id i64, time to live u64 (ms)
+ *             17 renew         count u16, then id i64
+ *             18 revoke        id i64, as of u64
+ *             19 expire leases count u16, then id i64
+ *             20 compact       revision u64
+ * compare   keys, relation u8, target u8, then a value or a number i64
+ * keys      is range u8, then a key, or start, has end u8 and end
+ * result    kind u8 and
+ *             1 items          count u32, more u8, count u16, then key, revision u64, value, counts
+ *             2 branch         succeeded u8, count u16, then results
+ *             3 leases         count u16, then leases
+ * ```
+ *
+ * Counts and leases are as in an image.
+ */
+
+import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
+import {
+  COUNTS_BYTES_MAX,
+  readBoolean,
+  readCounts,
+  readKey,
+  readMany,
+  readRange,
+  readValue,
+  writeBoolean,
+  writeCounts,
+  writeMany,
+  writeRange,
+} from "../items/item_codec.ts";
+import { LEASE_BYTES, readLease, readLeaseId, writeLease } from "../items/leases.ts";
+import type {
+  Action,
+  ActionResult,
+  Compare,
+  Keys,
+  LeaseId,
+  Listed,
+  Operation,
+  OperationResult,
+} from "../types.ts";
+
+const RANGE = 1;
+const SET = 2;
+const REMOVE = 3;
+const IF = 4;
+const GRANT = 16;
+const RENEW = 17;
+const REVOKE = 18;
+const EXPIRE = 19;
+const COMPACT = 20;
+const OPERATIONS = [RANGE, SET, REMOVE, IF];
+const ACTIONS = [...OPERATIONS, GRANT, RENEW, REVOKE, EXPIRE, COMPACT];
+const ITEMS = 1;
+const BRANCH = 2;
+const LEASES = 3;
+
+const SORTS = ["key", "version", "created", "revision", "value"] as const;
+const RETURNS = ["items", "keys", "count"] as const;
+const RELATIONS = ["equal", "greater", "less", "notEqual"] as const;
+const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
+
+/** The most that an operation or its result takes besides keys and values. */
+const OPERATION_BYTES = 64;
+/** The same for an item in a result. */
+export const LISTED_BYTES = 16 + COUNTS_BYTES_MAX;
+
+/** The operations and compares that a command may still have. This also bounds their depth. */
+type Budget = { left: number };
+
+// --- Actions -------------------------------------------------------------------------------------
+
+/** Calls `visit` for `operation` and for those in both of its branches. */
+export function eachOperation(operation: Operation, visit: (one: Operation) => void): void {
+  visit(operation);
+  if (operation.kind !== "if") return;
+  for (const one of operation.success) eachOperation(one, visit);
+  for (const one of operation.failure) eachOperation(one, visit);
+}
+
+export function isOperation(action: Action): action is Operation {
+  const { kind } = action;
+  return kind === "if" || kind === "set" || kind === "remove" || kind === "range";
+}
+
+/** At least the length of the encoded action. */
+export function actionBytes(action: Action): number {
+  if (!isOperation(action)) return OPERATION_BYTES + ("ids" in action ? 8 * action.ids.length : 0);
+  let bytes = 0;
+  eachOperation(action, (one) => {
+    bytes += OPERATION_BYTES;
+    if (one.kind === "set") bytes += one.key.length + (one.value?.length ?? 0);
+    else if (one.kind !== "if") bytes += keysBytes(one.keys);
+    else {
+      for (const { keys, target, operand } of one.compares) {
+        bytes += OPERATION_BYTES + keysBytes(keys) + (target === "value" ? operand.length : 0);
+      }
+    }
+  });
+  return bytes;
+}
+
+/** The largest possible result of `action`. */
+export function resultBytesMax(action: Action): number {
+  if (!isOperation(action)) return LEASE_BYTES * ("ids" in action ? action.ids.length : 1);
+  let [bytes, hasItems] = [0, false];
+  eachOperation(action, (one) => {
+    bytes += OPERATION_BYTES;
+    hasItems ||= one.kind === "range" || (one.kind !== "if" && one.returnsPrevious);
+  });
+  return bytes + (hasItems ? limits.transactionResultBytesMax : 0);
+}
+
+function keysBytes(keys: Keys): number {
+  return keys instanceof Uint8Array ? keys.length : keys.start.length + (keys.end?.length ?? 0);
+}
+
+export function writeAction(writer: ByteWriter, action: Action): void {
+  switch (action.kind) {
+    case "range":
+      writeKeys(writer.u8(RANGE), action.keys);
+      writeBoolean(writer.u64(action.limit).u8(SORTS.indexOf(action.sortBy)), action.descending);
+      writer.u8(RETURNS.indexOf(action.returns)).u64(action.revisions[0]).u64(action.revisions[1]);
+      return void writer.u64(action.created[0]).u64(action.created[1]);
+    case "set":
+      writeBoolean(writer.u8(SET).bytes(action.key), action.value !== null);
+      if (action.value !== null) writer.bytes(action.value);
+      writeBoolean(writer, action.lease !== null);
+      if (action.lease !== null) writer.i64(action.lease);
+      return writeBoolean(writer, action.returnsPrevious);
+    case "remove":
+      writeKeys(writer.u8(REMOVE), action.keys);
+      return writeBoolean(writer, action.returnsPrevious);
+    case "if":
+      writeMany(writer.u8(IF), action.compares, writeCompare);
+      writeMany(writer, action.success, writeAction);
+      return void writeMany(writer, action.failure, writeAction);
+    case "grant":
+      return void writer.u8(GRANT).i64(action.id).u64(action.ttlMs);
+    case "renew":
+      return void writeMany(writer.u8(RENEW), action.ids, writeId);
+    case "revoke":
+      return void writer.u8(REVOKE).i64(action.id).u64(action.asOf);
+    case "expireLeases":
+      return void writeMany(writer.u8(EXPIRE), action.ids, writeId);
+    case "compact":
+      return void writer.u8(COMPACT).u64(action.revision);
+  }
+}
+
+export function readAction(reader: ByteReader): Action {
+  const kind = reader.tag(ACTIONS, "action");
+  const readIds = () => readMany(reader, readId);
+  switch (kind) {
+    case GRANT: {
+      const [id, ttlMs] = [reader.i64(), reader.u64()];
+      if (ttlMs === 0 || ttlMs > limits.leaseTtlMsMax) {
+        throw new DecodeError("a wrong time to live");
+      }
+      return { kind: "grant", id, ttlMs };
+    }
+    case RENEW:
+      return { kind: "renew", ids: readIds() };
+    case REVOKE:
+      return { kind: "revoke", id: readLeaseId(reader), asOf: reader.u64() };
+    case EXPIRE:
+      return { kind: "expireLeases", ids: readIds() };
+    case COMPACT:
+      return { kind: "compact", revision: reader.u64() };
+    default:
+      return readOperation(reader, kind, { left: limits.operationsPerLargeCommandMax });
+  }
+}
+
+function readOperation(reader: ByteReader, kind: number, budget: Budget): Operation {
+  if (kind === SET) {
+    const key = readKey(reader);
+    const value = readBoolean(reader) ? readValue(reader) : null;
+    const lease = readBoolean(reader) ? reader.i64() : null;
+    return { kind: "set", key, value, lease, returnsPrevious: readBoolean(reader) };
+  }
+  if (kind === REMOVE) {
+    return { kind: "remove", keys: readKeys(reader), returnsPrevious: readBoolean(reader) };
+  }
+  if (kind === IF) {
+    const readNested = () => readOperation(reader, reader.tag(OPERATIONS, "operation"), budget);
+    const compares = readWithin(reader, budget, readCompare);
+    const success = readWithin(reader, budget, readNested);
+    return { kind: "if", compares, success, failure: readWithin(reader, budget, readNested) };
+  }
+  return {
+    kind: "range",
+    keys: readKeys(reader),
+    limit: reader.u64(),
+    sortBy: readChoice(reader, SORTS),
+    descending: readBoolean(reader),
+    returns: readChoice(reader, RETURNS),
+    revisions: [reader.u64(), reader.u64()],
+    created: [reader.u64(), reader.u64()],
+  };
+}
+
+function readWithin<T>(reader: ByteReader, budget: Budget, read: (reader: ByteReader) => T): T[] {
+  return readMany(reader, () => {
+    if (--budget.left < 0) throw new DecodeError("too many operations");
+    return read(reader);
+  }, budget.left);
+}
+
+function writeCompare(writer: ByteWriter, compare: Compare): void {
+  writeKeys(writer, compare.keys);
+  writer.u8(RELATIONS.indexOf(compare.relation)).u8(TARGETS.indexOf(compare.target));
+  if (compare.target === "value") writer.bytes(compare.operand);
+  else writer.i64(compare.operand);
+}
+
+function readCompare(reader: ByteReader): Compare {
+  const [keys, relation] = [readKeys(reader), readChoice(reader, RELATIONS)];
+  const target = readChoice(reader, TARGETS);
+  return target === "value"
+    ? { keys, relation, target, operand: readValue(reader) }
+    : { keys, relation, target, operand: reader.i64() };
+}
+
+function writeKeys(writer: ByteWriter, keys: Keys): void {
+  if (keys instanceof Uint8Array) writer.u8(0).bytes(keys);
+  else writeRange(writer.u8(1), keys);
+}
+
+/** A range may begin after the longest key. */
+function readKeys(reader: ByteReader): Keys {
+  return readBoolean(reader) ? readRange(reader, limits.keyBytesMax + 1) : readKey(reader);
+}
+
+function writeId(writer: ByteWriter, id: LeaseId): void {
+  writer.i64(id);
+}
+
+function readId(reader: ByteReader): LeaseId {
+  return reader.i64();
+}
+
+function readChoice<T>(reader: ByteReader, choices: readonly T[]): T {
+  const choice = choices[reader.u8()];
+  if (choice === undefined) throw new DecodeError(`unknown choice at byte ${reader.offset - 1}`);
+  return choice;
+}
+
+// --- Results -------------------------------------------------------------------------------------
+
+export function writeActionResult(writer: ByteWriter, result: ActionResult): void {
+  if (result.kind === "leases") writeMany(writer.u8(LEASES), result.leases, writeLease);
+  else if (result.kind === "branch") {
+    writeBoolean(writer.u8(BRANCH), result.succeeded);
+    writeMany(writer, result.results, writeActionResult);
+  } else {
+    writeBoolean(writer.u8(ITEMS).u32(result.count), result.more);
+    writeMany(writer, result.items, writeListed);
+  }
+}
+
+export function readActionResult(reader: ByteReader): ActionResult {
+  const kind = reader.tag([ITEMS, BRANCH, LEASES], "result");
+  if (kind === LEASES) return { kind: "leases", leases: readMany(reader, readLease) };
+  return readResult(reader, kind, { left: limits.operationsPerLargeCommandMax });
+}
+
+function readResult(reader: ByteReader, kind: number, budget: Budget): OperationResult {
+  if (kind === ITEMS) {
+    const [count, more] = [reader.u32(), readBoolean(reader)];
+    const items = readMany(reader, readListed, limits.transactionItemsMax);
+    return { kind: "items", items, count, more };
+  }
+  const readNested = () => readResult(reader, reader.tag([ITEMS, BRANCH], "result"), budget);
+  const succeeded = readBoolean(reader);
+  return { kind: "branch", succeeded, results: readWithin(reader, budget, readNested) };
+}
+
+function writeListed(writer: ByteWriter, { key, item }: Listed): void {
+  writeCounts(writer.bytes(key).u64(item.revision).bytes(item.value), item);
+}
+
+function readListed(reader: ByteReader): Listed {
+  const [key, revision] = [readKey(reader), reader.u64()];
+  return { key, item: readCounts(reader, { value: readValue(reader), contentType: "", revision }) };
+}

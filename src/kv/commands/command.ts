@@ -1,0 +1,565 @@
+/**
+ * The binary encoding of commands and their outcomes. The node that received a request encodes the
+ * command once. The same bytes are then sent to other nodes, stored in the log, and applied.
+ *
+ * ```
+ * command   plain, or kind u8 (16), time u64, name of the request, plain with a time of 0
+ * plain     kind u8 (1 write, 3 transaction, 4 action), time u64 (ms since 1970; 0 until the leader
+ *           sets it), then an action (level 3, see `action_codec.ts`), or
+ *           checks: count u16, then kind u8 and
+ *             1 revision       key, revision u64
+ *             2 exists         key
+ *             3 value          key, value
+ *             32 record        of u8 (1 token, 2 policy, 3 setting), name, revision u64
+ *           of a write, mutations: count u16, then kind u8 and
+ *             1 put            key, content type, value
+ *             2 delete         key
+ *             16 put for       lifetime u64 (ms, not 0), key, content type, value
+ *             17 put until     time u64 (ms since 1970, not 0), key, content type, value
+ *             18 expire        count u32
+ *             19 put in lease  lease i64 (not 0), key, content type, value (level 3)
+ *             32 set record    of u8, name, body
+ *             33 delete record of u8, name
+ *           of a transaction, steps and else-steps: each count u16, then steps
+ * step      kind u8 and
+ *             1, 2, 16, 17, 19 as in a write
+ *             3 get            key
+ *             4 delete range   start, has end u8 (0 or 1), end
+ *             5 sum            key, operand i64
+ *             6 min            key, operand i64
+ *             7 max            key, operand i64
+ *             8 append         key, most bytes u32, value
+ *             9 combine        key, u8 (0 sum, 1 min, 2 max), content type, value (level 2)
+ *             10 put stamped   a step of kind 1, 16 or 17 (level 2)
+ * outcome   kind u8 (1 applied), revision u64, existed: count u16, u8 each
+ *           kind u8 (2 check failed), check u16, revision u64
+ *           kind u8 (3 transacted), revision u64, failed check u16 (ffff: none),
+ *             results: count u16, then results
+ *           kind u8 (4 step failed), else u8 (0 or 1), step u16, reason u8 (position in
+ *             STEP_FAILURES, from 1)
+ *           kind u8 (5 done), revision u64, result of the action (level 3)
+ *           kind u8 (6 refused), reason u8 (position in REFUSALS, from 1) (level 3)
+ *           kind u8 (16 repeated), outcome of the first request
+ *           kind u8 (17 request reused)
+ *           kind u8 (32 records full)
+ * result    kind u8 and
+ *             1 got            state u8 (0 no item, 1 item, 2 item that expires), for state 2 the
+ *                              expiry time u64 (ms), for 1 and 2 revision u64, content type, value
+ *             2 changed        existed u8
+ *             3 deleted        count u32
+ *             4 number         i64
+ *             5 appended       bytes u32
+ * ```
+ *
+ * Keys, values and bodies are preceded by their length as u32, content types and names as u16.
+ */
+
+import {
+  assert,
+  type ByteReader,
+  ByteWriter,
+  type Clock,
+  decode,
+  DecodeError,
+  err,
+  inTurns,
+  limits,
+  pooledBytes,
+  type Result,
+  setU32At,
+  STAMP_BYTES,
+} from "../../base/mod.ts";
+import {
+  actionBytes,
+  readAction,
+  readActionResult,
+  resultBytesMax,
+  writeAction,
+  writeActionResult,
+} from "./action_codec.ts";
+import {
+  readBoolean,
+  readContentType,
+  readKey,
+  readMany,
+  readRange,
+  readValue,
+  writeBoolean,
+  writeMany,
+  writeRange,
+} from "../items/item_codec.ts";
+import { readLeaseId } from "../items/leases.ts";
+import { readRecordBody, readRecordName, writeRecordName } from "../records.ts";
+import { readRequestName, writeRequestName } from "../requests.ts";
+import type {
+  Check,
+  Command,
+  FirstOutcome,
+  Item,
+  KeyMutation,
+  Lifetime,
+  Mutation,
+  Outcome,
+  Refusal,
+  Step,
+  StepFailure,
+  StepResult,
+  Transaction,
+  Write,
+} from "../types.ts";
+
+export const WRITE = 1;
+const TRANSACTION = 3;
+const ACTION = 4;
+const PLAIN_COMMANDS = [WRITE, TRANSACTION, ACTION];
+const NAMED = 16;
+const COMMANDS = [...PLAIN_COMMANDS, NAMED];
+
+/** Kinds of mutations and steps. */
+const PUT = 1;
+const DELETE = 2;
+const PUT_FOR = 16;
+const PUT_UNTIL = 17;
+const EXPIRE = 18;
+const PUT_IN_LEASE = 19;
+const KEY_MUTATIONS: readonly number[] = [PUT, DELETE, PUT_FOR, PUT_UNTIL, PUT_IN_LEASE];
+const MUTATIONS = [...KEY_MUTATIONS, EXPIRE, 32, 33];
+/** Where the time is in an encoded command. */
+const TIME_OFFSET = 1;
+const NO_CHECK = 0xffff;
+const STEP_FAILURES: readonly StepFailure[] = [
+  "notANumber",
+  "overflow",
+  "valueTooLong",
+  "tooManyItems",
+  "tooManyBytes",
+  "resultsTooLong",
+  "otherType",
+];
+const STEP_FAILURE_TAGS = STEP_FAILURES.map((_, at) => at + 1);
+const REFUSALS: readonly Refusal[] = [
+  "tooManyItems",
+  "tooManyBytes",
+  "resultsTooLong",
+  "levelTooLow",
+  "itemMissing",
+  "leaseMissing",
+  "leaseExists",
+  "leaseFull",
+  "leasesFull",
+  "leaseChanged",
+  "compacted",
+  "futureRevision",
+  "quotaExceeded",
+];
+const REFUSAL_TAGS = REFUSALS.map((_, at) => at + 1);
+/** Kinds of outcomes that are not about a repeated request. */
+const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
+
+/** In the order of their kinds, from 5. */
+const NUMBERS = ["sum", "min", "max"] as const;
+const FIRST_NUMBER = 5;
+const COMBINE = 9;
+const PUT_STAMPED = 10;
+const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8, COMBINE, PUT_STAMPED];
+/** Of the result of a get. */
+const ABSENT = 0;
+const PRESENT = 1;
+const EXPIRING = 2;
+/** More than all results of a transaction without gets. */
+const PLAIN_RESULTS_BYTES_MAX = 4 * 1024;
+/** In a long command, values from this length on are copied after everything else. */
+const LONG_VALUE_BYTES = 16 * 1024;
+
+// --- Commands ------------------------------------------------------------------------------------
+
+/** A command with the time at which the leader appended it. */
+export type StampedCommand = Command & {
+  readonly timeMs: number;
+  readonly named?: Named;
+};
+
+/**
+ * A request with an idempotency key: its name in UTF-8, and the command without it. Both are views.
+ */
+export type Named = { readonly name: Uint8Array; readonly plain: Uint8Array };
+
+/** Only the decoder knows the limits, so the result needs `checkCommand` before it enters a log. */
+export function encodeCommand(command: Command): Uint8Array {
+  const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
+  writeCommand(writer, command);
+  return writer.finish();
+}
+
+/**
+ * Does the same for a long command, in several turns of the event loop or without copying its value.
+ */
+export async function encodeLongCommand(
+  command: Command,
+  clock: Pick<Clock, "yield">,
+): Promise<Uint8Array> {
+  const writer = new ByteWriter(undefined, LONG_VALUE_BYTES);
+  writeCommand(writer, command);
+  const pieces = writer.pieces();
+  const whole = besideValue(command, pieces);
+  if (whole !== null) return whole;
+  const encoded = new Uint8Array(writer.length);
+  await inTurns(clock, pieces, (part, at) => encoded.set(part, at));
+  return encoded;
+}
+
+/** Completes a command that ends with its long value in the buffer of the value, if it has room. */
+function besideValue(
+  command: Command,
+  [head, value, ...more]: readonly Uint8Array[],
+): Uint8Array | null {
+  const [put] = "mutations" in command ? command.mutations : [];
+  if (put?.kind !== "put" || put.value !== value || more.length > 0) return null;
+  if (head === undefined || head.length > (put.valueRoomBytes ?? 0)) return null;
+  const start = value.byteOffset - head.length;
+  const whole = new Uint8Array(value.buffer, start, head.length + value.length);
+  whole.set(head);
+  return whole;
+}
+
+/** About the length of the encoded command. */
+export function commandBytes(command: Command): number {
+  if ("action" in command) return actionBytes(command.action);
+  return partsOfCommand(command).reduce((sum, part) => sum + sizeOf(part), 0);
+}
+
+function partsOfCommand(
+  command: Write | Transaction,
+): readonly (readonly (Check | Mutation | Step)[])[] {
+  const { checks } = command;
+  return "mutations" in command
+    ? [checks, command.mutations]
+    : [checks, command.steps, command.elseSteps];
+}
+
+function writeCommand(writer: ByteWriter, command: Command): void {
+  const { request } = command;
+  if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
+  if ("action" in command) writeAction(writer.u8(ACTION).u64(0), command.action);
+  else writeChecked(writer, command);
+}
+
+function writeChecked(writer: ByteWriter, command: Write | Transaction): void {
+  writer.u8("mutations" in command ? WRITE : TRANSACTION).u64(0);
+  writeMany(writer, command.checks, writeCheck);
+  if ("mutations" in command) writeMany(writer, command.mutations, writeMutation);
+  else {
+    writeMany(writer, command.steps, writeStep);
+    writeMany(writer, command.elseSteps, writeStep);
+  }
+}
+
+/** The largest possible outcome of `command`; 0 when it is only a few bytes. */
+export function outcomeBytesMax(command: Command): number {
+  if ("mutations" in command) return 0;
+  if ("action" in command) return resultBytesMax(command.action);
+  const gets = [...command.steps, ...command.elseSteps].some(({ kind }) => kind === "get");
+  return PLAIN_RESULTS_BYTES_MAX + (gets ? limits.transactionResultBytesMax : 0);
+}
+
+/** Keys and values are views of the input. */
+export function decodeCommand(bytes: Uint8Array): Result<StampedCommand, string> {
+  if (bytes.length > limits.commandBytesMax) return err(`command of ${bytes.length} bytes`);
+  return decode(bytes, readCommand);
+}
+
+/** Writes the leader's time into an encoded command. */
+export function stampCommand(command: Uint8Array, timeMs: number): void {
+  assert(command.length > TIME_OFFSET + 8 && timeMs >= 0, "only an encoded command has a time");
+  setU32At(command, TIME_OFFSET, timeMs % 2 ** 32);
+  setU32At(command, TIME_OFFSET + 4, Math.floor(timeMs / 2 ** 32));
+}
+
+function writeCheck(writer: ByteWriter, check: Check): void {
+  switch (check.kind) {
+    case "revision":
+      return void writer.u8(1).bytes(check.key).u64(check.revision);
+    case "exists":
+      return void writer.u8(2).bytes(check.key);
+    case "value":
+      return void writer.u8(3).bytes(check.key).bytes(check.value);
+    case "record":
+      writeRecordName(writer.u8(32), check);
+      writer.u64(check.revision);
+  }
+}
+
+function writeMutation(writer: ByteWriter, mutation: Mutation): void {
+  switch (mutation.kind) {
+    case "put":
+    case "delete":
+      return writeKeyMutation(writer, mutation);
+    case "expire":
+      return void writer.u8(EXPIRE).u32(mutation.countMax);
+    case "setRecord":
+      writeRecordName(writer.u8(32), mutation);
+      return void writer.bytes(mutation.body);
+    case "deleteRecord":
+      return writeRecordName(writer.u8(33), mutation);
+  }
+}
+
+export function writeOutcome(writer: ByteWriter, outcome: Outcome): ByteWriter {
+  switch (outcome.kind) {
+    case "applied":
+      writer.u8(1).u64(outcome.revision);
+      return writeMany(writer, outcome.existed, writeBoolean);
+    case "checkFailed":
+      return writer.u8(2).u16(outcome.check).u64(outcome.revision);
+    case "transacted":
+      writer.u8(3).u64(outcome.revision).u16(outcome.failedCheck ?? NO_CHECK);
+      return writeMany(writer, outcome.results, writeResult);
+    case "stepFailed":
+      writeBoolean(writer.u8(4), outcome.isElse);
+      return writer.u16(outcome.step).u8(STEP_FAILURES.indexOf(outcome.reason) + 1);
+    case "done":
+      writeActionResult(writer.u8(5).u64(outcome.revision), outcome.result);
+      return writer;
+    case "refused":
+      return writer.u8(6).u8(REFUSALS.indexOf(outcome.reason) + 1);
+    case "repeated":
+      return writeOutcome(writer.u8(16), outcome.first);
+    case "requestReused":
+      return writer.u8(17);
+    case "recordsFull":
+      return writer.u8(32);
+  }
+}
+
+export function decodeOutcome(bytes: Uint8Array): Result<Outcome, string> {
+  return decode<Outcome>(bytes, (reader) => {
+    const kind = reader.tag([...FIRST_OUTCOMES, 16, 17], "outcome");
+    if (kind === 17) return { kind: "requestReused" };
+    if (kind !== 16) return readOutcomeOf(reader, kind);
+    return { kind: "repeated", first: readFirstOutcome(reader) };
+  });
+}
+
+/** Decodes an outcome that is not about a repeated request. */
+export function decodeFirstOutcome(bytes: Uint8Array): Result<FirstOutcome, string> {
+  return decode<FirstOutcome>(bytes, readFirstOutcome);
+}
+
+function readFirstOutcome(reader: ByteReader): FirstOutcome {
+  return readOutcomeOf(reader, reader.tag(FIRST_OUTCOMES, "first outcome"));
+}
+
+function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
+  switch (kind) {
+    case 1:
+      return {
+        kind: "applied",
+        revision: reader.u64(),
+        existed: readMany(reader, readBoolean),
+      };
+    case 2:
+      return { kind: "checkFailed", check: reader.u16(), revision: reader.u64() };
+    case 3: {
+      const revision = reader.u64();
+      const check = reader.u16();
+      const failedCheck = check === NO_CHECK ? null : check;
+      return { kind: "transacted", revision, failedCheck, results: readMany(reader, readResult) };
+    }
+    case 4: {
+      const isElse = readBoolean(reader);
+      const step = reader.u16();
+      const reason = STEP_FAILURES[reader.tag(STEP_FAILURE_TAGS, "reason") - 1] as StepFailure;
+      return { kind: "stepFailed", isElse, step, reason };
+    }
+    case 5:
+      return { kind: "done", revision: reader.u64(), result: readActionResult(reader) };
+    case 6:
+      return {
+        kind: "refused",
+        reason: REFUSALS[reader.tag(REFUSAL_TAGS, "reason") - 1] as Refusal,
+      };
+    default:
+      return { kind: "recordsFull" };
+  }
+}
+
+function readCommand(reader: ByteReader): StampedCommand {
+  const kind = reader.tag(COMMANDS, "command");
+  const timeMs = reader.u64();
+  if (kind !== NAMED) return readPlain(reader, kind, timeMs);
+  const name = readRequestName(reader);
+  const plain = reader.rest;
+  const named = reader.tag(PLAIN_COMMANDS, "named command");
+  if (reader.u64() !== 0) throw new DecodeError("the inner command has a time");
+  return { ...readPlain(reader, named, timeMs), named: { name, plain } };
+}
+
+/**
+ * Reads a command after its kind and time. Takes the time, to avoid copying the result to add it.
+ */
+function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
+  if (kind === ACTION) return { timeMs, action: readAction(reader) };
+  const checks = readMany(reader, readCheck);
+  const left = limits.operationsPerLargeCommandMax - checks.length;
+  if (kind === WRITE) return { timeMs, checks, mutations: readMany(reader, readMutation, left) };
+  const steps = readMany(reader, readStep, left);
+  const elseSteps = readMany(reader, readStep, left - steps.length);
+  return { timeMs, checks, steps, elseSteps };
+}
+
+function readCheck(reader: ByteReader): Check {
+  const kind = reader.tag([1, 2, 3, 32], "check kind");
+  if (kind === 32) return { kind: "record", ...readRecordName(reader), revision: reader.u64() };
+  const key = readKey(reader);
+  if (kind === 1) return { kind: "revision", key, revision: reader.u64() };
+  return kind === 2 ? { kind: "exists", key } : { kind: "value", key, value: readValue(reader) };
+}
+
+function readMutation(reader: ByteReader): Mutation {
+  const kind = reader.tag(MUTATIONS, "mutation kind");
+  if (kind === EXPIRE) return { kind: "expire", countMax: reader.u32() };
+  if (kind === 33) return { kind: "deleteRecord", ...readRecordName(reader) };
+  if (kind === 32) {
+    return { kind: "setRecord", ...readRecordName(reader), body: readRecordBody(reader) };
+  }
+  return readKeyMutation(reader, kind);
+}
+
+function sizeOf(parts: readonly (Check | Mutation | Step)[]): number {
+  let size = 0;
+  for (const part of parts) {
+    size += 16;
+    if ("key" in part) size += part.key.length;
+    if ("value" in part) size += part.value.length;
+    if (part.kind === "setRecord") size += part.name.length + part.body.length;
+  }
+  return size;
+}
+
+// --- Steps ---------------------------------------------------------------------------------------
+
+function writeStep(writer: ByteWriter, step: Step): void {
+  switch (step.kind) {
+    case "put":
+    case "delete":
+      return writeKeyMutation(writer, step);
+    case "get":
+      return void writer.u8(3).bytes(step.key);
+    case "deleteRange":
+      return writeRange(writer.u8(4), step.range);
+    case "combine":
+      writer.u8(COMBINE).bytes(step.key).u8(NUMBERS.indexOf(step.how));
+      return void writer.text(step.contentType).bytes(step.value);
+    case "putStamped":
+      return writeKeyMutation(writer.u8(PUT_STAMPED), { ...step, kind: "put" });
+    case "append":
+      return void writer.u8(8).bytes(step.key).u32(step.bytesMax).bytes(step.value);
+    default:
+      writer.u8(FIRST_NUMBER + NUMBERS.indexOf(step.kind)).bytes(step.key).i64(step.operand);
+  }
+}
+
+function readStep(reader: ByteReader): Step {
+  const kind = reader.tag(STEPS, "step kind");
+  if (KEY_MUTATIONS.includes(kind)) return readKeyMutation(reader, kind);
+  if (kind === 4) return { kind: "deleteRange", range: readRange(reader, limits.keyBytesMax) };
+  if (kind === PUT_STAMPED) return readStamped(reader);
+  const key = readKey(reader);
+  if (kind === 3) return { kind: "get", key };
+  if (kind === COMBINE) {
+    const how = NUMBERS[reader.tag([0, 1, 2], "combination")];
+    const contentType = readContentType(reader);
+    return { kind: "combine", how, key, contentType, value: readValue(reader) };
+  }
+  if (kind === 8) {
+    const bytesMax = reader.u32();
+    if (bytesMax > limits.valueBytesCeiling) throw new DecodeError("limit of an append too high");
+    return { kind: "append", key, value: readValue(reader), bytesMax };
+  }
+  return { kind: NUMBERS[kind - FIRST_NUMBER] as "sum", key, operand: reader.i64() };
+}
+
+function readStamped(reader: ByteReader): Step {
+  const put = readKeyMutation(reader, reader.tag(KEY_MUTATIONS, "mutation kind"));
+  if (put.kind !== "put") throw new DecodeError("a versionstamp for a delete");
+  if (put.key.length + STAMP_BYTES > limits.keyBytesMax) throw new DecodeError("key too long");
+  return { ...put, kind: "putStamped" };
+}
+
+function writeResult(writer: ByteWriter, result: StepResult): void {
+  switch (result.kind) {
+    case "got": {
+      const { item } = result;
+      if (item === null) return void writer.u8(1).u8(ABSENT);
+      if (item.expiresMs === undefined) writer.u8(1).u8(PRESENT);
+      else writer.u8(1).u8(EXPIRING).u64(item.expiresMs);
+      return void writer.u64(item.revision).text(item.contentType).bytes(item.value);
+    }
+    case "changed":
+      return writeBoolean(writer.u8(2), result.existed);
+    case "deleted":
+      return void writer.u8(3).u32(result.count);
+    case "number":
+      return void writer.u8(4).i64(result.value);
+    case "appended":
+      return void writer.u8(5).u32(result.bytes);
+  }
+}
+
+function readResult(reader: ByteReader): StepResult {
+  switch (reader.tag([1, 2, 3, 4, 5], "result kind")) {
+    case 1:
+      return { kind: "got", item: readItem(reader) };
+    case 2:
+      return { kind: "changed", existed: readBoolean(reader) };
+    case 3:
+      return { kind: "deleted", count: reader.u32() };
+    case 4:
+      return { kind: "number", value: reader.i64() };
+    default:
+      return { kind: "appended", bytes: reader.u32() };
+  }
+}
+
+function readItem(reader: ByteReader): Item | null {
+  const state = reader.tag([ABSENT, PRESENT, EXPIRING], "item");
+  if (state === ABSENT) return null;
+  const expires = state === EXPIRING ? { expiresMs: reader.u64() } : {};
+  const revision = reader.u64();
+  const contentType = readContentType(reader);
+  return { value: readValue(reader), contentType, revision, ...expires };
+}
+
+// --- Parts of mutations and steps ----------------------------------------------------------------
+
+function writeKeyMutation(writer: ByteWriter, mutation: KeyMutation): void {
+  if (mutation.kind === "delete") return void writer.u8(DELETE).bytes(mutation.key);
+  writeLifetime(writer, mutation.lifetime);
+  writer.bytes(mutation.key).text(mutation.contentType).bytes(mutation.value);
+}
+
+/** Writes the kind of a put, which depends on its lifetime, and the lifetime. */
+function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void {
+  if (lifetime === undefined) return void writer.u8(PUT);
+  if ("lease" in lifetime) return void writer.u8(PUT_IN_LEASE).i64(lifetime.lease);
+  const [kind, ms] = "afterMs" in lifetime
+    ? [PUT_FOR, lifetime.afterMs]
+    : [PUT_UNTIL, lifetime.atMs];
+  writer.u8(kind).u64(ms);
+}
+
+/** Reads a mutation after its `kind`. */
+function readKeyMutation(reader: ByteReader, kind: number): KeyMutation {
+  if (kind === DELETE) return { kind: "delete", key: readKey(reader) };
+  const lifetime = kind === PUT ? {} : { lifetime: readLifetime(reader, kind) };
+  const key = readKey(reader);
+  const contentType = readContentType(reader);
+  return { kind: "put", key, contentType, value: readValue(reader), ...lifetime };
+}
+
+function readLifetime(reader: ByteReader, kind: number): Lifetime {
+  if (kind === PUT_IN_LEASE) return { lease: readLeaseId(reader) };
+  const ms = reader.u64();
+  if (ms === 0) throw new DecodeError("a lifetime of 0");
+  return kind === PUT_FOR ? { afterMs: ms } : { atMs: ms };
+}

@@ -1,0 +1,154 @@
+/** The items as a transaction sees them while it is planned. The state itself is not changed yet. */
+
+import { latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
+import { countsAfter } from "../items/items.ts";
+import { expiryOf } from "../items/expiries.ts";
+import { leaseOf, type Leases } from "../items/leases.ts";
+import type { Item, KeyMutation, KeyRange, Lifetime, Listed, Refusal, Revision } from "../types.ts";
+
+/** The state before the transaction. */
+export type Before = {
+  readonly timeMs: number;
+  readonly leases: Pick<Leases, "get">;
+  get(key: Uint8Array): Item | undefined;
+  items(range: KeyRange, reverse: boolean): Iterable<[key: Uint8Array, item: Item]>;
+};
+
+/** The cost of planning: items accessed, and bytes read or written. */
+export type Cost = { readonly items: number; readonly bytes: number };
+
+export type Excess = Extract<Refusal, "tooManyItems" | "tooManyBytes" | "resultsTooLong">;
+
+export class Draft {
+  readonly mutations: KeyMutation[] = [];
+  readonly before: Before;
+  readonly revision: Revision;
+  #items = 0;
+  #bytesRead = 0;
+  #bytesWritten = 0;
+  #bytesCompared = 0;
+  /** Changed items by the text of their key; null when deleted. */
+  readonly #changed = new Map<string, Item | null>();
+  /** Of a deleted range. They go into `#changed` only if a later step reads, which few do. */
+  #deleted: readonly Listed[] = [];
+
+  constructor(before: Before, revision: Revision) {
+    this.before = before;
+    this.revision = revision;
+  }
+
+  get cost(): Cost {
+    return {
+      items: this.#items,
+      bytes: this.#bytesRead + this.#bytesWritten + this.#bytesCompared,
+    };
+  }
+
+  /** The limit that the transaction has exceeded, or null. */
+  get excess(): Excess | null {
+    if (this.#items > limits.transactionItemsMax) return "tooManyItems";
+    if (this.#bytesWritten > limits.transactionBytesMax) return "tooManyBytes";
+    if (this.#bytesCompared > limits.comparedBytesMax) return "tooManyBytes";
+    return this.#bytesRead > limits.transactionResultBytesMax ? "resultsTooLong" : null;
+  }
+
+  /** Counts an item that was read from `before`. */
+  examined(): void {
+    this.#items++;
+  }
+
+  /** Counts bytes of values before they are compared or sorted. */
+  compared(bytes: number): void {
+    this.#bytesCompared += bytes;
+  }
+
+  /** Counts bytes of the result. */
+  returned(bytes: number): void {
+    this.#bytesRead += bytes;
+  }
+
+  get(key: Uint8Array): Item | null {
+    this.#items++;
+    this.#noteDeleted();
+    const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
+    return changed === undefined ? this.before.get(key) ?? null : changed;
+  }
+
+  /** The items in `range`, in order. If they are too many, only so many that the limit is exceeded. */
+  range(range: KeyRange): Listed[] {
+    this.#noteDeleted();
+    const texts = new Set<string>();
+    const [low, high] = [latin1Text(range.start), range.end && latin1Text(range.end)];
+    for (const text of this.#changed.keys()) {
+      if (text >= low && (high === null || text < high)) texts.add(text);
+    }
+    const room = limits.transactionItemsMax - this.#items;
+    const items: Listed[] = [];
+    if (texts.size === 0) {
+      for (const [key, item] of this.before.items(range, false)) {
+        if (items.length > room) break;
+        items.push({ key, item });
+      }
+      this.#items += items.length;
+      return items;
+    }
+    for (const [key] of this.before.items(range, false)) {
+      if (texts.size > room) break;
+      texts.add(latin1Text(key));
+    }
+    for (const key of [...texts].sort().map(latin1Bytes)) {
+      const item = this.get(key);
+      if (item !== null) items.push({ key, item });
+    }
+    return items;
+  }
+
+  /** Returns the previous item. */
+  put(put: Extract<KeyMutation, { kind: "put" }>): Item | null {
+    const { key, value, contentType, lifetime } = put;
+    const { revision } = this;
+    const previous = this.get(key);
+    const counts = previous && countsAfter(previous, revision);
+    const isRewritten = counts !== null && counts.version > 1;
+    this.#changed.set(latin1Text(key), {
+      value,
+      contentType,
+      revision,
+      expiresMs: expiryOf(lifetime, this.before.timeMs) || undefined,
+      created: isRewritten ? counts.created : undefined,
+      version: isRewritten ? counts.version : undefined,
+      lease: leaseOf(lifetime),
+    });
+    this.#bytesWritten += value.length;
+    this.mutations.push(put);
+    return previous;
+  }
+
+  /** Returns the previous item. */
+  delete(key: Uint8Array): Item | null {
+    const previous = this.get(key);
+    if (previous === null) return null;
+    this.#changed.set(latin1Text(key), null);
+    this.mutations.push({ kind: "delete", key });
+    return previous;
+  }
+
+  /** Returns the previous items. */
+  deleteRange(range: KeyRange): readonly Listed[] {
+    this.#deleted = this.range(range);
+    for (const { key } of this.#deleted) this.mutations.push({ kind: "delete", key });
+    return this.#deleted;
+  }
+
+  #noteDeleted(): void {
+    if (this.#deleted.length === 0) return;
+    for (const { key } of this.#deleted) this.#changed.set(latin1Text(key), null);
+    this.#deleted = [];
+  }
+}
+
+/** For a put after which the item ends when it would have ended before. */
+export function sameLifetime(item: Item | null): { readonly lifetime?: Lifetime } {
+  if (item?.lease !== undefined) return { lifetime: { lease: item.lease } };
+  return item?.expiresMs === undefined ? {} : { lifetime: { atMs: item.expiresMs } };
+}

@@ -1,0 +1,66 @@
+/** What compares and range queries mean. Reads and transactions use the same functions. */
+
+import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
+import type { Compare, Item, KeyRange, Keys, Listed, RangeQuery } from "../types.ts";
+
+export function rangeOfKeys(keys: Keys): KeyRange {
+  return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
+}
+
+/** `item` is null if there is none in the keys of the compare. */
+export function holds(compare: Compare, item: Item | null): boolean {
+  let order: number;
+  if (compare.target === "value") {
+    if (item === null) return false;
+    order = compareBytes(item.value, compare.operand);
+  } else {
+    const { target, operand } = compare;
+    const own = item === null ? 0 : target === "lease" ? item.lease ?? 0 : numberOf(item, target);
+    order = own < operand ? -1 : own > operand ? 1 : 0;
+  }
+  switch (compare.relation) {
+    case "equal":
+      return order === 0;
+    case "notEqual":
+      return order !== 0;
+    case "less":
+      return order < 0;
+    case "greater":
+      return order > 0;
+  }
+}
+
+/** What `item` adds to the bytes that a request compares. A single value is no more than the request. */
+export function comparedBytes(of: Compare | RangeQuery, { value }: Item): number {
+  if (of.keys instanceof Uint8Array) return 0;
+  if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
+  return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
+}
+
+export function numberOf(item: Item, name: "version" | "created" | "revision"): number {
+  if (name === "version") return item.version ?? 1;
+  return name === "created" ? item.created ?? item.revision : item.revision;
+}
+
+/** Whether the query returns the item, unless there are too many. */
+export function matches({ revisions, created }: RangeQuery, item: Item): boolean {
+  const first = numberOf(item, "created");
+  return item.revision >= revisions[0] && item.revision <= revisions[1] &&
+    first >= created[0] && first <= created[1];
+}
+
+/** Sorts `items` as the query wants. Equal ones are in the order of their keys. */
+export function sort({ sortBy, descending }: RangeQuery, items: Listed[]): Listed[] {
+  const sign = descending ? -1 : 1;
+  return items.sort((a, b) => {
+    if (sortBy === "key") return sign * compareBytes(a.key, b.key);
+    const order = sortBy === "value"
+      ? compareBytes(a.item.value, b.item.value)
+      : numberOf(a.item, sortBy) - numberOf(b.item, sortBy);
+    return sign * order || compareBytes(a.key, b.key);
+  });
+}
+
+export function withoutValue({ key, item }: Listed): Listed {
+  return { key, item: { ...item, value: EMPTY } };
+}

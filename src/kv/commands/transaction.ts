@@ -1,0 +1,109 @@
+/**
+ * Plans a transaction before anything is changed. The result is a list of plain mutations, or the
+ * first step that is not possible.
+ */
+
+import {
+  concat,
+  err,
+  fromUtf8,
+  latin1Bytes,
+  ok,
+  type Result,
+  utf8,
+  versionstampOf,
+} from "../../base/mod.ts";
+import { combine, combined } from "./binary_numbers.ts";
+import { type Draft, sameLifetime } from "./draft.ts";
+import type { Item, Step, StepFailure, StepResult } from "../types.ts";
+
+export type Refused = { readonly step: number; readonly reason: StepFailure };
+
+type NumberStep = Extract<Step, { readonly operand: bigint }>;
+type Outcome = Result<StepResult, StepFailure>;
+
+const NUMBER = /^-?[0-9]{1,19}$/;
+const NUMBER_BYTES_MAX = 20;
+/** The content type of a number that a transaction creates. */
+const NUMBER_TYPE = "text/plain";
+
+/** The mutations are in `draft` afterwards. */
+export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResult[], Refused> {
+  const results: StepResult[] = [];
+  for (const [step, one] of steps.entries()) {
+    const result = planStep(one, draft);
+    const reason = result.ok ? draft.excess : result.error;
+    if (reason !== null) return err({ step, reason });
+    if (result.ok) results.push(result.value);
+  }
+  return ok(results);
+}
+
+function planStep(step: Step, draft: Draft): Outcome {
+  switch (step.kind) {
+    case "get":
+      return ok({ kind: "got", item: read(step.key, draft) });
+    case "put":
+      return ok({ kind: "changed", existed: draft.put(step) !== null });
+    case "delete":
+      return ok({ kind: "changed", existed: draft.delete(step.key) !== null });
+    case "deleteRange":
+      return ok({ kind: "deleted", count: draft.deleteRange(step.range).length });
+    case "append":
+      return append(step, draft);
+    case "combine": {
+      const result = combine(draft.get(step.key), step);
+      return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
+    }
+    case "putStamped": {
+      const stamp = latin1Bytes(`\x02${versionstampOf(draft.revision).toHex()}\x00`);
+      return planStep({ ...step, kind: "put", key: concat([step.key, stamp]) }, draft);
+    }
+    default:
+      return calculate(step, draft);
+  }
+}
+
+/** Only what the outcome of a transaction can contain. */
+function read(key: Uint8Array, draft: Draft): Item | null {
+  const item = draft.get(key);
+  if (item === null) return null;
+  const { value, contentType, revision, expiresMs } = item;
+  draft.returned(value.length + contentType.length);
+  return { value, contentType, revision, ...expiresMs !== undefined && { expiresMs } };
+}
+
+function append(
+  { key, value, bytesMax }: Extract<Step, { kind: "append" }>,
+  draft: Draft,
+): Outcome {
+  const item = draft.get(key);
+  const whole = item === null ? value : concat([item.value, value]);
+  if (whole.length > bytesMax) return err("valueTooLong");
+  const contentType = item?.contentType ?? "";
+  draft.put({ kind: "put", key, value: whole, contentType, ...sameLifetime(item) });
+  return ok({ kind: "appended", bytes: whole.length });
+}
+
+function calculate({ kind, key, operand }: NumberStep, draft: Draft): Outcome {
+  const item = draft.get(key);
+  const present = item === null ? null : numberOf(item.value);
+  if (item !== null && present === null) return err("notANumber");
+  const value = present === null ? operand : combined(kind, present, operand);
+  if (!isInt64(value)) return err("overflow");
+  const contentType = item?.contentType ?? NUMBER_TYPE;
+  draft.put({ kind: "put", key, value: utf8(String(value)), contentType, ...sameLifetime(item) });
+  return ok({ kind: "number", value });
+}
+
+function numberOf(value: Uint8Array): bigint | null {
+  if (value.length > NUMBER_BYTES_MAX) return null;
+  const text = fromUtf8(value);
+  if (!text.ok || !NUMBER.test(text.value)) return null;
+  const number = BigInt(text.value);
+  return isInt64(number) ? number : null;
+}
+
+function isInt64(number: bigint): boolean {
+  return BigInt.asIntN(64, number) === number;
+}

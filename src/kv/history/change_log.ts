@@ -1,0 +1,206 @@
+/**
+ * Stores the changes of the history, and knows how much memory they keep in use. Changes are numbered
+ * in their order. They are kept in tables, because with an object for each of them garbage collection
+ * would take longer.
+ *
+ * A new item stays in the slab of the state, next to the items that were written with it. A replaced
+ * item is copied, because it may be the last one that is needed of its slab. So is the key of a deleted
+ * one, which may be needed longer than its value.
+ */
+
+import { limits } from "../../base/mod.ts";
+import { ContentTypes, StoredItem } from "../items/items.ts";
+import { Copies, type Slab } from "../items/slabs.ts";
+import { PAGE_SLOTS, type Slot, Slots } from "../items/slots.ts";
+import type { KeyRange, Revision } from "../types.ts";
+
+/** A change has two slots: for the new item, or the key of the deleted one, and for the previous item. */
+const PAGE_CHANGES = PAGE_SLOTS / 2;
+/** What a change takes in the tables, and in the index of `past.ts`. */
+const CHANGE_BYTES = 256;
+/** That index has a copy of each key, of which `CHANGE_BYTES` covers this much. */
+const INDEXED_KEY_BYTES = 96;
+const TYPES = new ContentTypes();
+
+class Page {
+  readonly slots = new Slots();
+  readonly slabs = new Array<Slab | undefined>(PAGE_SLOTS).fill(undefined);
+  readonly positions = new Uint32Array(PAGE_CHANGES);
+  readonly deletions = new Uint8Array(PAGE_CHANGES);
+  /** The memory of each slot. */
+  readonly costs = new Uint32Array(PAGE_SLOTS);
+
+  constructor() {
+    this.slots.take(); // allocates the memory of all slots
+  }
+
+  set(slot: Slot, item: StoredItem, slab: Slab, offset: number): void {
+    const { slots } = this;
+    slab.hold();
+    this.slabs[slot] = slab;
+    slots.place(slot, 0, offset);
+    slots.measure(slot, item.keyBytes, item.typeBytes, item.length);
+    slots.setRevision(slot, item.revision);
+    slots.setCounts(slot, item.created, item.version);
+    slots.setLifetime(slot, item.expiresMs, item.lease);
+  }
+
+  clear(slot: Slot): void {
+    this.slabs[slot]?.drop();
+    this.slabs[slot] = undefined;
+  }
+}
+
+export class ChangeLog {
+  /** It has the changes from `head` up to, but without, `end`. */
+  head = 0;
+  end = 0;
+  /** Changes before this one have lost their previous items. */
+  pastHead = 0;
+  sizeBytes = 0;
+  /** The part of it that `releasePrevious` would free. */
+  previousSizeBytes = 0;
+  readonly #pages: Page[] = [];
+  #pagesGone = 0;
+  /** Saves getting new memory while the log keeps its size. */
+  #sparePage: Page | undefined;
+  readonly #items = new SlabSequence();
+  readonly #previousItems = new SlabSequence();
+  readonly #deletedKeys = new SlabSequence();
+
+  push(
+    revision: Revision,
+    position: number,
+    item: StoredItem | null,
+    previous: StoredItem | null,
+  ): void {
+    const place = this.end % PAGE_CHANGES;
+    if (place === 0) {
+      this.#pages.push(this.#sparePage ?? new Page());
+      this.#sparePage = undefined;
+    }
+    const page = this.#page(this.end++);
+    const slot = 2 * place;
+    const { keyBytes } = (item ?? previous) as StoredItem;
+    let [cost, previousCost] = [CHANGE_BYTES + Math.max(0, keyBytes - INDEXED_KEY_BYTES), 0];
+    if (item !== null) {
+      page.set(slot, item, item.slab, item.offset);
+      cost += this.#items.added(item.slab);
+    } else {
+      const slab = this.#deletedKeys.copies.add(previous as StoredItem, keyBytes);
+      page.set(slot, previous as StoredItem, slab, slab.used - keyBytes);
+      cost += this.#deletedKeys.added(slab);
+    }
+    if (previous !== null) {
+      const length = keyBytes + previous.typeBytes + previous.length;
+      const slab = previous.slab.isShared
+        ? this.#previousItems.copies.add(previous, length)
+        : previous.slab;
+      page.set(slot + 1, previous, slab, slab.isShared ? slab.used - length : previous.offset);
+      previousCost = this.#previousItems.added(slab);
+    }
+    page.slots.setRevision(slot, revision);
+    page.positions[place] = position;
+    page.deletions[place] = item === null ? 1 : 0;
+    const own = page.costs[slot] = Math.max(cost, limits.changeBytesMin);
+    const more = page.costs[slot + 1] = Math.max(0, cost + previousCost - own);
+    this.sizeBytes += own + more;
+    this.previousSizeBytes += more;
+  }
+
+  /** Frees the oldest previous item. */
+  releasePrevious(): void {
+    const [page, slot] = [this.#page(this.pastHead), slotOf(this.pastHead++) + 1];
+    this.sizeBytes -= page.costs[slot] as number;
+    this.previousSizeBytes -= page.costs[slot] as number;
+    page.clear(slot);
+  }
+
+  /** Removes the oldest change. */
+  shift(): void {
+    if (this.pastHead === this.head) this.releasePrevious();
+    const [page, slot] = [this.#page(this.head), slotOf(this.head++)];
+    this.sizeBytes -= page.costs[slot] as number;
+    page.clear(slot);
+    if (this.head % PAGE_CHANGES > 0) return;
+    this.#sparePage = this.#pages.shift();
+    this.#pagesGone++;
+  }
+
+  revision(at: number): Revision {
+    return this.#page(at).slots.revision(slotOf(at));
+  }
+
+  position(at: number): number {
+    return this.#page(at).positions[at % PAGE_CHANGES] as number;
+  }
+
+  isDeletion(at: number): boolean {
+    return this.#page(at).deletions[at % PAGE_CHANGES] === 1;
+  }
+
+  isCreation(at: number): boolean {
+    return this.#page(at).slabs[slotOf(at) + 1] === undefined;
+  }
+
+  key(at: number): Uint8Array {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    return (slabs[slot] as Slab).part(slots.offset(slot), slots.keyBytes(slot));
+  }
+
+  /** Faster than comparing `key`, because it makes no view. */
+  isIn(at: number, { start, end }: KeyRange): boolean {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    const slab = slabs[slot] as Slab;
+    const [offset, length] = [slots.offset(slot), slots.keyBytes(slot)];
+    return slab.compare(start, offset, length) <= 0 &&
+      (end === null || slab.compare(end, offset, length) > 0);
+  }
+
+  /** The new item. Of a deletion, only its key may be used. */
+  item(at: number): StoredItem {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
+    return new StoredItem(slots, slabs[slot] as Slab, slot, TYPES);
+  }
+
+  previous(at: number): StoredItem | null {
+    const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at) + 1];
+    const slab = slabs[slot];
+    return slab === undefined ? null : new StoredItem(slots, slab, slot, TYPES);
+  }
+
+  /** Of the key and the new value. */
+  itemBytes(at: number): number {
+    const [{ slots }, slot] = [this.#page(at), slotOf(at)];
+    return slots.keyBytes(slot) + (this.isDeletion(at) ? 0 : slots.valueBytes(slot));
+  }
+
+  previousBytes(at: number): number {
+    return this.isCreation(at) ? 0 : this.#page(at).slots.bytes(slotOf(at) + 1);
+  }
+
+  #page(at: number): Page {
+    return this.#pages[Math.floor(at / PAGE_CHANGES) - this.#pagesGone] as Page;
+  }
+}
+
+/** Measures the memory of a sequence of items, of which the small ones fill one slab after another. */
+class SlabSequence {
+  readonly copies = new Copies();
+  #slab: Slab | undefined;
+  #used = 0;
+
+  /** The bytes that the next item adds, which is in `slab`. */
+  added(slab: Slab): number {
+    if (!slab.isShared) return slab.sizeBytes;
+    const rest = slab === this.#slab ? 0 : this.#slab?.sizeBytes ?? 0;
+    const bytes = rest + slab.used - this.#used;
+    this.#slab = slab;
+    this.#used = slab.used;
+    return bytes;
+  }
+}
+
+function slotOf(at: number): Slot {
+  return 2 * (at % PAGE_CHANGES);
+}

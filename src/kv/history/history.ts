@@ -1,0 +1,269 @@
+/**
+ * The latest changes of items, each with the item before it, for watches and for reads of earlier
+ * revisions. The history is not replicated: each node has the changes since its start, or since the
+ * last snapshot that it received. So applying an entry never reads it.
+ *
+ * Invariants:
+ * - S9 no change after `floor` is missing. The oldest changes are removed first, and all changes of
+ *   one entry together. The same holds for previous items after `pastFloor`.
+ * - The memory that the changes keep in use is limited, unless all are of one entry.
+ */
+
+import { assert, EMPTY, hasPrefix, latin1Text, limits } from "../../base/mod.ts";
+import { ChangeLog } from "./change_log.ts";
+import type { StoredItem } from "../items/items.ts";
+import type { Item, KeyRange, Revision } from "../types.ts";
+
+/** The position after change `position` of entry `revision`; Infinity: after all of its changes. */
+export type Cursor = { readonly revision: Revision; readonly position: number };
+
+export type ChangeQuery = {
+  /** The most changes to examine. */
+  readonly countMax: number;
+  /** The most bytes of keys and values to return. A single larger change is returned anyway. */
+  readonly bytesMax: number;
+  /** Absent: all keys. */
+  readonly prefix?: Uint8Array;
+};
+
+export type ChangeBatch = {
+  readonly changes: readonly Change[];
+  /** The position after all examined changes. */
+  readonly upTo: Cursor;
+  /** Whether there are further changes. */
+  readonly more: boolean;
+};
+
+/** As a `ChangeQuery`, but the limits are exceeded to complete an entry. */
+export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
+  readonly range: KeyRange;
+  /** The last entry to examine. */
+  readonly upTo: Revision;
+};
+
+export type EntryBatch = {
+  /** At most one for each key and entry. */
+  readonly changes: readonly Change[];
+  /** The last entry that was examined. */
+  readonly upTo: Revision;
+  /** The number of changes that were examined, and the bytes of those that were returned. */
+  readonly examined: number;
+  readonly bytes: number;
+};
+
+/** One change of one key. */
+export class Change {
+  readonly revision: Revision;
+  /** The position among the changes of the same entry. */
+  readonly position: number;
+  readonly deleted: boolean;
+  readonly key: Uint8Array;
+  readonly #stored: StoredItem;
+  readonly #previous: StoredItem | null;
+
+  /** The effect of the changes `first` and `last` of one key, and of those between them. */
+  constructor(log: ChangeLog, last: number, first = last) {
+    this.#stored = log.item(last).lent();
+    this.#previous = log.previous(first)?.lent() ?? null;
+    this.revision = log.revision(last);
+    this.position = log.position(last);
+    this.deleted = log.isDeletion(last);
+    this.key = this.#stored.key;
+  }
+
+  /** The new item. Do not use it for a deletion. */
+  get item(): Item {
+    return this.#stored.item;
+  }
+
+  get previous(): Item | null {
+    return this.#previous?.item ?? null;
+  }
+}
+
+export class History {
+  readonly log = new ChangeLog();
+  /** In place of the default limits. */
+  bytesMax: number | undefined;
+  /** Lowers the default limits on a node with little memory. */
+  defaultBytesMax = Infinity;
+  #isExtended = false;
+  #isSkipping = false;
+  #floor: Revision;
+  #pastFloor: Revision;
+  /** Changes before it are kept only within the smaller default limit. */
+  #neededFrom: Revision = 0;
+
+  /** Begins after the entry `floor`. */
+  constructor(floor: Revision) {
+    this.#floor = this.#pastFloor = floor;
+  }
+
+  /** The last entry whose changes are not here. */
+  get floor(): Revision {
+    return this.#floor;
+  }
+
+  /** The last entry whose previous items are not here, and so the first revision that can be read. */
+  get pastFloor(): Revision {
+    return this.#pastFloor;
+  }
+
+  /** The memory that the changes keep in use. */
+  get sizeBytes(): number {
+    return this.log.sizeBytes;
+  }
+
+  /** From now on the larger default limit applies, because clients of etcd expect minutes. */
+  extend(): void {
+    this.#isExtended = true;
+  }
+
+  /** Clients of etcd no longer need the changes before `revision`. */
+  release(revision: Revision): void {
+    this.#neededFrom = revision;
+    this.#trim(revision);
+  }
+
+  /** The last entry may exceed the limit until the next one. This ends that, once watches have had it. */
+  tidy(): void {
+    this.#trim(Infinity);
+  }
+
+  /** Removes all changes. */
+  clear(): void {
+    const { log } = this;
+    if (log.head < log.end) this.#floor = this.#pastFloor = log.revision(log.end - 1);
+    while (log.head < log.end) log.shift();
+  }
+
+  /** Entries of this size follow the next one. Changes that they would push out are not added at all. */
+  expect(bytes: number): void {
+    this.#isSkipping = bytes > this.#limitBytes && this.log.end === 0;
+  }
+
+  /** `item` is null for a deletion. */
+  add({ revision, position }: Cursor, item: StoredItem | null, previous: StoredItem | null): void {
+    if (this.#isSkipping) return void (this.#floor = this.#pastFloor = revision);
+    const { log } = this;
+    const isLast = log.end === log.head || !this.#isBehind(log.end - 1, revision, position - 1);
+    assert(isLast, "changes come in their order");
+    log.push(revision, position, item, previous);
+    this.#trim(revision);
+  }
+
+  /** The next changes after `cursor` with a prefix; null when some of them were removed. */
+  since(cursor: Cursor, { countMax, bytesMax, prefix = EMPTY }: ChangeQuery): ChangeBatch | null {
+    if (!this.#isWholeBehind(cursor)) return null;
+    const { log } = this;
+    const changes: Change[] = [];
+    const first = this.firstBehind(cursor);
+    const end = Math.min(log.end, first + countMax);
+    let at = first;
+    for (let bytes = 0; at < end; at++) {
+      if (!hasPrefix(log.key(at), prefix)) continue;
+      bytes += log.itemBytes(at);
+      if (bytes > bytesMax && changes.length > 0) break;
+      changes.push(new Change(log, at));
+    }
+    const upTo = at === first
+      ? cursor
+      : { revision: log.revision(at - 1), position: log.position(at - 1) };
+    return { changes, upTo, more: at < log.end };
+  }
+
+  /** The changes in a range of the next entries after `revision`; null when some were removed. */
+  entriesSince(revision: Revision, query: EntryQuery): EntryBatch | null {
+    if (revision < this.#pastFloor) return null;
+    const { log } = this;
+    const changes: Change[] = [];
+    const first = this.firstBehind({ revision, position: Infinity });
+    let [at, bytes] = [first, 0];
+    while (at < log.end && log.revision(at) <= query.upTo) {
+      const entry = log.revision(at);
+      if (at > first && (at - first >= query.countMax || bytes >= query.bytesMax)) {
+        return { changes, upTo: entry - 1, examined: at - first, bytes };
+      }
+      const found: number[] = [];
+      for (; at < log.end && log.revision(at) === entry; at++) {
+        if (!log.isIn(at, query.range)) continue;
+        found.push(at);
+        bytes += log.itemBytes(at) + log.previousBytes(at);
+      }
+      this.#addEffects(changes, found);
+    }
+    return { changes, upTo: query.upTo, examined: at - first, bytes };
+  }
+
+  /** Calls `visit` with the key of each change after `cursor`. False when some were removed. */
+  keysSince(cursor: Cursor, visit: (key: Uint8Array) => void): boolean {
+    if (!this.#isWholeBehind(cursor)) return false;
+    for (let at = this.firstBehind(cursor); at < this.log.end; at++) visit(this.log.key(at));
+    return true;
+  }
+
+  /** The number in `log` of the first change after `cursor`. */
+  firstBehind({ revision, position }: Cursor): number {
+    let [low, high] = [this.log.head, this.log.end];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.#isBehind(middle, revision, position)) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  /** A transaction may change a key several times, or create and delete it. */
+  #addEffects(changes: Change[], ofEntry: readonly number[]): void {
+    const { log } = this;
+    if (ofEntry.length === 1) return void changes.push(new Change(log, ofEntry[0] as number));
+    const spans = new Map<string, { first: number; last: number }>();
+    for (const at of ofEntry) {
+      const key = latin1Text(log.key(at));
+      spans.set(key, { first: spans.get(key)?.first ?? at, last: at });
+    }
+    for (const { first, last } of spans.values()) {
+      const hasEffect = !log.isDeletion(last) || !log.isCreation(first);
+      if (hasEffect) changes.push(new Change(log, last, first));
+    }
+  }
+
+  get #limitBytes(): number {
+    const usual = this.#isExtended ? limits.extendedHistoryBytes : limits.historyBytes;
+    return this.bytesMax ?? Math.min(usual, this.defaultBytesMax);
+  }
+
+  #isBehind(at: number, revision: Revision, position: number): boolean {
+    const own = this.log.revision(at);
+    return own === revision ? this.log.position(at) > position : own > revision;
+  }
+
+  #isWholeBehind({ revision, position }: Cursor): boolean {
+    return revision > this.#floor || (revision === this.#floor && position === Infinity);
+  }
+
+  /**
+   * Frees the oldest entries before `revision` while they take too much. Previous items may push changes
+   * out of only half of the memory. Otherwise deleting large items would reset all watches.
+   */
+  #trim(revision: Revision): void {
+    const { log } = this;
+    const bytesMax = this.#limitBytes;
+    while (log.sizeBytes > Math.min(bytesMax, limits.historyBytes)) {
+      const half = log.sizeBytes > bytesMax ? bytesMax / 2 : Infinity;
+      if (log.previousSizeBytes > half && log.revision(log.pastHead) < revision) {
+        const entry = this.#pastFloor = log.revision(log.pastHead);
+        while (log.pastHead < log.end && log.revision(log.pastHead) === entry) {
+          log.releasePrevious();
+        }
+        continue;
+      }
+      const oldest = log.revision(log.head);
+      const isTooMuch = log.sizeBytes - log.previousSizeBytes > half;
+      if (oldest >= revision || (!isTooMuch && oldest >= this.#neededFrom)) return;
+      while (log.head < log.end && log.revision(log.head) === oldest) log.shift();
+      this.#floor = oldest;
+      this.#pastFloor = Math.max(this.#pastFloor, oldest);
+    }
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * The items that expire, in order. Only their slots are kept here, because the quota does not count
+ * the memory for it.
+ *
+ * No clock is used here. A command removes expired items, and cluster time decides which items have
+ * expired. So all nodes remove the same items at the same index.
+ *
+ * Invariant S12: it contains exactly the items that have an `expiresMs`.
+ */
+
+import type { Hash } from "../../base/mod.ts";
+import { ItemsDigest } from "./digest.ts";
+import type { Items } from "./items.ts";
+import { KeyOrder, slotsDown, slotsUp } from "./key_order.ts";
+import type { Slot } from "./slots.ts";
+import type { Lifetime } from "../types.ts";
+
+/** The expiry time of an item that is stored at `timeMs`; 0 when it does not expire. */
+export function expiryOf(lifetime: Lifetime | undefined, timeMs: number): number {
+  if (lifetime === undefined || "lease" in lifetime) return 0;
+  if ("atMs" in lifetime) return lifetime.atMs;
+  return Math.min(timeMs + lifetime.afterMs, Number.MAX_SAFE_INTEGER);
+}
+
+export class Expiries {
+  readonly #hash: Hash;
+  readonly #items: Items;
+  readonly #digest: ItemsDigest;
+  /** Ordered by expiry time, then by key. */
+  readonly #due = new KeyOrder();
+  #size = 0;
+
+  constructor(hash: Hash, items: Items) {
+    this.#hash = hash;
+    this.#items = items;
+    this.#digest = new ItemsDigest(hash);
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** The next expiry time; Infinity when there is none. */
+  get nextMs(): number {
+    const first = this.#due.runs[0]?.at(0);
+    return first === undefined ? Infinity : this.#items.expiresMs(first);
+  }
+
+  /** The item in `slot` has got an expiry time. */
+  add(slot: Slot, key: Uint8Array): void {
+    this.#due.add(slot, this.#items.lifetimeComparison(slot, key));
+    this.#digest.add(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#size++;
+  }
+
+  /** The item in `slot` is about to lose its expiry time. */
+  remove(slot: Slot, key: Uint8Array): void {
+    this.#due.remove(slot, this.#items.lifetimeComparison(slot, key));
+    this.#digest.remove(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#size--;
+  }
+
+  /** The keys of the first `countMax` items that have expired at `timeMs`. */
+  due(timeMs: number, countMax: number): Uint8Array[] {
+    const keys: Uint8Array[] = [];
+    for (const slot of slotsUp(this.#due.runs)) {
+      if (keys.length >= countMax || this.#items.expiresMs(slot) > timeMs) break;
+      keys.push(this.#items.keyAt(slot));
+    }
+    return keys;
+  }
+
+  /** The items that expire after `timeMs` in ascending order, or those before it in descending order. */
+  beyond(timeMs: number, isAscending: boolean): Generator<Slot> {
+    const boundMs = isAscending ? timeMs + 1 : timeMs;
+    const compare = (slot: Slot) => boundMs > this.#items.expiresMs(slot) ? 1 : -1;
+    return (isAscending ? slotsUp : slotsDown)(this.#due.runs, compare);
+  }
+
+  /** The part for the digest of the whole state. */
+  digest(): readonly number[] {
+    return [this.size, ...this.#digest.sums];
+  }
+}
+
+/** What the digest has of an expiry time. */
+export function digestedExpiry(
+  hash: Hash,
+  key: Uint8Array,
+  expiresMs: number,
+): Parameters<ItemsDigest["add"]> {
+  const digestible = { check: 0, contentType: "", length: 0, revision: expiresMs };
+  return [hash.crc32(key), key.length, digestible];
+}

@@ -1,0 +1,101 @@
+/** The binary encoding of the parts of items, and of lists, in commands, outcomes and images. */
+
+import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
+import { readLeaseId } from "./leases.ts";
+import type { Item, KeyRange } from "../types.ts";
+
+const TEXT_LENGTH_BYTES = 2;
+/** Flags before the counts of an item. */
+const REWRITTEN = 1;
+const LEASED = 2;
+
+export const COUNTS_BYTES_MAX = 25;
+
+export function readKey(reader: ByteReader): Uint8Array {
+  const key = reader.bytes();
+  if (key.length === 0 || key.length > limits.keyBytesMax) {
+    throw new DecodeError(`key of ${key.length} bytes`);
+  }
+  return key;
+}
+
+export function readContentType(reader: ByteReader): string {
+  const before = reader.offset;
+  const contentType = reader.text();
+  if (reader.offset - before > TEXT_LENGTH_BYTES + limits.contentTypeBytesMax) {
+    throw new DecodeError("content type too long");
+  }
+  return contentType;
+}
+
+export function readValue(reader: ByteReader): Uint8Array {
+  const value = reader.bytes();
+  if (value.length > limits.valueBytesCeiling) throw new DecodeError("value too long");
+  return value;
+}
+
+export function writeRange(writer: ByteWriter, { start, end }: KeyRange): void {
+  writeBoolean(writer.bytes(start), end !== null);
+  if (end !== null) writer.bytes(end);
+}
+
+/** Unlike a key, a bound may be empty. */
+export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
+  const readBound = (): Uint8Array => {
+    const bound = reader.bytes();
+    if (bound.length > boundBytesMax) throw new DecodeError(`bound of ${bound.length} bytes`);
+    return bound;
+  };
+  return { start: readBound(), end: readBoolean(reader) ? readBound() : null };
+}
+
+/** The properties of an item that are new in level 3. */
+export function writeCounts(
+  writer: ByteWriter,
+  { created = 0, version = 1, lease }: Pick<Item, "created" | "version" | "lease">,
+): void {
+  writer.u8((version > 1 ? REWRITTEN : 0) | (lease === undefined ? 0 : LEASED));
+  if (version > 1) writer.u64(created).u64(version);
+  if (lease !== undefined) writer.i64(lease);
+}
+
+/** Adds them to `item`. */
+export function readCounts(reader: ByteReader, item: Item): Item {
+  const flags = reader.tag([0, REWRITTEN, LEASED, REWRITTEN | LEASED], "flags of an item");
+  if (flags & REWRITTEN) {
+    const [created, version] = [reader.u64(), reader.u64()];
+    if (created === 0 || version < 2) throw new DecodeError("impossible counts of an item");
+    item = { ...item, created, version };
+  }
+  return flags & LEASED ? { ...item, lease: readLeaseId(reader) } : item;
+}
+
+export function writeBoolean(writer: ByteWriter, value: boolean): void {
+  writer.u8(value ? 1 : 0);
+}
+
+export function readBoolean(reader: ByteReader): boolean {
+  return reader.tag([0, 1], "boolean") === 1;
+}
+
+export function writeMany<T>(
+  writer: ByteWriter,
+  many: readonly T[],
+  write: (writer: ByteWriter, one: T) => void,
+): ByteWriter {
+  writer.u16(Math.min(many.length, 0xffff)); // a count that wrapped around could look valid
+  for (const one of many) write(writer, one);
+  return writer;
+}
+
+export function readMany<T>(
+  reader: ByteReader,
+  read: (reader: ByteReader) => T,
+  countMax: number = limits.operationsPerLargeCommandMax,
+): T[] {
+  const count = reader.u16();
+  if (count > countMax) throw new DecodeError("too many operations");
+  const many = new Array<T>(count); // a growing array would start with space for 17
+  for (let at = 0; at < count; at++) many[at] = read(reader);
+  return many;
+}

@@ -1,0 +1,336 @@
+/**
+ * All items, accessible by key and in the order of keys. They are stored in a few large buffers
+ * instead of one object per item, which makes garbage collection fast.
+ */
+
+import { fromUtf8, type Hash, pooledBytes, utf8 } from "../../base/mod.ts";
+import type { Digestible } from "./digest.ts";
+import { KeyIndex } from "./key_index.ts";
+import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
+import { sortByKey, SORTED_SLOTS_MAX } from "./key_sort.ts";
+import { type Copies, type Slab, Slabs } from "./slabs.ts";
+import { type Slot, Slots } from "./slots.ts";
+import type { Item, KeyRange, LeaseId, Listed } from "../types.ts";
+
+export class Items {
+  readonly #hash: Hash;
+  readonly #slots = new Slots();
+  readonly #slabs = new Slabs(this.#slots);
+  readonly #index = new KeyIndex();
+  readonly #order = new KeyOrder();
+  /** New items that are not in `#order` yet. Null: each is added at once. */
+  #unordered: Set<Slot> | null = null;
+  readonly #types = new ContentTypes();
+  /** The argument of `#isWanted`. Creating a closure would cost as much as the search itself. */
+  #wanted: Uint8Array = new Uint8Array();
+  readonly #isWanted = (slot: Slot): boolean => this.#holds(slot, this.#wanted);
+  /** Set by `fetch` only so that V8 does not leave out its reads. */
+  fetched = 0;
+
+  constructor(hash: Hash) {
+    this.#hash = hash;
+  }
+
+  get size(): number {
+    return this.#index.size;
+  }
+
+  /** The memory for the bytes of items. Up to a fifth of it may be overwritten or deleted items. */
+  get sizeBytes(): number {
+    return this.#slabs.sizeBytes;
+  }
+
+  /** The part of it that no present item takes. */
+  get unusedBytes(): number {
+    return this.#slabs.unusedBytes;
+  }
+
+  get order(): KeyOrder {
+    this.#completeOrder();
+    return this.#order;
+  }
+
+  /**
+   * While this is set, new keys are sorted in batches, or when their order is needed. That takes less time
+   * in all, but much of it at once.
+   */
+  deferOrder(isDeferred: boolean): void {
+    if (!isDeferred) this.#completeOrder();
+    this.#unordered = isDeferred ? this.#unordered ?? new Set() : null;
+  }
+
+  /** The slot of the item under `key`, or NO_SLOT. */
+  find(key: Uint8Array): Slot {
+    this.#wanted = key;
+    return this.#index.find(this.#hash.keyed(key), this.#isWanted);
+  }
+
+  /** Adds an item for `key`, which must not have one. It has no revision and no lifetime yet. */
+  add(key: Uint8Array, value: Uint8Array, contentType: string): Slot {
+    const slot = this.#slots.take();
+    this.#slots.setLifetime(slot, 0, undefined);
+    this.#put(slot, key, value, contentType);
+    this.#index.add(this.#hash.keyed(key), slot);
+    if (this.#unordered === null) this.#order.add(slot, this.comparison(key));
+    else if (this.#unordered.add(slot).size === SORTED_SLOTS_MAX) this.#completeOrder();
+    return slot;
+  }
+
+  /** Replaces value and content type of the item in `slot`, whose key is `key`. */
+  rewrite(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {
+    this.#slabs.release(slot);
+    this.#put(slot, key, value, contentType);
+  }
+
+  /** Deletes the item in `slot`, whose key is `key`. */
+  delete(slot: Slot, key: Uint8Array): void {
+    if (this.#unordered?.delete(slot) !== true) this.#order.remove(slot, this.comparison(key));
+    this.#index.remove(this.#hash.keyed(key), slot);
+    this.#slabs.release(slot);
+    this.#slots.giveBack(slot);
+  }
+
+  /** Sets what a write has changed besides the bytes and the lifetime. */
+  stamp(
+    slot: Slot,
+    revision: number,
+    { created = revision, version = 1 }: Pick<Item, "created" | "version">,
+  ): void {
+    this.#slots.setRevision(slot, revision);
+    this.#slots.setCounts(slot, created, version);
+  }
+
+  /** 0: the item does not expire. */
+  expiresMs(slot: Slot): number {
+    return this.#slots.expiresMs(slot);
+  }
+
+  lease(slot: Slot): LeaseId | undefined {
+    return this.#slots.lease(slot);
+  }
+
+  setLifetime(slot: Slot, expiresMs: number, lease: LeaseId | undefined): void {
+    this.#slots.setLifetime(slot, expiresMs, lease);
+  }
+
+  /** A copy of the key in `slot`, which keeps no slab in memory. */
+  keyAt(slot: Slot): Uint8Array {
+    const start = this.#slots.offset(slot);
+    const key = pooledBytes(this.#slots.keyBytes(slot));
+    key.set(this.#slabs.of(slot).bytes.subarray(start, start + key.length));
+    return key;
+  }
+
+  /**
+   * Prepares to read all items of `run`, which takes half the time then. Their bytes are scattered over
+   * the memory.
+   */
+  fetch(run: Runs[number]): void {
+    this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
+  }
+
+  /** The item that is in `slot` now. Read it before other items change, or hold its slab. */
+  at(slot: Slot): StoredItem {
+    return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
+  }
+
+  /** The same, but it stays valid, and keeps no other items of the state in memory. */
+  copyAt(slot: Slot, copies: Copies): StoredItem {
+    const stored = this.at(slot);
+    if (!stored.slab.isShared) return stored.lent();
+    const length = this.#slots.bytes(slot);
+    const slab = copies.add(stored, length);
+    return new StoredItem(this.#slots, slab, slot, this.#types, slab.used - length).lent();
+  }
+
+  /**
+   * The items in `range`, in ascending or descending order of their keys. Read them within one
+   * turn, because the iterator follows later changes.
+   */
+  *range({ start, end }: KeyRange, reverse: boolean): Generator<StoredItem> {
+    const [low, high] = [this.comparison(start), end === null ? undefined : this.comparison(end)];
+    const { runs } = this.order;
+    for (const slot of reverse ? slotsDown(runs, high) : slotsUp(runs, low)) {
+      if (reverse ? low(slot) > 0 : high !== undefined && high(slot) <= 0) return;
+      yield this.at(slot);
+    }
+  }
+
+  count({ start, end }: KeyRange): number {
+    const high = end === null ? undefined : this.comparison(end);
+    return countBetween(this.order.runs, this.comparison(start), high);
+  }
+
+  /** A function that compares `key` with the key in a slot. */
+  comparison(key: Uint8Array): (slot: Slot) => number {
+    return (slot) => this.#compare(key, slot);
+  }
+
+  /** A function that compares the item in `own`, whose key is `key`, by its lifetime and then by its key. */
+  lifetimeComparison(own: Slot, key: Uint8Array): (slot: Slot) => number {
+    return (slot) => this.#slots.compareLifetimes(own, slot) || this.#compare(key, slot);
+  }
+
+  #completeOrder(): void {
+    if (this.#unordered === null || this.#unordered.size === 0) return;
+    const list = Uint32Array.from(this.#unordered);
+    this.#unordered.clear();
+    sortByKey(list, this.#slots, this.#slabs);
+    for (const slot of list) {
+      const { slab, offset, keyBytes } = this.at(slot);
+      this.#order.add(slot, this.comparison(slab.bytes.subarray(offset, offset + keyBytes)));
+    }
+  }
+
+  #put(slot: Slot, key: Uint8Array, value: Uint8Array, contentType: string): void {
+    this.#slabs.put(slot, key, this.#types.bytes(contentType), value);
+    this.#slots.setCheck(slot, this.#hash.crc32(value));
+  }
+
+  #holds(slot: Slot, key: Uint8Array): boolean {
+    if (this.#slots.keyBytes(slot) !== key.length) return false;
+    const { bytes } = this.#slabs.of(slot);
+    const start = this.#slots.offset(slot);
+    for (let i = 0; i < key.length; i++) if (bytes[start + i] !== key[i]) return false;
+    return true;
+  }
+
+  #compare(key: Uint8Array, slot: Slot): number {
+    return this.#slabs.of(slot).compare(key, this.#slots.offset(slot), this.#slots.keyBytes(slot));
+  }
+}
+
+/** An item at one moment: a reference to its bytes, and its other properties. */
+export class StoredItem implements Digestible {
+  readonly slab: Slab;
+  readonly offset: number;
+  readonly keyBytes: number;
+  readonly typeBytes: number;
+  /** The length of the value. */
+  readonly length: number;
+  /** CRC-32 of the value. */
+  readonly check: number;
+  readonly revision: number;
+  /** 0: the item does not expire. */
+  readonly expiresMs: number;
+  readonly created: number;
+  readonly version: number;
+  readonly lease: LeaseId | undefined;
+  readonly #types: ContentTypes;
+
+  constructor(
+    slots: Slots,
+    slab: Slab,
+    slot: Slot,
+    types: ContentTypes,
+    offset = slots.offset(slot),
+  ) {
+    this.slab = slab;
+    this.offset = offset;
+    this.keyBytes = slots.keyBytes(slot);
+    this.typeBytes = slots.typeBytes(slot);
+    this.length = slots.valueBytes(slot);
+    this.check = slots.check(slot);
+    this.revision = slots.revision(slot);
+    this.expiresMs = slots.expiresMs(slot);
+    this.created = slots.created(slot);
+    this.version = slots.version(slot);
+    this.lease = slots.lease(slot);
+    this.#types = types;
+  }
+
+  /** Whether it has properties that are new in level 3. */
+  get isCounted(): boolean {
+    return this.version > 1 || this.lease !== undefined;
+  }
+
+  /** Makes it valid as long as anything refers to it. */
+  lent(): this {
+    this.slab.lend();
+    return this;
+  }
+
+  get key(): Uint8Array {
+    return this.slab.part(this.offset, this.keyBytes);
+  }
+
+  get contentType(): string {
+    const start = this.offset + this.keyBytes;
+    return this.#types.text(this.slab.bytes, start, start + this.typeBytes);
+  }
+
+  get value(): Uint8Array {
+    return this.slab.value(this.valueOffset, this.length);
+  }
+
+  get valueOffset(): number {
+    return this.offset + this.keyBytes + this.typeBytes;
+  }
+
+  /** For reads of many items, because it copies nothing. */
+  get item(): Item {
+    return this.#withValue(this.value);
+  }
+
+  /** Copies a short value. If single reads borrowed it, soon no slab could be freed at once. */
+  get itemAlone(): Item {
+    return this.#withValue(this.slab.valueAlone(this.valueOffset, this.length));
+  }
+
+  get listed(): Listed {
+    return { key: this.key, item: this.item };
+  }
+
+  #withValue(value: Uint8Array): Item {
+    const { contentType, revision, expiresMs, version, lease } = this;
+    const item: { -readonly [Name in keyof Item]: Item[Name] } = { value, contentType, revision };
+    if (version > 1) {
+      item.created = this.created;
+      item.version = version;
+    }
+    if (expiresMs !== 0) item.expiresMs = expiresMs;
+    if (lease !== undefined) item.lease = lease;
+    return item;
+  }
+}
+
+/** Converts content types and remembers the last one, because most items have the same. */
+export class ContentTypes {
+  #text = "";
+  #bytes: Uint8Array = new Uint8Array();
+
+  bytes(text: string): Uint8Array {
+    if (text !== this.#text) this.#keep(text, utf8(text));
+    return this.#bytes;
+  }
+
+  text(bytes: Uint8Array, from: number, to: number): string {
+    if (from === to) return "";
+    if (!this.#isLast(bytes, from, to)) {
+      const own = bytes.slice(from, to);
+      const text = fromUtf8(own);
+      this.#keep(text.ok ? text.value : "", own);
+    }
+    return this.#text;
+  }
+
+  #keep(text: string, bytes: Uint8Array): void {
+    this.#text = text;
+    this.#bytes = bytes;
+  }
+
+  #isLast(bytes: Uint8Array, from: number, to: number): boolean {
+    const last = this.#bytes;
+    if (last.length !== to - from) return false;
+    for (let i = 0; i < last.length; i++) if (bytes[from + i] !== last[i]) return false;
+    return true;
+  }
+}
+
+/** The counts of an item that replaces `previous`. Several writes in one entry count as one. */
+export function countsAfter(
+  { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
+  revision: number,
+): { readonly created: number; readonly version: number } {
+  return { created, version: last === revision ? version : version + 1 };
+}

@@ -1,0 +1,183 @@
+/**
+ * Slots in the order of their keys, or of their lifetimes and keys: a list of short sorted runs. Freezing the order copies only
+ * the list. A run is copied when it first changes after that.
+ *
+ * Invariants:
+ * - S14 no run is empty, and all keys of a run are below those of the next. A run that becomes less
+ *   than a quarter full is merged with a neighbour if there is room.
+ * - S15 a run that is part of a frozen order never changes.
+ */
+
+import { assert } from "../../base/mod.ts";
+import type { Slot } from "./slots.ts";
+
+const RUN_SLOTS = 256;
+
+class Run {
+  readonly slots = new Uint32Array(RUN_SLOTS);
+  length = 0;
+  /** The number of freezes before this run was created. */
+  readonly epoch: number;
+
+  constructor(epoch: number) {
+    this.epoch = epoch;
+  }
+
+  at(position: number): Slot {
+    return this.slots[position] as Slot;
+  }
+}
+
+/** Compares a searched key with the key in `slot`: negative when it is lower, 0 when equal. */
+export type Comparison = (slot: Slot) => number;
+export type Runs = readonly Run[];
+type Place = { readonly run: number; readonly position: number };
+
+export class KeyOrder {
+  readonly #runs: Run[] = [];
+  #epoch = 0;
+  #lastRemoved: Place = { run: 0, position: 0 };
+
+  /** The present order. Later changes do not affect it. */
+  freeze(): Runs {
+    this.#epoch++;
+    return this.#runs.slice();
+  }
+
+  /** The present order, valid only until the next change. */
+  get runs(): Runs {
+    return this.#runs;
+  }
+
+  /** Adds `slot`. `compare` compares its key, which must not be in the order yet. */
+  add(slot: Slot, compare: Comparison): void {
+    if (this.#runs.length === 0) this.#runs.push(new Run(this.#epoch));
+    // The keys of a snapshot come in ascending order, and need no search.
+    const last = this.#runs.at(-1) as Run;
+    const isLast = last.length === 0 || compare(last.at(last.length - 1)) > 0;
+    let { run: at, position } = isLast
+      ? { run: this.#runs.length - 1, position: last.length }
+      : placeOf(this.#runs, compare);
+    if (this.#run(at).length === RUN_SLOTS) {
+      // When keys are added in ascending order, splitting would leave every run half empty.
+      const kept = isLast ? RUN_SLOTS : RUN_SLOTS / 2;
+      if (isLast) this.#runs.push(new Run(this.#epoch));
+      else this.#split(at, kept);
+      if (position > kept || isLast) [at, position] = [at + 1, position - kept];
+    }
+    const run = this.#own(at);
+    run.slots.copyWithin(position + 1, position, run.length);
+    run.slots[position] = slot;
+    run.length++;
+  }
+
+  /** `compare` compares the key of `slot`. */
+  remove(slot: Slot, compare: Comparison): void {
+    // In a range that is deleted, each key moves up to the place of the one before, and needs no search.
+    if (!this.#holds(this.#lastRemoved, slot)) this.#lastRemoved = placeOf(this.#runs, compare);
+    assert(this.#holds(this.#lastRemoved, slot), "the key is in the order");
+    const { run: at, position } = this.#lastRemoved;
+    const run = this.#own(at);
+    run.slots.copyWithin(position, position + 1, run.length);
+    run.length--;
+    if (run.length === 0) this.#runs.splice(at, 1);
+    else if (run.length < RUN_SLOTS / 4 && !this.#join(at)) this.#join(at - 1);
+  }
+
+  #holds({ run: at, position }: Place, slot: Slot): boolean {
+    const run = this.#runs[at];
+    return run !== undefined && position < run.length && run.at(position) === slot;
+  }
+
+  #run(at: number): Run {
+    return this.#runs[at] as Run;
+  }
+
+  /** The run at `at`, replaced by a copy if a frozen order may contain it (S15). */
+  #own(at: number): Run {
+    const run = this.#run(at);
+    if (run.epoch === this.#epoch) return run;
+    return this.#runs[at] = this.#part(run, 0, run.length);
+  }
+
+  #part(run: Run, from: number, to: number): Run {
+    const part = new Run(this.#epoch);
+    part.slots.set(run.slots.subarray(from, to));
+    part.length = to - from;
+    return part;
+  }
+
+  #split(at: number, kept: number): void {
+    const run = this.#run(at);
+    this.#runs.splice(at, 1, this.#part(run, 0, kept), this.#part(run, kept, run.length));
+  }
+
+  /** Merges a run with the next one, if the result is at most half full. */
+  #join(at: number): boolean {
+    const [left, right] = [this.#runs[at], this.#runs[at + 1]];
+    if (left === undefined || right === undefined) return false;
+    if (left.length + right.length > RUN_SLOTS / 2) return false;
+    const joined = this.#own(at);
+    joined.slots.set(right.slots.subarray(0, right.length), joined.length);
+    joined.length += right.length;
+    this.#runs.splice(at + 1, 1);
+    return true;
+  }
+}
+
+/**
+ * The slots in ascending order, from the first key that is not below the searched one. `prepare` gets
+ * each run before its slots.
+ */
+export function* slotsUp(
+  runs: Runs,
+  from?: Comparison,
+  prepare?: (run: Runs[number]) => void,
+): Generator<Slot> {
+  const start = from === undefined ? { run: 0, position: 0 } : placeOf(runs, from);
+  for (let at = start.run; at < runs.length; at++) {
+    const run = runs[at] as Run;
+    prepare?.(run);
+    for (let i = at === start.run ? start.position : 0; i < run.length; i++) yield run.at(i);
+  }
+}
+
+/** The slots in descending order, from the last key that is below the searched one. */
+export function* slotsDown(runs: Runs, below?: Comparison): Generator<Slot> {
+  const start = below === undefined
+    ? { run: runs.length - 1, position: runs.at(-1)?.length ?? 0 }
+    : placeOf(runs, below);
+  for (let at = start.run; at >= 0; at--) {
+    const run = runs[at];
+    if (run === undefined) return;
+    for (let i = (at === start.run ? start.position : run.length) - 1; i >= 0; i--) yield run.at(i);
+  }
+}
+
+/** The number of keys from the first searched one up to the second, or to the end. */
+export function countBetween(runs: Runs, from: Comparison, below?: Comparison): number {
+  const start = placeOf(runs, from);
+  const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);
+  if (end.run < start.run) return 0;
+  let count = end.position - start.position;
+  for (let at = start.run; at < end.run; at++) count += (runs[at] as Run).length;
+  return Math.max(0, count);
+}
+
+/** The place of the first key that is not below the searched one. */
+function placeOf(runs: Runs, compare: Comparison): Place {
+  // The last run whose first key is not above the searched one, or else the first run.
+  let run = 0;
+  for (let end = runs.length; end - run > 1;) {
+    const middle = (run + end) >>> 1;
+    if (compare((runs[middle] as Run).at(0)) < 0) end = middle;
+    else run = middle;
+  }
+  let position = 0;
+  for (let end = runs[run]?.length ?? 0; position < end;) {
+    const middle = (position + end) >>> 1;
+    if (compare((runs[run] as Run).at(middle)) > 0) position = middle + 1;
+    else end = middle;
+  }
+  return { run, position };
+}

@@ -1,0 +1,54 @@
+/**
+ * Sorts many slots by their keys. Comparing two keys mostly waits for memory, so each key is read only
+ * once for every four bytes that are needed to tell it from the others, and numbers are sorted instead.
+ */
+
+import { assert } from "../../base/mod.ts";
+import type { Slabs } from "./slabs.ts";
+import type { Slot, Slots } from "./slots.ts";
+
+/** A number has the digits, and then the position of the slot: 33 and 16 bits. */
+export const SORTED_SLOTS_MAX = 2 ** 16;
+/** A digit is a byte plus one, or 0 after the end of the key. */
+const BASE = 257;
+const DIGITS = 4;
+
+/** The keys of `list` must differ. */
+export function sortByKey(list: Uint32Array, slots: Slots, slabs: Slabs): void {
+  assert(list.length <= SORTED_SLOTS_MAX, "positions fit into the numbers");
+  const numbers = new Float64Array(list.length);
+  const before = new Uint32Array(list.length);
+  /** Parts of the list whose keys are equal in their first `depth` bytes. */
+  const parts = [{ from: 0, to: list.length, depth: 0 }];
+  for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+    const { from, to, depth } = part;
+    let isSorted = true;
+    for (let at = from, last = 0; at < to; at++) {
+      const slot = before[at] = list[at] as Slot;
+      const number = numbers[at] = digitsOf(slot, depth, slots, slabs) * SORTED_SLOTS_MAX + at;
+      isSorted &&= number >= last;
+      last = number;
+    }
+    if (!isSorted) numbers.subarray(from, to).sort();
+    for (let start = from, at = from; at < to; start = at) {
+      const base = Math.floor((numbers[start] as number) / SORTED_SLOTS_MAX) * SORTED_SLOTS_MAX;
+      for (; at < to && (numbers[at] as number) < base + SORTED_SLOTS_MAX; at++) {
+        list[at] = before[(numbers[at] as number) - base] as Slot;
+      }
+      if (at - start === 1) continue;
+      assert(base > 0, "keys that have ended differ");
+      parts.push({ from: start, to: at, depth: depth + DIGITS });
+    }
+  }
+}
+
+function digitsOf(slot: Slot, depth: number, slots: Slots, slabs: Slabs): number {
+  const { bytes } = slabs.of(slot);
+  const start = slots.offset(slot);
+  const end = start + slots.keyBytes(slot);
+  let digits = 0;
+  for (let at = start + depth; at < start + depth + DIGITS; at++) {
+    digits = digits * BASE + (at < end ? (bytes[at] as number) + 1 : 0);
+  }
+  return digits;
+}

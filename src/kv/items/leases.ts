@@ -1,0 +1,181 @@
+/**
+ * Leases, and the keys of their items. Renewing a lease changes no item. As for the expiry of items,
+ * only cluster time is used.
+ *
+ * Invariant S16: the lease of an item exists and has its key, and a lease has no other keys.
+ */
+
+import {
+  type ByteReader,
+  type ByteWriter,
+  DecodeError,
+  type Hash,
+  invariant,
+  limits,
+} from "../../base/mod.ts";
+import { type Digestible, ItemsDigest } from "./digest.ts";
+import type { Items } from "./items.ts";
+import { KeyOrder, slotsUp } from "./key_order.ts";
+import { NO_SLOT, type Slot } from "./slots.ts";
+import { newTree } from "./tree.ts";
+import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "../types.ts";
+
+/** Far from the small numbers that people choose. */
+const FIRST_CHOSEN_ID = 1n << 62n;
+
+/** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
+const TIME_DIGITS = 14;
+
+/** What a lease takes on the heap. */
+const MEMORY_BYTES = 320;
+
+export const LEASE_BYTES = 24;
+
+export class Leases {
+  readonly #digest: ItemsDigest;
+  readonly #byId = new Map<LeaseId, Lease>();
+  readonly #byExpiry = newTree<Lease>();
+  readonly #items: Items;
+  /** The slots of the items that have a lease, ordered by lease and then by key. */
+  readonly #leased = new KeyOrder();
+  /** Only of leases that have items. */
+  readonly #itemCounts = new Map<LeaseId, number>();
+
+  constructor(hash: Hash, items: Items) {
+    this.#items = items;
+    this.#digest = new ItemsDigest(hash);
+  }
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  get sizeBytes(): number {
+    return this.size * MEMORY_BYTES;
+  }
+
+  get(id: LeaseId): Lease | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** In the order in which they expire. Later changes do not affect them. */
+  frozen(): Iterable<Lease> {
+    return this.#byExpiry.clone().values();
+  }
+
+  /** The leases that have expired at `timeMs`. Read them within one turn. */
+  *due(timeMs: number): Generator<Lease> {
+    for (const lease of this.#byExpiry.values()) {
+      if (lease.expiresMs > timeMs) return;
+      yield lease;
+    }
+  }
+
+  itemCount(id: LeaseId): number {
+    return this.#itemCounts.get(id) ?? 0;
+  }
+
+  /** In ascending order. Read them within one turn, and change no item meanwhile. */
+  *keys(id: LeaseId): Generator<Uint8Array> {
+    const unsigned = (one: LeaseId | undefined) => BigInt.asUintN(64, one as LeaseId);
+    const start = (slot: Slot) => unsigned(id) > unsigned(this.#items.lease(slot)) ? 1 : -1;
+    for (const slot of slotsUp(this.#leased.runs, start).take(this.itemCount(id))) {
+      yield this.#items.keyAt(slot);
+    }
+  }
+
+  /** An id for the entry at `revision`. Revisions never repeat, so an old holder renews no new lease. */
+  unusedId(revision: Revision): LeaseId {
+    let id = FIRST_CHOSEN_ID + BigInt(revision);
+    while (this.#byId.has(id)) id--; // a client has chosen it
+    return id;
+  }
+
+  /** Adds a lease, or replaces the one with its id. */
+  set(lease: Lease): void {
+    this.#forget(lease.id);
+    this.#byId.set(lease.id, lease);
+    this.#byExpiry.set(orderOf(lease), lease);
+    this.#digest.add(0, 0, digestible(lease));
+  }
+
+  delete(id: LeaseId): void {
+    invariant("S16", !this.#itemCounts.has(id), () => `lease ${id} ends before its items`);
+    this.#forget(id);
+  }
+
+  /** The item in `slot` has got the lease `id`. */
+  attach(id: LeaseId, slot: Slot, key: Uint8Array): void {
+    invariant("S16", this.#byId.has(id), () => `an item has the unknown lease ${id}`);
+    this.#leased.add(slot, this.#items.lifetimeComparison(slot, key));
+    this.#itemCounts.set(id, this.itemCount(id) + 1);
+  }
+
+  /** The item in `slot` is about to lose the lease `id`. */
+  detach(id: LeaseId, slot: Slot, key: Uint8Array): void {
+    this.#leased.remove(slot, this.#items.lifetimeComparison(slot, key));
+    const left = this.itemCount(id) - 1;
+    if (left === 0) this.#itemCounts.delete(id);
+    else this.#itemCounts.set(id, left);
+  }
+
+  /** Why the puts among `mutations` cannot have their leases, or null. */
+  refuse(mutations: readonly Mutation[]): Refusal | null {
+    let added: Map<LeaseId, number> | undefined;
+    for (const mutation of mutations) {
+      if (mutation.kind !== "put") continue;
+      const id = leaseOf(mutation.lifetime);
+      if (id === undefined || this.#has(id, mutation.key)) continue;
+      if (!this.#byId.has(id)) return "leaseMissing";
+      const count = ((added ??= new Map()).get(id) ?? this.itemCount(id)) + 1;
+      if (count > limits.leaseItemsMax) return "leaseFull";
+      added.set(id, count);
+    }
+    return null;
+  }
+
+  /** The part for the digest of the whole state. */
+  digest(): readonly number[] {
+    return [this.size, ...this.#digest.sums];
+  }
+
+  #has(id: LeaseId, key: Uint8Array): boolean {
+    const slot = this.#items.find(key);
+    return slot !== NO_SLOT && this.#items.lease(slot) === id;
+  }
+
+  #forget(id: LeaseId): void {
+    const lease = this.#byId.get(id);
+    if (lease === undefined) return;
+    this.#byId.delete(id);
+    this.#byExpiry.delete(orderOf(lease));
+    this.#digest.remove(0, 0, digestible(lease));
+  }
+}
+
+export function leaseOf(lifetime: Lifetime | undefined): LeaseId | undefined {
+  return lifetime !== undefined && "lease" in lifetime ? lifetime.lease : undefined;
+}
+
+export function writeLease(writer: ByteWriter, { id, ttlMs, expiresMs }: Lease): void {
+  writer.i64(id).u64(ttlMs).u64(expiresMs);
+}
+
+export function readLease(reader: ByteReader): Lease {
+  return { id: readLeaseId(reader), ttlMs: reader.u64(), expiresMs: reader.u64() };
+}
+
+export function readLeaseId(reader: ByteReader): LeaseId {
+  const id = reader.i64();
+  if (id === 0n) throw new DecodeError("a lease with the id 0");
+  return id;
+}
+
+function orderOf({ id, expiresMs }: Lease): string {
+  return expiresMs.toString(16).padStart(TIME_DIGITS, "0") + id;
+}
+
+function digestible({ id, ttlMs, expiresMs }: Lease): Digestible {
+  const counts = { created: ttlMs, version: 2, lease: id };
+  return { check: 0, contentType: "", length: 0, revision: expiresMs, ...counts };
+}

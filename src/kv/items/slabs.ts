@@ -1,0 +1,303 @@
+/**
+ * The bytes of items, packed into shared buffers (slabs). A separate buffer for each small item
+ * would take more than half as much memory again, and make garbage collection slower.
+ *
+ * ```
+ * block    slot u32, length u32 of the rest, then key, content type and value
+ * ```
+ *
+ * Long values are not copied, because the memory for 8 MiB may take 50 ms to get. Such an item has a
+ * slab of its own with key and content type, next to the value that came with the command.
+ *
+ * Overwrites use up slabs quickly. If the garbage collector had to find them, it would go through the
+ * whole heap twice a second, and delay requests each time. So a slab counts its users, and is freed
+ * by the last one.
+ *
+ * Invariants:
+ * - S6 written bytes never change, and an array that leaves this folder stays valid. Slabs are only
+ *   appended to, and one that has lent a part of its memory is left to the garbage collector.
+ * - S7 at most a fifth of a full slab is unused. When more is, the remaining items are moved to
+ *   another slab. So a byte that is overwritten or deleted causes at most four to be moved.
+ */
+
+import {
+  EMPTY,
+  invariant,
+  limits,
+  pooledBytes,
+  setU32At,
+  u32At,
+  withoutRest,
+} from "../../base/mod.ts";
+import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
+
+const SLAB_BYTES = 64 * 1024;
+/**
+ * Larger items have a slab of their own, so that little space remains unused at the end of a slab.
+ */
+const SHARED_BYTES_MAX = SLAB_BYTES / 8;
+const HEAD_BYTES = 8;
+const CACHE_LINE_BYTES = 64;
+const FETCHED_BYTES_MAX = 1024;
+
+export class Slab {
+  /** Only for reading at once, or while the slab is held. */
+  readonly bytes: Uint8Array;
+  /** The memory that it takes. */
+  readonly sizeBytes: number;
+  /** Views are made faster from it than by `subarray`. */
+  readonly #memory: ArrayBuffer;
+  readonly #longValue: Uint8Array | undefined;
+  /** False: it has a single large item. */
+  readonly isShared: boolean;
+  used = 0;
+  liveBytes = 0;
+  /** Whoever made the slab counts as its first user. */
+  #users = 1;
+  #isLent = false;
+
+  /** Without a size, it is for many items. */
+  constructor(ownBytes?: number, longValue?: Uint8Array) {
+    const sizeBytes = ownBytes ?? SLAB_BYTES;
+    this.isShared = ownBytes === undefined;
+    this.#memory = new ArrayBuffer(sizeBytes);
+    this.bytes = new Uint8Array(this.#memory);
+    this.#longValue = longValue;
+    this.sizeBytes = sizeBytes + (longValue?.buffer.byteLength ?? 0);
+  }
+
+  /** Keeps the bytes until `drop`. */
+  hold(): void {
+    this.#checkUsable();
+    this.#users++;
+  }
+
+  drop(): void {
+    if (--this.#users === 0 && !this.#isLent) this.#memory.transfer(0);
+  }
+
+  /** Keeps the bytes as long as anything refers to them. */
+  lend(): void {
+    this.#checkUsable();
+    this.#isLent = true;
+  }
+
+  /** Lends a part. */
+  part(start: number, lengthBytes: number): Uint8Array {
+    this.lend();
+    return new Uint8Array(this.#memory, start, lengthBytes);
+  }
+
+  /** Lends the value of an item, which is at `start` unless it is long. */
+  value(start: number, lengthBytes: number): Uint8Array {
+    return this.#longValue ?? this.part(start, lengthBytes);
+  }
+
+  /** The same, but it does not keep other items in memory. */
+  valueAlone(start: number, lengthBytes: number): Uint8Array {
+    if (!this.isShared) return this.value(start, lengthBytes);
+    const copy = pooledBytes(lengthBytes);
+    copy.set(new Uint8Array(this.#memory, start, lengthBytes));
+    return copy;
+  }
+
+  /** Like `compareBytes`, with a part of this slab as its second argument. */
+  compare(key: Uint8Array, start: number, lengthBytes: number): number {
+    const { bytes } = this;
+    for (let i = 0; i < key.length && i < lengthBytes; i++) {
+      const difference = (key[i] as number) - (bytes[start + i] as number);
+      if (difference !== 0) return difference;
+    }
+    return key.length - lengthBytes;
+  }
+
+  hasRoomFor(lengthBytes: number): boolean {
+    return this.used + lengthBytes <= this.bytes.length;
+  }
+
+  get isWasteful(): boolean {
+    return 5 * this.liveBytes < 4 * this.bytes.length;
+  }
+
+  #checkUsable(): void {
+    invariant("S6", this.#users > 0 || this.#isLent, () => "a slab is used after it was freed");
+  }
+}
+
+/** Copies of old items, each of which would otherwise keep its whole slab in memory. */
+export class Copies {
+  #open: Slab | undefined;
+
+  /** Appends the first `length` bytes of an item to a slab, and returns that. Hold or lend it. */
+  add({ slab: { bytes }, offset }: { slab: Slab; offset: number }, length: number): Slab {
+    if (this.#open?.hasRoomFor(length) !== true) {
+      this.#open?.drop();
+      this.#open = new Slab();
+    }
+    const slab = this.#open;
+    slab.bytes.set(bytes.subarray(offset, offset + length), slab.used);
+    slab.used += length;
+    return slab;
+  }
+}
+
+export class Slabs {
+  readonly #slots: Slots;
+  /** By number. Number 0 (NO_SLAB) is not used. */
+  readonly #slabs: (Slab | undefined)[] = [undefined];
+  readonly #unusedNumbers: number[] = [];
+  /** The slab for new items. */
+  #open: number;
+  /**
+   * The slab for moved items. Between new ones, they would take the memory of the history, which keeps
+   * the slabs of new items.
+   */
+  #openForMoved = NO_SLAB;
+  /** Emptied by the last change, whose previous item may still be read from them. */
+  readonly #emptied: Slab[] = [];
+  #sizeBytes = 0;
+  #itemBytes = 0;
+
+  constructor(slots: Slots) {
+    this.#slots = slots;
+    this.#open = this.#add(new Slab());
+  }
+
+  /** The size of all slabs, including unused bytes. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** The part of it that is no key, content type or value of a present item. */
+  get unusedBytes(): number {
+    return this.#sizeBytes - this.#itemBytes;
+  }
+
+  /** The slab of `slot`, in which its bytes begin at its offset. */
+  of(slot: Slot): Slab {
+    return this.#slab(this.#slots.slab(slot));
+  }
+
+  /**
+   * Reads a byte of each cache line of the items, so that the processor's cache has them, and returns
+   * their sum. The loops are short and go across the items, because then the processor waits for many
+   * reads at once. Of long items, it fetches the rest by itself. An item that was deleted has no bytes.
+   */
+  fetch(slots: Uint32Array): number {
+    const { length } = slots;
+    const [starts, ends] = [new Array<number>(length), new Array<number>(length)];
+    const slabs = new Array<Uint8Array>(length);
+    for (let i = 0; i < length; i++) starts[i] = this.#slots.offset(slots[i] as Slot);
+    let longest = 0;
+    for (let i = 0; i < length; i++) {
+      const slot = slots[i] as Slot;
+      const bytes = slabs[i] = this.#slabs[this.#slots.slab(slot)]?.bytes ?? EMPTY;
+      const size = Math.min(FETCHED_BYTES_MAX, this.#slots.bytes(slot));
+      ends[i] = Math.min(bytes.length, (starts[i] as number) + size);
+      longest = Math.max(longest, size);
+    }
+    let sum = 0;
+    for (let line = 0; line < longest; line += CACHE_LINE_BYTES) {
+      for (let i = 0; i < length; i++) {
+        const at = (starts[i] as number) + line;
+        if (at < (ends[i] as number)) sum += (slabs[i] as Uint8Array)[at] as number;
+      }
+    }
+    return sum;
+  }
+
+  /**
+   * Stores the bytes of an item in `slot`, which must have none. A long value is not copied, so it
+   * must not change any more.
+   */
+  put(slot: Slot, key: Uint8Array, type: Uint8Array, value: Uint8Array): void {
+    const isLong = value.length > limits.turnBytesMax;
+    const lengthBytes = key.length + type.length + value.length;
+    const { bytes, at } = isLong
+      ? this.#addLong(slot, key.length + type.length, withoutRest(value))
+      : this.#reserve(slot, lengthBytes, this.#slabForNew(HEAD_BYTES + lengthBytes));
+    bytes.set(key, at);
+    if (type.length > 0) bytes.set(type, at + key.length);
+    if (!isLong) bytes.set(value, at + key.length + type.length);
+    this.#slots.measure(slot, key.length, type.length, value.length);
+    this.#itemBytes += lengthBytes;
+  }
+
+  /** The bytes of `slot` are no longer needed. They can be read until the next call. */
+  release(slot: Slot): void {
+    while (this.#emptied.length > 0) this.#emptied.pop()?.drop();
+    const number = this.#slots.slab(slot);
+    const slab = this.#slab(number);
+    const lengthBytes = this.#slots.bytes(slot);
+    slab.liveBytes -= HEAD_BYTES + lengthBytes;
+    this.#itemBytes -= lengthBytes;
+    this.#slots.place(slot, NO_SLAB, 0);
+    if (number !== this.#open && number !== this.#openForMoved) this.#tidy(number);
+  }
+
+  /** Adds a slab for one item. It contains no blocks, so nothing is moved when it is released. */
+  #addLong(slot: Slot, lengthBytes: number, value: Uint8Array): { bytes: Uint8Array; at: number } {
+    const slab = new Slab(lengthBytes, value);
+    this.#slots.place(slot, this.#add(slab), 0);
+    return { bytes: slab.bytes, at: 0 };
+  }
+
+  #reserve(slot: Slot, lengthBytes: number, number: number): { bytes: Uint8Array; at: number } {
+    const slab = this.#slab(number);
+    const at = slab.used + HEAD_BYTES;
+    setU32At(slab.bytes, slab.used, slot);
+    setU32At(slab.bytes, slab.used + 4, lengthBytes);
+    this.#slots.place(slot, number, at);
+    slab.used += HEAD_BYTES + lengthBytes;
+    slab.liveBytes += HEAD_BYTES + lengthBytes;
+    return { bytes: slab.bytes, at };
+  }
+
+  #slabForNew(lengthBytes: number): number {
+    if (lengthBytes > SHARED_BYTES_MAX) return this.#add(new Slab(lengthBytes));
+    if (!this.#slab(this.#open).hasRoomFor(lengthBytes)) {
+      const full = this.#open;
+      this.#open = this.#add(new Slab());
+      this.#tidy(full);
+    }
+    return this.#open;
+  }
+
+  #slabForMoved(lengthBytes: number): number {
+    const last = this.#openForMoved;
+    if (this.#slabs[last]?.hasRoomFor(lengthBytes)) return last;
+    this.#openForMoved = this.#add(new Slab());
+    // This fills at most four fifths of the new slab, so there is still room.
+    if (last !== NO_SLAB) this.#tidy(last);
+    return this.#openForMoved;
+  }
+
+  #add(slab: Slab): number {
+    const number = this.#unusedNumbers.pop() ?? this.#slabs.length;
+    this.#slabs[number] = slab;
+    this.#sizeBytes += slab.sizeBytes;
+    return number;
+  }
+
+  #slab(number: number): Slab {
+    return this.#slabs[number] as Slab;
+  }
+
+  /** Moves the remaining items out of a slab that breaks S7. The history may keep it in memory. */
+  #tidy(number: number): void {
+    const slab = this.#slab(number);
+    if (!slab.isWasteful) return;
+    for (let at = 0; at < slab.used;) {
+      const slot = u32At(slab.bytes, at);
+      const start = at + HEAD_BYTES;
+      at = start + u32At(slab.bytes, at + 4);
+      if (this.#slots.slab(slot) !== number || this.#slots.offset(slot) !== start) continue;
+      const moved = this.#reserve(slot, at - start, this.#slabForMoved(HEAD_BYTES + at - start));
+      moved.bytes.set(slab.bytes.subarray(start, at), moved.at);
+    }
+    this.#slabs[number] = undefined;
+    this.#unusedNumbers.push(number);
+    this.#emptied.push(slab);
+    this.#sizeBytes -= slab.sizeBytes;
+  }
+}

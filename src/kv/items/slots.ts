@@ -1,0 +1,182 @@
+/**
+ * The table of items. The number of an item in it is called its slot. It has 40 bytes per item,
+ * which say where the item's bytes are, its revision, and its expiry time or lease. Objects would take
+ * five times as much memory and make garbage collection slower. Counts of writes take memory only
+ * where items have them.
+ */
+
+import type { LeaseId } from "../types.ts";
+
+const WORDS = 10;
+export const PAGE_SLOTS = 4096;
+const PAGE_SHIFT = 12;
+const HIGH = 2 ** 32;
+
+/** The number of an item until it is deleted. Then another item may get it. */
+export type Slot = number;
+
+export const NO_SLOT: Slot = -1;
+/** The slab number of a slot that has no bytes. */
+export const NO_SLAB = 0;
+
+/** The position of each field in a slot. Revision and lifetime take two words. */
+const SLAB = 0;
+const OFFSET = 1;
+const KEY_BYTES = 2;
+/** It also has the flag `LEASED`. */
+const TYPE_BYTES = 3;
+const VALUE_BYTES = 4;
+const CHECK = 5;
+const REVISION = 6;
+/** The id of the lease if the item is `LEASED`, and otherwise its expiry time. No item has both. */
+const LIFETIME = 8;
+
+const LEASED = 1 << 16;
+
+export class Slots {
+  /** The table grows by pages, because copying a large table would block the node for a while. */
+  readonly #pages: Uint32Array[] = [];
+  /** For each page: the creation revision and version of its items, or 0 if they were written once. */
+  readonly #counts: (Float64Array | null)[] = [];
+  #end: Slot = 0;
+  /** The first free slot. Free slots form a list: each has the next one in its second word. */
+  #free: Slot = NO_SLOT;
+
+  /** A free slot without bytes. */
+  take(): Slot {
+    const slot = this.#free;
+    if (slot !== NO_SLOT) {
+      this.#free = this.#get(slot, OFFSET) - 1;
+      return slot;
+    }
+    if (this.#end === this.#pages.length * PAGE_SLOTS) {
+      this.#pages.push(new Uint32Array(PAGE_SLOTS * WORDS));
+      this.#counts.push(null);
+    }
+    return this.#end++;
+  }
+
+  giveBack(slot: Slot): void {
+    this.#set(slot, SLAB, NO_SLAB);
+    this.#set(slot, OFFSET, this.#free + 1);
+    this.#free = slot;
+  }
+
+  /** Sets where the bytes of `slot` are. */
+  place(slot: Slot, slab: number, offset: number): void {
+    this.#set(slot, SLAB, slab);
+    this.#set(slot, OFFSET, offset);
+  }
+
+  /**
+   * Sets the lengths of the key, the content type and the value, which are stored in this order.
+   */
+  measure(slot: Slot, keyBytes: number, typeBytes: number, valueBytes: number): void {
+    this.#set(slot, KEY_BYTES, keyBytes);
+    this.#set(slot, TYPE_BYTES, typeBytes | this.#get(slot, TYPE_BYTES) & LEASED);
+    this.#set(slot, VALUE_BYTES, valueBytes);
+  }
+
+  slab(slot: Slot): number {
+    return this.#get(slot, SLAB);
+  }
+
+  offset(slot: Slot): number {
+    return this.#get(slot, OFFSET);
+  }
+
+  keyBytes(slot: Slot): number {
+    return this.#get(slot, KEY_BYTES);
+  }
+
+  typeBytes(slot: Slot): number {
+    return this.#get(slot, TYPE_BYTES) & ~LEASED;
+  }
+
+  valueBytes(slot: Slot): number {
+    return this.#get(slot, VALUE_BYTES);
+  }
+
+  bytes(slot: Slot): number {
+    return this.keyBytes(slot) + this.typeBytes(slot) + this.valueBytes(slot);
+  }
+
+  /** CRC-32 of the value. */
+  check(slot: Slot): number {
+    return this.#get(slot, CHECK);
+  }
+
+  setCheck(slot: Slot, check: number): void {
+    this.#set(slot, CHECK, check);
+  }
+
+  revision(slot: Slot): number {
+    return this.#getLong(slot, REVISION);
+  }
+
+  setRevision(slot: Slot, revision: number): void {
+    this.#setLong(slot, REVISION, revision);
+  }
+
+  /** 0: the item does not expire. */
+  expiresMs(slot: Slot): number {
+    return this.#isLeased(slot) ? 0 : this.#getLong(slot, LIFETIME);
+  }
+
+  lease(slot: Slot): LeaseId | undefined {
+    if (!this.#isLeased(slot)) return undefined;
+    return BigInt(this.#get(slot, LIFETIME + 1) | 0) << 32n | BigInt(this.#get(slot, LIFETIME));
+  }
+
+  setLifetime(slot: Slot, expiresMs: number, lease: LeaseId | undefined): void {
+    this.#set(slot, TYPE_BYTES, this.typeBytes(slot) | (lease === undefined ? 0 : LEASED));
+    if (lease === undefined) return this.#setLong(slot, LIFETIME, expiresMs);
+    this.#set(slot, LIFETIME, Number(BigInt.asUintN(32, lease)));
+    this.#set(slot, LIFETIME + 1, Number(lease >> 32n));
+  }
+
+  /** Compares the expiry times of two items, or their leases as unsigned numbers. */
+  compareLifetimes(a: Slot, b: Slot): number {
+    return this.#get(a, LIFETIME + 1) - this.#get(b, LIFETIME + 1) ||
+      this.#get(a, LIFETIME) - this.#get(b, LIFETIME);
+  }
+
+  created(slot: Slot): number {
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS)] || this.revision(slot);
+  }
+
+  version(slot: Slot): number {
+    return this.#counts[slot >>> PAGE_SHIFT]?.[2 * (slot % PAGE_SLOTS) + 1] || 1;
+  }
+
+  setCounts(slot: Slot, created: number, version: number): void {
+    const page = slot >>> PAGE_SHIFT;
+    if (version === 1 && this.#counts[page] === null) return;
+    const counts = this.#counts[page] ??= new Float64Array(2 * PAGE_SLOTS);
+    counts[2 * (slot % PAGE_SLOTS)] = version === 1 ? 0 : created;
+    counts[2 * (slot % PAGE_SLOTS) + 1] = version;
+  }
+
+  #isLeased(slot: Slot): boolean {
+    return (this.#get(slot, TYPE_BYTES) & LEASED) !== 0;
+  }
+
+  #get(slot: Slot, word: number): number {
+    const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
+    return page[(slot % PAGE_SLOTS) * WORDS + word] as number;
+  }
+
+  #set(slot: Slot, word: number, value: number): void {
+    const page = this.#pages[slot >>> PAGE_SHIFT] as Uint32Array;
+    page[(slot % PAGE_SLOTS) * WORDS + word] = value;
+  }
+
+  #getLong(slot: Slot, word: number): number {
+    return this.#get(slot, word) + this.#get(slot, word + 1) * HIGH;
+  }
+
+  #setLong(slot: Slot, word: number, value: number): void {
+    this.#set(slot, word, value % HIGH);
+    this.#set(slot, word + 1, Math.floor(value / HIGH));
+  }
+}

@@ -1,0 +1,307 @@
+/** Loads a state from the blocks of an image. */
+
+import {
+  type ByteReader,
+  decode,
+  DecodeError,
+  err,
+  type Hash,
+  limits,
+  ok,
+  type Result,
+} from "../../base/mod.ts";
+import { decodeFirstOutcome } from "../commands/command.ts";
+import { ReplicatedData } from "../data.ts";
+import {
+  COMPACTED,
+  COUNTED_ITEMS,
+  EXPIRIES,
+  FORGOTTEN,
+  FORMAT,
+  HEADER,
+  headerWith,
+  ITEMS,
+  LEASES,
+  RECORDS,
+  REQUESTS,
+} from "../image.ts";
+import { readCounts } from "../items/item_codec.ts";
+import { readLease } from "../items/leases.ts";
+import { levelOf, levelRecord } from "../level.ts";
+import { readRecordBody, readRecordName } from "../records.ts";
+import { readRequestName } from "../requests.ts";
+import { ImageSummary } from "./image_summary.ts";
+import { KvState } from "../store.ts";
+import type { Item, RecordSource } from "../types.ts";
+
+/** Takes the content of an image. */
+type ImageTarget =
+  & Pick<ReplicatedData, "applied" | "size" | "records" | "requests" | "digest">
+  & Pick<ReplicatedData, "compacted" | "leases" | "restoreCounters" | "restoreExpiry">
+  & { put(key: Uint8Array, item: Item): void };
+
+/** Decodes the blocks of an image for `data`. */
+class ImageReader<T extends ImageTarget> {
+  readonly #data: T;
+  /** Null before the header. */
+  #itemsLeft: number | null = null;
+
+  constructor(data: T) {
+    this.#data = data;
+  }
+
+  /** Blocks may have been left out, so that an item can lack its lease, and an expiry time its item. */
+  hasGaps = false;
+  /** The number of items by the header. */
+  size: number | null = null;
+
+  /** Loads the next block. */
+  block(bytes: Uint8Array): Result<void, string> {
+    return decode(bytes, (reader) => {
+      const kind = reader.tag(
+        [HEADER, ITEMS, RECORDS, REQUESTS, FORGOTTEN, EXPIRIES, COUNTED_ITEMS, LEASES, COMPACTED],
+        "image block",
+      );
+      if (kind !== HEADER && this.#itemsLeft === null) {
+        throw new DecodeError("an image block before the header");
+      }
+      this.#read[kind]?.(reader);
+    });
+  }
+
+  readonly #read: Readonly<Record<number, (reader: ByteReader) => void>> = {
+    [HEADER]: (reader) => this.#readHeader(reader),
+    [ITEMS]: (reader) => this.#readItems(reader, false),
+    [COUNTED_ITEMS]: (reader) => this.#readItems(reader, true),
+    [LEASES]: (reader) => this.#readLeases(reader),
+    [COMPACTED]: (reader) => this.#data.compacted = reader.u64(),
+    [RECORDS]: (reader) => this.#readRecords(reader),
+    [REQUESTS]: (reader) => this.#readRequests(reader),
+    [FORGOTTEN]: (reader) => this.#data.requests.restoreForgotten(reader.u64()),
+    [EXPIRIES]: (reader) => this.#readExpiries(reader),
+  };
+
+  /** The loaded data, or an error when it is incomplete or does not have `digest`. */
+  finish(digest: string): Result<T, string> {
+    if (this.#itemsLeft === null) return err("incomplete image: the header is missing");
+    if (this.#itemsLeft > 0) return err(`incomplete image: ${this.#itemsLeft} items missing`);
+    const actual = this.#data.digest();
+    return actual === digest
+      ? ok(this.#data)
+      : err(`the image should have the digest ${digest}, but has ${actual}`);
+  }
+
+  #readHeader(reader: ByteReader): void {
+    if (this.#itemsLeft !== null) throw new DecodeError("a second image header");
+    reader.tag([FORMAT], "image format");
+    const applied = reader.u64();
+    this.#data.restoreCounters(applied, reader.u64());
+    this.#itemsLeft = this.size = reader.u64();
+  }
+
+  #readItems(reader: ByteReader, hasCounts: boolean): void {
+    const count = reader.u32();
+    const left = this.#itemsLeft ?? 0;
+    if (count > left) throw new DecodeError(`${count} items where ${left} are expected`);
+    for (let read = 0; read < count; read++) {
+      const key = reader.bytes();
+      const contentType = reader.text();
+      const revision = reader.u64();
+      if (revision > this.#data.applied) {
+        throw new DecodeError(`an item of ${revision} in an image at ${this.#data.applied}`);
+      }
+      const plain = { contentType, revision, value: reader.bytes() };
+      const item = hasCounts ? readCounts(reader, plain) : plain as Item;
+      if (item.lease !== undefined && this.#data.leases.get(item.lease) === undefined) {
+        if (this.hasGaps) continue;
+        throw new DecodeError("an item whose lease is missing");
+      }
+      this.#data.put(key, item);
+    }
+    this.#itemsLeft = left - count;
+  }
+
+  #readLeases(reader: ByteReader): void {
+    const count = reader.u32();
+    if (this.#data.leases.size + count > limits.leasesMax) {
+      throw new DecodeError(`${count} leases are too many`);
+    }
+    for (let read = 0; read < count; read++) this.#data.leases.set(readLease(reader));
+  }
+
+  #readRecords(reader: ByteReader): void {
+    const count = reader.u32();
+    if (this.#data.records.size + count > limits.recordsMax) {
+      throw new DecodeError(`${count} records are too many`);
+    }
+    for (let read = 0; read < count; read++) {
+      const { of, name } = readRecordName(reader);
+      const revision = reader.u64();
+      this.#data.records.set({ kind: of, name, revision, body: readRecordBody(reader).slice() });
+    }
+  }
+
+  #readExpiries(reader: ByteReader): void {
+    const count = reader.u32();
+    for (let read = 0; read < count; read++) {
+      const key = reader.bytes();
+      const expiresMs = reader.u64();
+      if (expiresMs === 0 || !(this.#data.restoreExpiry(key, expiresMs) || this.hasGaps)) {
+        throw new DecodeError("an expiry time that is repeated or has no item");
+      }
+    }
+  }
+
+  #readRequests(reader: ByteReader): void {
+    const count = reader.u32();
+    if (this.#data.requests.size + count > limits.requestsMax) {
+      throw new DecodeError(`${count} requests are too many`);
+    }
+    for (let read = 0; read < count; read++) {
+      const start = reader.offset;
+      const name = readRequestName(reader);
+      reader.u64();
+      reader.u32();
+      const readable = decodeFirstOutcome(reader.bytes());
+      if (!readable.ok || this.#data.requests.get(name) !== undefined) {
+        throw new DecodeError("a request that is repeated or has no valid outcome");
+      }
+      this.#data.requests.restore(reader.since(start));
+    }
+  }
+}
+
+type SalvagedImage = {
+  readonly state: KvState;
+  readonly itemsLost: number;
+  readonly areRecordsLost: boolean;
+};
+
+export class ImageLoader {
+  readonly #hash: Hash;
+  readonly #reader: ImageReader<ReplicatedData>;
+
+  constructor(hash: Hash) {
+    this.#hash = hash;
+    this.#reader = new ImageReader(new ReplicatedData(hash));
+  }
+
+  /** The state from the blocks that are left of a damaged image. Undefined if its header is lost. */
+  static async salvage(
+    image: { readonly level: number; blocks(): Iterable<Uint8Array> },
+    { hash, pause }: ReadOptions,
+  ): Promise<SalvagedImage | undefined> {
+    const data = new ReplicatedData(hash);
+    const reader = new ImageReader(data);
+    reader.hasGaps = true;
+    for (const block of image.blocks()) {
+      reader.block(block);
+      await pause(block.length);
+    }
+    if (reader.size === null) return undefined;
+    // The level is a record like the tokens and the policy, so it shows whether they are lost.
+    const areRecordsLost = levelOf(data.records) !== image.level;
+    if (areRecordsLost) data.records.set(levelRecord(image.level, data.applied));
+    return { state: new KvState(hash, data), itemsLost: reader.size - data.size, areRecordsLost };
+  }
+
+  /** Loads the next block. */
+  block(bytes: Uint8Array): Result<void, string> {
+    return this.#reader.block(bytes);
+  }
+
+  /** The loaded state, or an error when it is incomplete or does not have `digest`. */
+  finish(digest: string): Result<KvState, string> {
+    const data = this.#reader.finish(digest);
+    return data.ok ? ok(new KvState(this.#hash, data.value)) : data;
+  }
+}
+
+/** Checks an image while it is copied for a new cluster, whose revisions continue after `applied`. */
+export class ImageCopy {
+  readonly #reader: ImageReader<ImageSummary>;
+  readonly #applied: number;
+
+  constructor(hash: Hash, applied: number) {
+    this.#reader = new ImageReader(new ImageSummary(hash));
+    this.#applied = applied;
+  }
+
+  /** The next block of the copy. */
+  block(bytes: Uint8Array): Result<Uint8Array, string> {
+    const read = this.#reader.block(bytes);
+    if (!read.ok) return read;
+    return ok(bytes[0] === HEADER ? headerWith(this.#applied, bytes) : bytes);
+  }
+
+  /** Fails like {@link ImageLoader.finish}. */
+  finish(digest: string): Result<CopiedImage, string> {
+    const finished = this.#reader.finish(digest);
+    if (!finished.ok) return finished;
+    const summary = finished.value;
+    const { applied, size } = summary;
+    summary.applied = this.#applied;
+    return ok({ applied, size, digest: summary.digest(), records: summary.recordSource });
+  }
+}
+
+type CopiedImage = {
+  /** Of the original. */
+  readonly applied: number;
+  /** The number of items. */
+  readonly size: number;
+  /** Of the copy. */
+  readonly digest: string;
+  readonly records: RecordSource;
+};
+
+/** The blocks of an image, verified, and its digest once all were read. */
+export type ImageSource<E> = {
+  next(): Block<E> | Promise<Block<E>>;
+  readonly digest: string | undefined;
+};
+
+type Block<E> = Result<Uint8Array | undefined, E>;
+
+export type ReadOptions = {
+  readonly hash: Hash;
+  /** Called after each block, so that other work goes on. */
+  readonly pause: (blockBytes: number) => Promise<void>;
+};
+
+/** Loads all of `source`. */
+export async function loadImage<E>(
+  source: ImageSource<E>,
+  options: ReadOptions,
+): Promise<Result<KvState, E | string>> {
+  return await readAll(source, new ImageLoader(options.hash), options);
+}
+
+/** Makes all checks of {@link loadImage} that need no memory for the items. */
+export async function checkImage<E>(
+  source: ImageSource<E>,
+  options: ReadOptions,
+): Promise<Result<ImageSummary, E | string>> {
+  return await readAll(source, new ImageReader(new ImageSummary(options.hash)), options);
+}
+
+type Reader<T> = {
+  block(bytes: Uint8Array): Result<void, string>;
+  finish(digest: string): Result<T, string>;
+};
+
+async function readAll<E, T>(
+  source: ImageSource<E>,
+  reader: Reader<T>,
+  { pause }: ReadOptions,
+): Promise<Result<T, E | string>> {
+  while (true) {
+    const next = source.next();
+    const block = next instanceof Promise ? await next : next;
+    if (!block.ok) return block;
+    if (block.value === undefined) return reader.finish(source.digest ?? "");
+    const taken = reader.block(block.value);
+    if (!taken.ok) return taken;
+    await pause(block.value.length);
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * What is left of an image that is only checked: its counters and its digest. It needs no memory for
+ * items, so a node can check a backup that is as large as its state.
+ */
+
+import type { Hash } from "../../base/mod.ts";
+import { digestOf } from "../data.ts";
+import { ItemsDigest } from "../items/digest.ts";
+import { digestedExpiry } from "../items/expiries.ts";
+import { Items } from "../items/items.ts";
+import { Leases } from "../items/leases.ts";
+import { Records } from "../records.ts";
+import { Requests } from "../requests.ts";
+import type { Item, RecordSource } from "../types.ts";
+
+export class ImageSummary {
+  applied = 0;
+  timeMs = 0;
+  compacted = 0;
+  /** The number of items. */
+  size = 0;
+  readonly records: Records;
+  readonly requests: Requests;
+  readonly leases: Leases;
+  readonly #hash: Hash;
+  readonly #items: ItemsDigest;
+  readonly #expiries: ItemsDigest;
+  #expiryCount = 0;
+
+  constructor(hash: Hash) {
+    this.#hash = hash;
+    this.#items = new ItemsDigest(hash);
+    this.#expiries = new ItemsDigest(hash);
+    this.records = new Records(hash);
+    this.requests = new Requests(hash);
+    this.leases = new Leases(hash, new Items(hash));
+  }
+
+  get recordSource(): RecordSource {
+    const { records } = this;
+    return { record: (kind, name) => records.get(kind, name), records: (kind) => records.of(kind) };
+  }
+
+  restoreCounters(applied: number, timeMs: number): void {
+    this.applied = applied;
+    this.timeMs = timeMs;
+  }
+
+  put(key: Uint8Array, { value, contentType, revision, created, version, lease }: Item): void {
+    const [check, { length }] = [this.#hash.crc32(value), value];
+    const item = { check, contentType, length, revision, created, version, lease };
+    this.#items.add(this.#hash.crc32(key), key.length, item);
+    this.size++;
+  }
+
+  /** Whether the item exists is not known here. The digest shows if the image was changed. */
+  restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
+    this.#expiries.add(...digestedExpiry(this.#hash, key, expiresMs));
+    this.#expiryCount++;
+    return true;
+  }
+
+  digest(): string {
+    const count = this.#expiryCount;
+    const digest = () => [count, ...this.#expiries.sums];
+    return digestOf(this, this.#items, { size: count, digest });
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * Writes an image of level 3 from the items of another store, without keeping them in memory. All
+ * revisions before its own count as compacted.
+ */
+
+import type { Hash } from "../../base/mod.ts";
+import { compactedBlock, headerBlock, itemBlocks, leaseBlocks, recordBlocks } from "../image.ts";
+import { ImageSummary } from "./image_summary.ts";
+import { ACTIONS_LEVEL, levelRecord } from "../level.ts";
+import type { Item, Lease, Revision } from "../types.ts";
+
+/** Each is valid until the next one. */
+type Blocks = Generator<readonly Uint8Array[], void, undefined>;
+
+export type ImageHead = {
+  readonly revision: Revision;
+  readonly timeMs: number;
+  /** The number of items that will follow. */
+  readonly size: number;
+};
+
+export class ImageWriter {
+  readonly level = ACTIONS_LEVEL;
+  readonly #summary: ImageSummary;
+
+  constructor(hash: Hash) {
+    this.#summary = new ImageSummary(hash);
+  }
+
+  /** Of all blocks so far. */
+  get digest(): string {
+    return this.#summary.digest();
+  }
+
+  *begin({ revision, timeMs, size }: ImageHead): Blocks {
+    const record = levelRecord(this.level, revision);
+    this.#summary.restoreCounters(revision, timeMs);
+    this.#summary.records.set(record);
+    this.#summary.compacted = revision;
+    yield headerBlock(revision, timeMs, size);
+    yield* recordBlocks([record]);
+    yield compactedBlock(revision);
+  }
+
+  /** A lease must come before its items. */
+  *leases(leases: readonly Lease[]): Blocks {
+    for (const lease of leases) this.#summary.leases.set(lease);
+    yield* leaseBlocks(leases);
+  }
+
+  *items(items: readonly (readonly [key: Uint8Array, item: Item])[]): Blocks {
+    for (const [key, item] of items) this.#summary.put(key, item);
+    yield* itemBlocks(items);
+  }
+}

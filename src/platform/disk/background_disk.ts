@@ -1,0 +1,94 @@
+/** The BackgroundDisk port, implemented with file threads. */
+
+import { type BackgroundDisk, type BackgroundFile, DiskError } from "../../base/mod.ts";
+import { diskError } from "./disk_errors.ts";
+import { type FileThread, FileThreads } from "./file_threads.ts";
+import { isStandardInput } from "./standard_input.ts";
+
+/** Shared by all nodes of this process. */
+const threads = new FileThreads();
+
+/** `pipes`: the content of the pipes that were read, by path. */
+export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
+  /** Paths that were no pipes. A pipe in their place would keep a thread waiting, maybe for ever. */
+  const files = new Set<string>();
+  const read = async (thread: FileThread, path: string, sizeBytesMax: number) => {
+    const isPipe = isStandardInput(path) || await thread.call("isPipe", path);
+    if (isPipe && files.has(path)) throw new Error("the file was replaced by a pipe");
+    const bytes = new Uint8Array(
+      await thread.call("readStart", pathOrInput(path), sizeBytesMax + 1),
+    );
+    if (bytes.length > sizeBytesMax) {
+      throw new Error(`more than the ${sizeBytesMax} bytes expected`);
+    }
+    if (isPipe) pipes.set(path, bytes);
+    else files.add(path);
+    return bytes;
+  };
+  return {
+    open,
+    read: async (path, sizeBytesMax) =>
+      pipes.get(path) ?? await run(path, "read", (thread) => read(thread, path, sizeBytesMax)),
+    list: (path) => run(path, "list", (thread) => thread.call("list", path)).catch(ifMissing([])),
+    exists: (path) =>
+      run(path, "stat", (thread) => thread.call("lookUp", path)).then(() => true, ifMissing(false)),
+    permissions: (path) => run(path, "stat", (thread) => thread.call("permissions", path)),
+    rename: (from, to) => run(from, "rename", (thread) => thread.call("rename", from, to)),
+    remove: (path) =>
+      run(path, "remove", (thread) => thread.call("remove", path)).catch(ifMissing(undefined)),
+    async syncDirectory(path): Promise<void> {
+      const directory = await open(path, "read");
+      await directory.sync().finally(() => directory.close());
+    },
+  };
+}
+
+/** The file keeps its thread until it is closed. */
+async function open(path: string, mode: "read" | "create"): Promise<BackgroundFile> {
+  const thread = await translated(path, "open", threads.take());
+  try {
+    await thread.call("open", mode === "read" ? pathOrInput(path) : path, mode);
+  } catch (error) {
+    threads.giveBack(thread);
+    throw diskError(path, "open", error);
+  }
+  let isOpen = true;
+  const use = <T>(operation: string, call: () => Promise<T>): Promise<T> =>
+    translated(path, operation, isOpen ? call() : Promise.reject(new Error("the file is closed")));
+  return {
+    readAt: async (offset, lengthBytes) =>
+      new Uint8Array(await use("read", () => thread.call("readAt", offset, lengthBytes))),
+    append: (bytes) => use("write", () => thread.call("append", new Uint8Array(bytes).buffer)),
+    size: () => use("stat", () => thread.call("size")),
+    sync: () => use("sync", () => thread.call("sync")),
+    close: () =>
+      use("close", () => {
+        isOpen = false;
+        return thread.call("close").finally(() => threads.giveBack(thread));
+      }),
+  };
+}
+
+async function run<T>(
+  path: string,
+  operation: string,
+  calls: (thread: FileThread) => Promise<T>,
+): Promise<T> {
+  const thread = await translated(path, operation, threads.take());
+  return await translated(path, operation, calls(thread).finally(() => threads.giveBack(thread)));
+}
+
+function translated<T>(path: string, operation: string, work: Promise<T>): Promise<T> {
+  return work.catch((error) => Promise.reject(diskError(path, operation, error)));
+}
+
+function ifMissing<T>(value: T): (error: unknown) => T {
+  return (error) => {
+    if (error instanceof DiskError && error.code === "missing") return value;
+    throw error;
+  };
+}
+
+function pathOrInput(path: string): string | null {
+  return isStandardInput(path) ? null : path;
+}

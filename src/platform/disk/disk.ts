@@ -1,0 +1,314 @@
+/**
+ * The Disk port, implemented with the files of the operating system.
+ */
+
+import { lchownSync, statfsSync } from "node:fs";
+import { dirname } from "node:path";
+import {
+  concat,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type DiskLock,
+  err,
+  ok,
+  type OpenMode,
+  type Result,
+} from "../../base/mod.ts";
+import { backgroundDisk } from "./background_disk.ts";
+import { diskError, isReadOnly } from "./disk_errors.ts";
+import { OpenPath } from "./open_path.ts";
+import { ownership } from "./owner.ts";
+import { RemovedFiles } from "./removed_files.ts";
+import { isStandardInput, StandardInput } from "./standard_input.ts";
+
+const FILE_MODE = 0o600;
+const DIRECTORY_MODE = 0o700;
+const PART_BYTES = 64 * 1024;
+/** Removing a file takes the system about 0.2 ms for each MB. */
+const LARGE_FILE_BYTES = 16 * 1024 * 1024;
+
+const { createFor, permissions } = ownership({ lchownSync }, { dirname });
+
+export function nativeDisk(): Disk {
+  /**
+   * The content of pipes by path. A pipe can be read only once, but a node may read its
+   * configuration again.
+   */
+  const pipes = new Map<string, Uint8Array>();
+  const removed = new RemovedFiles();
+  return {
+    background: backgroundDisk(pipes),
+    open: openAny,
+    read(path, sizeBytesMax) {
+      const bytes = pipes.get(path) ?? readWhole(path, sizeBytesMax);
+      if (pipes.has(path) || !isPipe(path)) return bytes;
+      pipes.set(path, bytes);
+      return bytes;
+    },
+    list,
+    exists,
+    permissions: (path) => guard(path, "stat", () => permissions(path)),
+    makeDirectory(path) {
+      guard(path, "make directory", () => {
+        createFor(path, () => Deno.mkdirSync(path, { recursive: true, mode: DIRECTORY_MODE }));
+      });
+    },
+    rename: (from, to) => guard(from, "rename", () => Deno.renameSync(from, to)),
+    remove: (path) => remove(path, removed),
+    freed: () => removed.freed,
+    syncDirectory,
+    lock,
+    deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
+    freeBytes: (path) =>
+      guard(path, "stat file system", () => {
+        const { bavail, bsize } = statfsSync(path);
+        return bavail * bsize;
+      }),
+    sizeBytes: (path) =>
+      guard(path, "stat file system", () => {
+        const { blocks, bsize } = statfsSync(path);
+        return blocks * bsize;
+      }),
+  };
+}
+
+class NativeFile implements DiskFile {
+  readonly path: string;
+  readonly #file: Deno.FsFile;
+  /**
+   * The position of the next read or write. At this position no seek is needed, which pipes do not
+   * support. -1: unknown.
+   */
+  #position = 0;
+  #openPath: OpenPath | undefined;
+
+  constructor(path: string, file: Deno.FsFile) {
+    this.path = path;
+    this.#file = file;
+  }
+
+  readAt(offset: number, buffer: Uint8Array): number {
+    return guard(this.path, "read", () => {
+      this.#moveTo(offset);
+      let filled = 0;
+      while (filled < buffer.length) {
+        const count = this.#file.readSync(buffer.subarray(filled));
+        if (count === null || count === 0) break;
+        filled += count;
+      }
+      this.#position = offset + filled;
+      return filled;
+    });
+  }
+
+  async readInBackground(offset: number, buffer: Uint8Array): Promise<number> {
+    guard(this.path, "read", () => this.#moveTo(offset));
+    let filled = 0;
+    while (filled < buffer.length) {
+      const count = await this.#file.read(buffer.subarray(filled)).catch((error) => {
+        throw diskError(this.path, "read", error);
+      });
+      if (count === null || count === 0) break;
+      filled += count;
+    }
+    this.#position = offset + filled;
+    return filled;
+  }
+
+  writeAt(offset: number, bytes: Uint8Array): void {
+    guard(this.path, "write", () => {
+      this.#moveTo(offset);
+      let written = 0;
+      while (written < bytes.length) {
+        const count = this.#file.writeSync(bytes.subarray(written));
+        // A full device accepts a part without an error. Only the next write fails.
+        if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
+        written += count;
+      }
+      this.#position = offset + written;
+    });
+  }
+
+  async writeInBackground(offset: number, bytes: Uint8Array): Promise<void> {
+    guard(this.path, "write", () => this.#moveTo(offset));
+    for (let written = 0; written < bytes.length;) {
+      const count = await this.#file.write(bytes.subarray(written)).catch((error) => {
+        throw diskError(this.path, "write", error);
+      });
+      if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
+      written += count;
+    }
+    this.#position = offset + bytes.length;
+  }
+
+  size(): number {
+    return guard(this.path, "stat", () => this.#file.statSync().size);
+  }
+
+  truncate(sizeBytes: number): void {
+    guard(this.path, "truncate", () => this.#file.truncateSync(sizeBytes));
+  }
+
+  async sync(): Promise<void> {
+    try {
+      await this.#file.syncData();
+    } catch (error) {
+      throw diskError(this.path, "sync", error);
+    }
+  }
+
+  isAtPath(): boolean {
+    return (this.#openPath ??= new OpenPath(this.path, this.#file)).leadsToFile();
+  }
+
+  close(): void {
+    guard(this.path, "close", () => this.#file.close());
+  }
+
+  /** The position is unknown until the read or write has succeeded. */
+  #moveTo(offset: number): void {
+    if (offset !== this.#position) this.#file.seekSync(offset, Deno.SeekMode.Start);
+    this.#position = -1;
+  }
+}
+
+function openAny(path: string, mode: OpenMode): DiskFile {
+  if (mode === "read" && isStandardInput(path)) return new StandardInput(path);
+  return new NativeFile(path, openFile(path, mode));
+}
+
+function isPipe(path: string): boolean {
+  return isStandardInput(path) || guard(path, "stat", () => Deno.statSync(path).isFifo === true);
+}
+
+function openFile(path: string, mode: OpenMode): Deno.FsFile {
+  return guard(path, "open", () => {
+    if (mode === "read") return Deno.openSync(path, { read: true });
+    if (mode === "write") return Deno.openSync(path, { read: true, write: true });
+    const options = { read: true, write: true, createNew: true, mode: FILE_MODE };
+    return createFor(path, () => Deno.openSync(path, options));
+  });
+}
+
+function readWhole(path: string, sizeBytesMax: number): Uint8Array {
+  const file = openAny(path, "read");
+  try {
+    const size = file.size();
+    if (size > sizeBytesMax) {
+      const reason = `${size} bytes, at most ${sizeBytesMax} expected`;
+      throw new DiskError("io", path, "read", reason);
+    }
+    if (size === 0) return readUnsized(file, sizeBytesMax);
+    const bytes = new Uint8Array(size);
+    return bytes.subarray(0, file.readAt(0, bytes));
+  } finally {
+    file.close();
+  }
+}
+
+/** Pipes and some devices report size 0, but may contain data. */
+function readUnsized(file: DiskFile, sizeBytesMax: number): Uint8Array {
+  const parts: Uint8Array[] = [];
+  const part = new Uint8Array(PART_BYTES);
+  for (let length = 0; length <= sizeBytesMax;) {
+    const count = file.readAt(length, part);
+    parts.push(part.slice(0, count));
+    length += count;
+    if (count < part.length && length <= sizeBytesMax) return concat(parts);
+  }
+  throw new DiskError("io", file.path, "read", `more than the ${sizeBytesMax} bytes expected`);
+}
+
+function list(path: string): string[] {
+  try {
+    return guard(path, "list", () => Array.from(Deno.readDirSync(path), ({ name }) => name).sort());
+  } catch (error) {
+    if (error instanceof DiskError && error.code === "missing") return [];
+    throw error;
+  }
+}
+
+function exists(path: string): boolean {
+  try {
+    guard(path, "stat", () => Deno.lstatSync(path));
+    return true;
+  } catch (error) {
+    if (error instanceof DiskError && error.code === "missing") return false;
+    throw error;
+  }
+}
+
+function remove(path: string, removed: RemovedFiles): void {
+  try {
+    guard(path, "remove", () => {
+      const file = openLarge(path);
+      try {
+        Deno.removeSync(path);
+      } finally {
+        if (file !== null) removed.add(file);
+      }
+    });
+  } catch (error) {
+    if (!(error instanceof DiskError && error.code === "missing")) throw error;
+  }
+}
+
+/** Null if the file is small, or may not be written. */
+function openLarge(path: string): Deno.FsFile | null {
+  if (Deno.lstatSync(path).size < LARGE_FILE_BYTES) return null;
+  try {
+    return Deno.openSync(path, { write: true });
+  } catch {
+    return null;
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = openFile(path, "read");
+  try {
+    await directory.sync();
+  } catch (error) {
+    throw diskError(path, "sync directory", error);
+  } finally {
+    directory.close();
+  }
+}
+
+function lock(path: string): Result<DiskLock, DiskError> {
+  const file = guard(path, "lock", () => openLock(path));
+  const held = guard(path, "lock", () => file.tryLockSync(true));
+  if (!held) {
+    file.close();
+    return err(new DiskError("busy", path, "lock", "another process holds the lock"));
+  }
+  let released = false;
+  const opened = new OpenPath(path, file);
+  return ok({
+    isAtPath: () => opened.leadsToFile(),
+    release(): void {
+      if (released) return;
+      released = true;
+      file.close(); // also releases the lock
+    },
+  });
+}
+
+function openLock(path: string): Deno.FsFile {
+  const options = { read: true, write: true, create: true, mode: FILE_MODE };
+  try {
+    return createFor(path, () => Deno.openSync(path, options));
+  } catch (error) {
+    // A recovery may read a disk that is mounted read-only.
+    if (!isReadOnly(error)) throw error;
+    return Deno.openSync(path, { read: true });
+  }
+}
+
+function guard<T>(path: string, operation: string, run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    throw diskError(path, operation, error);
+  }
+}

@@ -1,0 +1,95 @@
+/** What a file thread does. It has at most one open file. */
+
+import type { Permissions } from "../../base/mod.ts";
+import type { Ownership } from "./owner.ts";
+
+/**
+ * Null in place of a path means standard input. Bytes are in an ArrayBuffer, because the runtime
+ * inspects each element of an array in a message, which takes a third of a second for one MB.
+ */
+export type FileCalls = {
+  isPipe(path: string): boolean;
+  /** Fewer than `lengthBytes` only if the file is shorter. */
+  readStart(path: string | null, lengthBytes: number): ArrayBuffer;
+  list(path: string): string[];
+  lookUp(path: string): void;
+  permissions(path: string): Permissions;
+  rename(from: string, to: string): void;
+  remove(path: string): void;
+  open(path: string | null, mode: "read" | "create"): void;
+  readAt(offset: number, lengthBytes: number): ArrayBuffer;
+  append(buffer: ArrayBuffer): void;
+  size(): number;
+  sync(): void;
+  close(): void;
+};
+
+/** File threads run the text of this function, so it must not use other names of this module. */
+export function fileCalls({ createFor, permissions }: Ownership): FileCalls {
+  const PART_BYTES = 16 * 1024;
+  /** Null: standard input. */
+  let file: Deno.FsFile | null = null;
+  /** At this position no seek is needed, which pipes do not support. -1: unknown. */
+  let position = 0;
+
+  /** Begins with a buffer of `expectedBytes`, and doubles it if needed. */
+  function readOn(lengthBytes: number, expectedBytes: number): ArrayBuffer {
+    let bytes = new Uint8Array(Math.min(lengthBytes, expectedBytes));
+    let filled = 0;
+    while (filled < lengthBytes) {
+      if (filled === bytes.length) {
+        const larger = new Uint8Array(Math.min(lengthBytes, 2 * filled));
+        larger.set(bytes);
+        bytes = larger;
+      }
+      const count = (file ?? Deno.stdin).readSync(bytes.subarray(filled));
+      if (count === null || count === 0) break;
+      filled += count;
+    }
+    return filled === bytes.length ? bytes.buffer : bytes.buffer.slice(0, filled);
+  }
+
+  const calls: FileCalls = {
+    isPipe: (path) => Deno.statSync(path).isFifo === true,
+    readStart(path, lengthBytes): ArrayBuffer {
+      calls.open(path, "read");
+      try {
+        return readOn(lengthBytes, PART_BYTES);
+      } finally {
+        calls.close();
+      }
+    },
+    list: (path) => Array.from(Deno.readDirSync(path), ({ name }) => name).sort(),
+    lookUp: (path) => void Deno.lstatSync(path),
+    permissions,
+    rename: (from, to) => Deno.renameSync(from, to),
+    remove: (path) => Deno.removeSync(path),
+    open(path, mode): void {
+      position = 0;
+      const created = { write: true, createNew: true, mode: 0o600 };
+      if (path === null) file = null;
+      else if (mode === "read") file = Deno.openSync(path, { read: true });
+      else file = createFor(path, () => Deno.openSync(path, created));
+    },
+    readAt(offset, lengthBytes): ArrayBuffer {
+      if (offset !== position) file?.seekSync(offset, Deno.SeekMode.Start);
+      position = -1;
+      const buffer = readOn(lengthBytes, lengthBytes);
+      position = offset + buffer.byteLength;
+      return buffer;
+    },
+    append(buffer): void {
+      const bytes = new Uint8Array(buffer);
+      for (let written = 0; written < bytes.length;) {
+        const count = file?.writeSync(bytes.subarray(written));
+        // A full device accepts a part without an error. Only the next write fails.
+        if (!count) throw Object.assign(new Error("nothing was written"), { code: "ENOSPC" });
+        written += count;
+      }
+    },
+    size: () => file?.statSync().size ?? 0,
+    sync: () => file?.syncSync(),
+    close: () => file?.close(),
+  };
+  return calls;
+}

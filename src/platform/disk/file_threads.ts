@@ -1,0 +1,133 @@
+/**
+ * Threads for file calls that may hang. The runtime's asynchronous calls are not suitable: they resolve
+ * paths and close files on the calling thread, and share a few threads with the syncs of the log.
+ */
+
+import * as workerThreads from "node:worker_threads";
+import { limits } from "../../base/mod.ts";
+import type { SystemError } from "./disk_errors.ts";
+import { type FileCalls, fileCalls } from "./file_calls.ts";
+import { ownership } from "./owner.ts";
+import { lacksFiles } from "../process/usage.ts";
+
+/** A thread costs about 15 MB, so a caller waits this long for a busy one before another starts. */
+const WAIT_MS = 500;
+const IDLE_MS = 10_000;
+
+type Request = { readonly name: keyof FileCalls; readonly args: unknown[] };
+type Answer = { readonly value?: unknown; readonly error?: SystemError };
+
+export class FileThreads {
+  /** The one that was used last is at the end, so that threads which are not needed stay idle. */
+  readonly #idle: FileThread[] = [];
+  readonly #waiting: (() => void)[] = [];
+  #count = 0;
+
+  /** A thread for the caller alone, until `giveBack`. */
+  async take(): Promise<FileThread> {
+    if (this.#idle.length === 0 && this.#count > 0) return await this.#wait();
+    return this.#takeNow();
+  }
+
+  giveBack(thread: FileThread): void {
+    if (thread.hasFailed) return void this.#count--;
+    this.#idle.push(thread);
+    this.#waiting[0]?.();
+  }
+
+  #endIfIdle(thread: FileThread): void {
+    if (!this.#idle.includes(thread)) return;
+    this.#idle.splice(this.#idle.indexOf(thread), 1);
+    this.#count--;
+    thread.end();
+  }
+
+  #wait(): Promise<FileThread> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer);
+        this.#waiting.splice(this.#waiting.indexOf(wake), 1);
+        resolve(Promise.try(() => this.#takeNow()));
+      };
+      const timer = setTimeout(wake, WAIT_MS);
+      this.#waiting.push(wake);
+    });
+  }
+
+  #takeNow(): FileThread {
+    const idle = this.#idle.pop();
+    if (idle !== undefined) return idle;
+    if (this.#count >= limits.fileThreadsMax) throw new Error("too many other files do not answer");
+    // The runtime ends the process if it cannot open the descriptors of a new thread.
+    if (lacksFiles(limits.openFilesPerThread)) throw new Error("too many files are open");
+    const thread: FileThread = new FileThread(() => this.#endIfIdle(thread));
+    this.#count++;
+    return thread;
+  }
+}
+
+export class FileThread {
+  readonly #worker: workerThreads.Worker;
+  /** In the order of the calls. */
+  readonly #pending: ((answer: Answer) => void)[] = [];
+  #failure: Answer | null = null;
+
+  /** The thread reports that it is idle, because test runners complain about a timer left here. */
+  constructor(onIdle: () => void) {
+    // As text, because a program that embeds a node may bundle this module in any way.
+    const calls = `(${fileCalls})((${ownership})(require("node:fs"), require("node:path")))`;
+    const port = `require("node:worker_threads").parentPort`;
+    const program = `(${answerCalls})(${port}, ${calls}, ${IDLE_MS})`;
+    this.#worker = new workerThreads.Worker(program, { eval: true });
+    this.#worker.on("message", (answer: Answer | "idle") => {
+      if (answer === "idle") return onIdle();
+      this.#pending.shift()?.(answer);
+      if (this.#pending.length === 0) this.#worker.unref();
+    });
+    this.#worker.on("error", (error: Error) => {
+      this.#failure = { error };
+      for (const settle of this.#pending.splice(0)) settle({ error });
+    });
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== null;
+  }
+
+  /** Takes buffers in `args` away from the caller. Rejects with a {@link SystemError}. */
+  call<Name extends keyof FileCalls>(
+    name: Name,
+    ...args: Parameters<FileCalls[Name]>
+  ): Promise<ReturnType<FileCalls[Name]>> {
+    return new Promise((resolve, reject) => {
+      const settle = ({ value, error }: Answer) =>
+        error === undefined ? resolve(value as ReturnType<FileCalls[Name]>) : reject(error);
+      if (this.#failure !== null) return settle(this.#failure);
+      this.#pending.push(settle);
+      this.#worker.ref();
+      const moved = (args as unknown[]).filter((arg) => arg instanceof ArrayBuffer);
+      this.#worker.postMessage({ name, args } satisfies Request, moved);
+    });
+  }
+
+  end(): void {
+    void this.#worker.terminate();
+  }
+}
+
+/** File threads run the text of this function, so it must not use other names of this module. */
+function answerCalls(port: workerThreads.MessagePort, calls: FileCalls, idleMs: number): void {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  port.on("message", ({ name, args }: Request) => {
+    clearTimeout(timer);
+    try {
+      const value = (calls[name] as (...args: unknown[]) => unknown)(...args);
+      const moved = value instanceof ArrayBuffer ? [value] : [];
+      port.postMessage({ value } satisfies Answer, moved);
+    } catch (error) {
+      const { name, message, code } = error as SystemError;
+      port.postMessage({ error: { name, message, code } } satisfies Answer);
+    }
+    timer = setTimeout(() => port.postMessage("idle"), idleMs);
+  });
+}

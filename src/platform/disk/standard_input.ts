@@ -1,0 +1,49 @@
+/**
+ * Standard input as a file, because the runtime refuses to open paths like `/dev/stdin`.
+ */
+
+import { DiskError, type DiskFile } from "../../base/mod.ts";
+
+const PATHS = ["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"];
+
+export function isStandardInput(path: string): boolean {
+  return PATHS.includes(path);
+}
+
+/** Can be read once, from its beginning. */
+export class StandardInput implements DiskFile {
+  constructor(readonly path: string) {}
+
+  readAt(_offset: number, buffer: Uint8Array): number {
+    let filled = 0;
+    while (filled < buffer.length) {
+      const count = Deno.stdin.readSync(buffer.subarray(filled));
+      if (count === null || count === 0) break;
+      filled += count;
+    }
+    return filled;
+  }
+
+  /** Unknown, as for every pipe. */
+  size(): number {
+    return 0;
+  }
+
+  writeAt(): void {
+    throw this.#refused("write");
+  }
+
+  truncate(): void {
+    throw this.#refused("truncate");
+  }
+
+  sync(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  close(): void {}
+
+  #refused(operation: string): DiskError {
+    return new DiskError("denied", this.path, operation, "standard input can only be read");
+  }
+}

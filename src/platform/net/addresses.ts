@@ -1,0 +1,96 @@
+/**
+ * Dials a host name at all of its addresses. On most machines `localhost` has two, and a node
+ * listens on one of them. The runtime only tries the first.
+ */
+
+import { type Address, NetworkError } from "../../base/mod.ts";
+
+export type DialOne<T> = (address: Address, timeoutMs: number) => Promise<T>;
+type Lookup = (host: string) => Promise<readonly string[]>;
+
+/** Each address gets an equal share of the remaining time, but at least this. */
+const SHARE_MS_MIN = 250;
+
+/**
+ * How many addresses of a host have been tried. The next dial continues with the address after the
+ * last one, because another program than the node may have accepted that connection.
+ */
+const tried = new Map<string, number>();
+
+/**
+ * Resolves with the first connection that `dialOne` makes. If all fail, rejects with all reasons.
+ */
+export async function dialEach<T>(
+  address: Address,
+  timeoutMs: number,
+  dialOne: DialOne<T>,
+  lookup: Lookup = addressesOf,
+): Promise<T> {
+  const { host, port } = address;
+  if (isLiteral(host)) return await dialOne(address, timeoutMs);
+  const deadline = performance.now() + timeoutMs;
+  const hosts = await before(timeoutMs, host, lookup(host));
+  const failures: NetworkError[] = [];
+  for (let left = hosts.length; left > 0; left--) {
+    const restMs = deadline - performance.now();
+    if (restMs <= 0) break;
+    const turn = tried.get(host) ?? 0;
+    if (hosts.length > 1) tried.set(host, turn + 1);
+    const one = { host: hosts[turn % hosts.length] as string, port };
+    try {
+      return await dialOne(one, Math.min(restMs, Math.max(restMs / left, SHARE_MS_MIN)));
+    } catch (error) {
+      if (!(error instanceof NetworkError)) throw error;
+      failures.push(error);
+    }
+  }
+  throw summary(host, failures);
+}
+
+/** The addresses of `host`, in the order of the system's resolver. */
+export async function addressesOf(host: string): Promise<string[]> {
+  const { lookup } = await import("node:dns/promises");
+  try {
+    const found = await lookup(host, { all: true });
+    return [...new Set(found.map(({ address }) => address))];
+  } catch (error) {
+    const { code } = error as { code?: string };
+    throw new NetworkError("unreachable", `${host}: no address is known for it (${code})`);
+  }
+}
+
+/** The targets of the SRV records of `name`. */
+export async function targetsOf(name: string): Promise<Address[]> {
+  try {
+    const records = await Deno.resolveDns(name, "SRV");
+    return records.map(({ target, port }) => ({ host: target.replace(/\.$/, ""), port }));
+  } catch (error) {
+    const { message } = error as Error;
+    throw new NetworkError("unreachable", `${name}: no SRV record is known for it (${message})`);
+  }
+}
+
+async function before<T>(timeoutMs: number, host: string, found: Promise<T>): Promise<T> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const late = new Promise<never>((_, reject) => {
+    const error = new NetworkError("timeout", `${host}: its address was not found in time`);
+    timer = setTimeout(() => reject(error), timeoutMs);
+  });
+  try {
+    return await Promise.race([found, late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function summary(host: string, failures: readonly NetworkError[]): NetworkError {
+  const [first] = failures;
+  if (first === undefined) return new NetworkError("timeout", `${host}: no answer in time`);
+  const denied = failures.find(({ code }) => code === "denied");
+  const reasons = failures.map(({ reason }) => reason).join("; ");
+  return new NetworkError((denied ?? first).code, reasons);
+}
+
+function isLiteral(host: string): boolean {
+  return host.includes(":") || /^[\d.]+$/.test(host);
+}

@@ -1,0 +1,205 @@
+/**
+ * The Network port, implemented with TCP.
+ */
+
+import type { Server } from "node:net";
+import {
+  type Address,
+  type Connection,
+  type ListenAddress,
+  type Listener,
+  type Network,
+  NetworkError,
+} from "../../base/mod.ts";
+import { addressesOf, dialEach, targetsOf } from "./addresses.ts";
+import { SocketConnection } from "./socket_connection.ts";
+import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
+
+/** Error code and description for each error of the runtime. */
+const FAILURES: Readonly<Record<string, [code: NetworkError["code"], says: string]>> = {
+  ConnectionRefused: ["refused", "nothing listens there"],
+  TimedOut: ["timeout", "no answer"],
+  ConnectionReset: ["reset", "the other side broke the connection"],
+  ConnectionAborted: ["reset", "the other side broke the connection"],
+  BrokenPipe: ["reset", "the other side broke the connection"],
+  UnexpectedEof: ["reset", "the other side broke the connection"],
+  NotConnected: ["reset", "not connected any more"],
+  Interrupted: ["reset", "closed on this side"],
+  BadResource: ["reset", "closed on this side"],
+  AddrInUse: ["inUse", "in use by another process"],
+  AddrNotAvailable: ["unreachable", "no address of this machine"],
+  PermissionDenied: ["denied", "the system does not allow its use"],
+  NotCapable: ["denied", "the system does not allow its use"],
+  InvalidData: ["denied", "it holds another key than the one that is authorised for it"],
+};
+
+/** The names that `node:net` uses for some of them. */
+const NODE_NAMES: Readonly<Record<string, string>> = {
+  EADDRINUSE: "AddrInUse",
+  EADDRNOTAVAIL: "AddrNotAvailable",
+  EACCES: "PermissionDenied",
+};
+
+const ACCEPT_RETRY_MS = 500;
+
+export const network: Network = {
+  listen,
+  dial: (address, timeoutMs) =>
+    dialEach(address, timeoutMs, (one, ms) => mapErrors(one, () => dial(one, ms))),
+  resolve: addressesOf,
+  resolveService: targetsOf,
+  ownAddresses: () =>
+    Deno.networkInterfaces().map(({ address, name }) => ({ host: address, device: name })),
+};
+
+/**
+ * Uses `node:net`, because the runtime does not close a connection of `Deno.listen` as long as the
+ * other side does not read.
+ */
+async function listen(
+  address: ListenAddress,
+  accept: (connection: Connection) => void,
+): Promise<Listener> {
+  // Loaded on demand. Otherwise a bundle would load it in every process.
+  const { createServer } = await import("node:net");
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    guardSocket(socket);
+    accept(new SocketConnection(socket, remoteOf(socket)));
+  });
+  return await listenOn(server, address);
+}
+
+export async function listenOn(server: Server, address: ListenAddress): Promise<Listener> {
+  await mapErrors(address, () =>
+    new Promise<void>((resolve, reject) => {
+      server.once("error", reject);
+      const { host, port, isShared: reusePort = false } = address;
+      server.listen({ host, port, reusePort }, () => resolve());
+    }));
+  server.on("error", () => {}); // an error of one connection must not end the process
+  const retries = setInterval(() => retryAccept(server), ACCEPT_RETRY_MS);
+  const bound = server.address() as { address: string; port: number };
+  return {
+    address: { host: bound.address, port: bound.port },
+    close: () => {
+      clearInterval(retries);
+      server.close();
+    },
+  };
+}
+
+/** The part of a server's handle in the runtime that `retryAccept` needs. */
+type ListeningHandle = { onread?: () => void; readStart?(): number; readStop?(): number };
+
+/**
+ * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, this runtime reports nothing
+ * and never looks at the listening socket again. It does look at a socket that starts to read. Unlike
+ * listening anew, that keeps the port and the connections that wait, and needs no file descriptor.
+ */
+function retryAccept(server: Server): void {
+  const { _handle: handle } = server as Server & { _handle: ListeningHandle };
+  handle.onread ??= () => {}; // it refuses to start without one
+  handle.readStart?.();
+  handle.readStop?.();
+}
+
+async function dial(address: Address, timeoutMs: number): Promise<Connection> {
+  return new TcpConnection(await dialTcp(address, timeoutMs));
+}
+
+export async function dialTcp(address: Address, timeoutMs: number): Promise<Deno.TcpConn> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  try {
+    const { host: hostname, port } = address;
+    return await Deno.connect({ hostname, port, signal });
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new NetworkError("timeout", `${show(address)}: no answer within ${timeoutMs} ms`);
+  }
+}
+
+export class TcpConnection implements Connection {
+  readonly remote: Address;
+  readonly #tcp: Deno.TcpConn | Deno.TlsConn;
+  readonly #reworded: (error: unknown) => unknown;
+
+  /** `reworded` may turn errors of reads and writes into a {@link NetworkError} of its own. */
+  constructor(tcp: Deno.TcpConn | Deno.TlsConn, reworded = (error: unknown): unknown => error) {
+    this.#tcp = tcp;
+    this.#reworded = reworded;
+    this.remote = { host: tcp.remoteAddr.hostname, port: tcp.remoteAddr.port };
+    if ("setNoDelay" in tcp) sendAtOnce(tcp);
+  }
+
+  get local(): Address {
+    return { host: this.#tcp.localAddr.hostname, port: this.#tcp.localAddr.port };
+  }
+
+  // These two methods are called most often, so they avoid a closure and a second promise.
+
+  async read(buffer: Uint8Array): Promise<number | null> {
+    try {
+      return await this.#tcp.read(buffer);
+    } catch (error) {
+      throw mapped(this.#reworded(error), this.remote);
+    }
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    try {
+      for (let at = 0; at < bytes.length;) at += await this.#tcp.write(bytes.subarray(at));
+    } catch (error) {
+      throw mapped(this.#reworded(error), this.remote);
+    }
+  }
+
+  closeWrite(): Promise<void> {
+    return mapErrors(this.remote, () => this.#tcp.closeWrite());
+  }
+
+  close(): void {
+    closeQuietly(this.#tcp);
+  }
+}
+
+/** Messages are already batched by the caller, so the system must not delay them. */
+export function sendAtOnce(tcp: Deno.TcpConn): void {
+  try {
+    tcp.setNoDelay(true);
+  } catch {
+    // The other side has already reset the connection. The first read reports it.
+  }
+}
+
+export async function mapErrors<T>(where: Address, run: () => T | Promise<T>): Promise<T> {
+  try {
+    return await run();
+  } catch (error) {
+    throw mapped(error, where);
+  }
+}
+
+function mapped(error: unknown, where: Address): unknown {
+  if (error instanceof NetworkError || !(error instanceof Error)) return error;
+  const name = NODE_NAMES[(error as { code?: string }).code ?? ""] ?? error.name;
+  const [code, says] = FAILURES[name] ?? unnamed(error);
+  return new NetworkError(code, `${show(where)}: ${says}`);
+}
+
+/** Errors for which the runtime has no class. */
+function unnamed({ message }: Error): [code: NetworkError["code"], says: string] {
+  return [/unreachable|lookup/i.test(message) ? "unreachable" : "other", message];
+}
+
+function show({ host, port }: Address): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** The port allows closing twice. */
+function closeQuietly(resource: { close(): void }): void {
+  try {
+    resource.close();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BadResource)) throw error;
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * A Connection on a socket of `node:net` or `node:tls`, which pushes what arrives. The socket must be
+ * guarded (`sockets.ts`).
+ */
+
+import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
+import { type Address, type Connection, limits, NetworkError } from "../../base/mod.ts";
+import { socketClosed } from "../workarounds/free_memory.ts";
+import { connectionOpened, depart } from "../workarounds/departures.ts";
+import { resumeReading, stopReading } from "../workarounds/sockets.ts";
+
+const BROKEN = "the other side broke the connection";
+/** Past this, what has arrived and nobody has read stops the other side. */
+const UNREAD_BYTES_MAX = 64 * 1024;
+/** The runtime copies what the system does not take at once, so long writes are divided. */
+const WRITE_BYTES_MAX = 256 * 1024;
+/** Unread bytes are copied if they are fewer than this; otherwise the runtime's buffer is kept. */
+const KEPT_BYTES_MIN = 16 * 1024;
+
+type Reader = {
+  readonly buffer: Uint8Array;
+  readonly resolve: (count: number | null) => void;
+  readonly reject: (failure: NetworkError) => void;
+};
+
+export class SocketConnection implements Connection {
+  readonly remote: Address;
+  readonly certified: string | undefined;
+  readonly fingerprint: string | undefined;
+  readonly alpn: string | undefined;
+  readonly #socket: Socket;
+  #unread: Uint8Array[] = [];
+  #unreadBytes = 0;
+  #paused = false;
+  #ended = false;
+  #hasWritten = false;
+  /** Why it can no longer be used. Errors are created only when needed, because that takes time. */
+  #failure: string | undefined;
+  /** The read that waits for bytes. */
+  #reader: Reader | undefined;
+  /** Settles each write that was given to the socket and has not left it. */
+  readonly #leaving = new Set<() => void>();
+
+  constructor(
+    socket: Socket,
+    remote: Address,
+    { certified, fingerprint }: Pick<Connection, "certified" | "fingerprint"> = {},
+  ) {
+    this.#socket = socket;
+    this.remote = remote;
+    this.certified = certified;
+    this.fingerprint = fingerprint;
+    const { encrypted, alpnProtocol } = socket as Partial<TLSSocket>;
+    this.alpn = encrypted && (alpnProtocol || "");
+    socket.setNoDelay(true);
+    socket.on("data", (bytes: Uint8Array) => this.#arrived(bytes));
+    socket.on("end", () => this.#end());
+    socket.on("error", () => this.#fail(BROKEN));
+    const closed = connectionOpened();
+    socket.on("close", () => {
+      closed();
+      if (!encrypted) socketClosed("plain"); // the others are counted where they are accepted
+      this.#fail("closed on this side");
+      for (const settle of this.#leaving) settle();
+    });
+  }
+
+  read(buffer: Uint8Array): Promise<number | null> {
+    if (this.#unreadBytes > 0) return Promise.resolve(this.#take(buffer));
+    if (this.#ended) return Promise.resolve(null);
+    if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
+    return new Promise((resolve, reject) => this.#reader = { buffer, resolve, reject });
+  }
+
+  write(bytes: Uint8Array): Promise<void> {
+    return bytes.length > WRITE_BYTES_MAX ? this.#writeLong(bytes) : this.#write(bytes);
+  }
+
+  async #writeLong(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += WRITE_BYTES_MAX) {
+      await this.#write(bytes.subarray(at, at + WRITE_BYTES_MAX));
+    }
+  }
+
+  #write(bytes: Uint8Array): Promise<void> {
+    if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
+    // An empty buffer that is no part of another ends the whole process, in this runtime.
+    if (bytes.length === 0) return Promise.resolve();
+    this.#hasWritten = true;
+    return new Promise((resolve, reject) => {
+      const settle = (): void => {
+        this.#leaving.delete(settle);
+        if (this.#failure !== undefined) reject(broken(this.#failure));
+        else resolve();
+      };
+      this.#leaving.add(settle);
+      // Of a socket that this side has destroyed it says that all is well.
+      depart(() => {
+        if (this.#socket.destroyed) return; // its close settles this
+        // The buffer was freed meanwhile. Writing it would throw where nobody catches it.
+        if (bytes.length === 0) return this.close();
+        this.#socket.write(bytes, (error) => {
+          if (error) this.#failure ??= BROKEN;
+          settle();
+        });
+      });
+    });
+  }
+
+  closeWrite(): Promise<void> {
+    if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
+    return new Promise((resolve) => this.#socket.end(() => resolve()));
+  }
+
+  close(): void {
+    this.#fail("closed on this side");
+    const socket = this.#socket;
+    if (socket.destroyed) return;
+    // A peer that stops reading would block a graceful close.
+    if (this.#leaving.size > 0) return void socket.destroy();
+    // A graceful close takes several turns, in which refused connections could use up all descriptors.
+    if (!this.#hasWritten && this.alpn === undefined) return void socket.destroy();
+    socket.destroySoon();
+    const deadline = setTimeout(() => socket.destroy(), limits.lingerTimeoutMs);
+    socket.once("close", () => clearTimeout(deadline));
+  }
+
+  #arrived(bytes: Uint8Array): void {
+    const reader = this.#reader;
+    this.#reader = undefined;
+    if (reader !== undefined && bytes.length <= reader.buffer.length) {
+      reader.buffer.set(bytes);
+      const count = bytes.length;
+      giveBack(bytes);
+      return reader.resolve(count);
+    }
+    this.#unreadBytes += bytes.length;
+    if (bytes.length >= KEPT_BYTES_MIN) {
+      this.#unread.push(bytes);
+    } else {
+      this.#unread.push(new Uint8Array(bytes));
+      giveBack(bytes);
+    }
+    if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
+      this.#paused = true;
+      stopReading(this.#socket);
+    }
+    reader?.resolve(this.#take(reader.buffer));
+  }
+
+  #take(buffer: Uint8Array): number {
+    let filled = 0;
+    while (filled < buffer.length && this.#unread.length > 0) {
+      const next = this.#unread[0] as Uint8Array;
+      const part = next.subarray(0, buffer.length - filled);
+      buffer.set(part, filled);
+      filled += part.length;
+      if (part.length === next.length) this.#unread.shift();
+      else this.#unread[0] = next.subarray(part.length);
+    }
+    this.#unreadBytes -= filled;
+    if (this.#paused && this.#unreadBytes < UNREAD_BYTES_MAX && !this.#ended) {
+      this.#paused = false;
+      resumeReading(this.#socket);
+    }
+    return filled;
+  }
+
+  #end(): void {
+    this.#ended = true;
+    stopReading(this.#socket); // the other side can go on sending after the end of TLS
+    this.#reader?.resolve(null);
+    this.#reader = undefined;
+  }
+
+  #fail(reason: string): void {
+    this.#failure ??= reason;
+    this.#reader?.reject(broken(this.#failure));
+    this.#reader = undefined;
+  }
+}
+
+/**
+ * Frees the buffer of a read at once, so that the next read gets the same memory. The runtime takes
+ * 64 KiB for each read, and otherwise frees them only when the garbage collector runs.
+ */
+function giveBack({ buffer, length }: Uint8Array): void {
+  if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
+}
+
+function broken(reason: string): NetworkError {
+  return new NetworkError("reset", reason);
+}

@@ -1,0 +1,53 @@
+/** The limits on memory of this process's control group on Linux, and of the groups above it. */
+
+import { attempt } from "../attempt.ts";
+
+const ROOT = "/sys/fs/cgroup";
+
+/**
+ * Above `memory.high` the kernel throttles a process until it is useless. The soft limit of version 1 is
+ * no limit, but a reservation. In a container, only `memory.stat` shows the groups outside of it.
+ */
+const VERSIONS = [
+  { line: /^0::(.*)$/m, root: ROOT, names: ["memory.max", "memory.high"] },
+  {
+    line: /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m,
+    root: `${ROOT}/memory`,
+    names: ["memory.limit_in_bytes", "memory.stat"],
+  },
+];
+const LIMIT = /^(?:hierarchical_memory_limit )?(\d+)$/m;
+const FILE_BYTES_MAX = 8192;
+
+let keptFiles: readonly Deno.FsFile[] | undefined;
+
+/** Deno opens these files only with all permissions. Open ones can still be read after giving some up. */
+export function keepControlGroupOpen(): void {
+  keptFiles = openFiles();
+}
+
+/** In bytes. A limit that is not set is left out, or is a huge number. */
+export function controlGroupLimits(): number[] {
+  const files = keptFiles ?? openFiles();
+  const texts = files.map((file) => attempt(() => textOf(file)) ?? "");
+  if (files !== keptFiles) files.forEach((file) => file.close());
+  return texts.flatMap((text) => LIMIT.exec(text)?.[1] ?? []).map(Number);
+}
+
+function openFiles(): Deno.FsFile[] {
+  // A program that embeds a node may lack this permission, and a prompt for it would stop the node.
+  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return [];
+  const groups = attempt(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
+  return VERSIONS.flatMap(({ line, root, names }) => {
+    const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];
+    // A container may have its own group at the root, and no directories for the rest of the path.
+    return parts.map((_, at) => root + parts.slice(0, at + 1).join("/"))
+      .flatMap((directory) => names.map((name) => `${directory}/${name}`));
+  }).flatMap((path) => attempt(() => Deno.openSync(path)) ?? []);
+}
+
+function textOf(file: Deno.FsFile): string {
+  const bytes = new Uint8Array(FILE_BYTES_MAX);
+  file.seekSync(0, Deno.SeekMode.Start);
+  return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
+}

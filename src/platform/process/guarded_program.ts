@@ -1,0 +1,190 @@
+/**
+ * Runs a program that must not outlive a deadline. A process that is killed or frozen can stop
+ * nothing, so it first starts a guard: a copy of itself in another session, which it sends every
+ * new deadline. The guard stops the program if a deadline comes near or its input ends.
+ */
+
+import {
+  err,
+  type GuardedProgram,
+  ok,
+  type PrepareProgram,
+  type ProgramFailure,
+  type Result,
+  type SignalName,
+  utf8,
+} from "../../base/mod.ts";
+import { thisProgram, variablesOfUser } from "./launcher.ts";
+import { eachLine } from "./process.ts";
+import { ProcessFamily } from "./process_family.ts";
+
+const GUARD_ARGUMENT = "_guard";
+const POLL_MS = 20;
+/** The guard sends SIGTERM this part of the grace later, so that it is not sent by both. */
+const GUARD_DELAY_SHARE = 0.2;
+
+type Variables = Readonly<Record<string, string>>;
+
+/** A line of JSON to the guard. Only the time of day means the same in both processes. */
+type Order = {
+  readonly pid: number;
+  readonly killAtWallMs: number;
+  readonly graceMs: number;
+  /** The program has got SIGTERM already. */
+  readonly isStopping: boolean;
+};
+
+/** Programs get the environment as it is at this call. */
+export function guardedPrograms(): PrepareProgram {
+  const env = variablesOfUser();
+  return async ({ command, graceMs }) => {
+    if (Deno.build.os === "windows") return err("Windows has no process groups");
+    const guard = await startGuard();
+    return guard.ok ? ok(new Program(guard.value, { command, graceMs, env })) : guard;
+  };
+}
+
+async function startGuard(): Promise<Result<Deno.ChildProcess, string>> {
+  try {
+    const streams = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
+    const guard = thisProgram([GUARD_ARGUMENT], { ...streams, detached: true }).spawn();
+    for await (const _ready of guard.stdout) return ok(guard);
+    return err(`the process that guards it ended with ${(await guard.status).code}`);
+  } catch (error) {
+    return err(`the process that guards it does not start: ${reasonOf(error)}`);
+  }
+}
+
+type ProgramOptions = {
+  readonly command: readonly string[];
+  readonly graceMs: number;
+  readonly env: Variables;
+};
+
+class Program implements GuardedProgram {
+  readonly #options: ProgramOptions;
+  readonly #guard: Deno.ChildProcess;
+  readonly #orders: WritableStreamDefaultWriter<Uint8Array>;
+  #pid: number | undefined;
+  #deadline = new Countdown(0);
+  #stopped: Promise<void> | undefined;
+
+  constructor(guard: Deno.ChildProcess, options: ProgramOptions) {
+    this.#options = options;
+    this.#guard = guard;
+    this.#orders = guard.stdin.getWriter();
+  }
+
+  start(variables: Variables): Result<Promise<number>, ProgramFailure> {
+    const { command: [name = "", ...args], env } = this.#options;
+    try {
+      const options = { args, clearEnv: true, env: { ...env, ...variables }, detached: true };
+      const child = new Deno.Command(name, { ...options, stdin: "inherit" }).spawn();
+      this.#pid = child.pid;
+      this.#tellGuard(false);
+      return ok(child.status.then(({ code }) => code));
+    } catch (error) {
+      return err(failureOf(error));
+    }
+  }
+
+  setDeadline(afterMs: number): void {
+    if (this.#stopped !== undefined) return;
+    this.#deadline = new Countdown(afterMs);
+    this.#tellGuard(false);
+  }
+
+  async signal(name: SignalName | "SIGKILL"): Promise<readonly number[]> {
+    if (this.#pid === undefined) return [];
+    return (await new ProcessFamily(this.#pid).signal(name)).refusedBy;
+  }
+
+  stop(): Promise<void> {
+    return this.#stopped ??= this.#stop();
+  }
+
+  async #stop(): Promise<void> {
+    if (this.#pid !== undefined) {
+      this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
+      this.#tellGuard(true);
+      await end(this.#pid, { deadline: this.#deadline, isStopping: false });
+    }
+    // The end of its input would make it signal a number that another process may have by then.
+    await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
+    await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
+  }
+
+  #tellGuard(isStopping: boolean): void {
+    if (this.#pid === undefined) return;
+    const killAtWallMs = Date.now() + this.#deadline.leftMs;
+    const order: Order = {
+      pid: this.#pid,
+      killAtWallMs,
+      graceMs: this.#options.graceMs,
+      isStopping,
+    };
+    // If somebody has killed the guard, this process still stops the program.
+    this.#orders.write(utf8(`${JSON.stringify(order)}\n`)).catch(() => {});
+  }
+}
+
+/** Does the work of a guard and exits, if this process was started as one. */
+export async function guardIfAsked(): Promise<void> {
+  if (Deno.args.length !== 1 || Deno.args[0] !== GUARD_ARGUMENT) return;
+  // A service manager sends these to all processes of a service.
+  for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
+    Deno.addSignalListener(name, () => {});
+  }
+  let last: (Order & { readonly deadline: Countdown }) | undefined;
+  let isAlone = false;
+  void eachLine(Deno.stdin.readable, (line) => {
+    const order = JSON.parse(line) as Order;
+    last = { ...order, deadline: new Countdown(order.killAtWallMs - Date.now()) };
+  }).catch(() => {}).then(() => isAlone = true);
+  Deno.stdout.writeSync(utf8("ready\n"));
+  const isDue = () => last && last.deadline.leftMs <= last.graceMs * (1 - GUARD_DELAY_SHARE);
+  while (!isAlone && !isDue()) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  if (last !== undefined) {
+    const deadline = new Countdown(Math.min(last.deadline.leftMs, last.graceMs));
+    await end(last.pid, { deadline, isStopping: last.isStopping });
+  }
+  Deno.exit(0);
+}
+
+async function end(
+  pid: number,
+  { deadline, isStopping }: { readonly deadline: Countdown; readonly isStopping: boolean },
+): Promise<void> {
+  const family = new ProcessFamily(pid);
+  await Promise.all([
+    isStopping || family.signal("SIGTERM"),
+    family.endWithin(() => deadline.leftMs),
+  ]);
+}
+
+/** The monotonic clock stops while a machine sleeps, and the other can be set back, so both count. */
+class Countdown {
+  readonly #endsAtMs: number;
+  readonly #endsAtWallMs: number;
+
+  constructor(afterMs: number) {
+    this.#endsAtMs = performance.now() + afterMs;
+    this.#endsAtWallMs = Date.now() + afterMs;
+  }
+
+  get leftMs(): number {
+    return Math.max(
+      0,
+      Math.min(this.#endsAtMs - performance.now(), this.#endsAtWallMs - Date.now()),
+    );
+  }
+}
+
+export function failureOf(error: unknown): ProgramFailure {
+  return { isMissing: error instanceof Deno.errors.NotFound, reason: reasonOf(error) };
+}
+
+function reasonOf(error: unknown): string {
+  const message = error instanceof Error ? error.message : String(error);
+  return message.replace(/^Failed to spawn '.*': /s, "").replace(/ \(os error \d+\)$/, "");
+}

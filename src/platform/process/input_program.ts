@@ -1,0 +1,73 @@
+/** Runs a program of the user with given bytes as its input. */
+
+import {
+  err,
+  type FindProgram,
+  ok,
+  type ProgramFailure,
+  type ProgramRun,
+  type Result,
+} from "../../base/mod.ts";
+import { failureOf } from "./guarded_program.ts";
+import { variablesOfUser } from "./launcher.ts";
+import { ProcessFamily } from "./process_family.ts";
+
+/** Programs get the environment as it is at this call. */
+export function inputPrograms(): FindProgram {
+  const env = variablesOfUser();
+  return (command) => {
+    if (isMissing(command[0] ?? "", env["PATH"])) return undefined;
+    return (run) => runProgram(command, { ...run, variables: { ...env, ...run.variables } });
+  };
+}
+
+/** False in case of doubt, as on Windows, which has further rules for finding a program. */
+function isMissing(name: string, path: string | undefined): boolean {
+  if (Deno.build.os === "windows" || path === undefined) return false;
+  const files = name.includes("/") ? [name] : path.split(":").map((one) => `${one || "."}/${name}`);
+  return files.every((file) => {
+    try {
+      Deno.statSync(file);
+      return false;
+    } catch (error) {
+      return !(error instanceof Deno.errors.NotCapable);
+    }
+  });
+}
+
+async function runProgram(
+  [name = "", ...args]: readonly string[],
+  { variables: env, input, signal, graceMs }: ProgramRun,
+): Promise<Result<number, ProgramFailure>> {
+  const hasGroups = Deno.build.os !== "windows";
+  let child: Deno.ChildProcess;
+  try {
+    const options = { args, clearEnv: true, env, detached: hasGroups };
+    child = new Deno.Command(name, { ...options, stdin: "piped" }).spawn();
+  } catch (error) {
+    return err(failureOf(error));
+  }
+  // Nothing waits for this, and it may fail, because a program need not read its input.
+  const writer = child.stdin.getWriter();
+  writer.write(input as Uint8Array<ArrayBuffer>).then(() => writer.close()).catch(() => {});
+  let stopped: Promise<unknown> | undefined;
+  const stop = (): void => {
+    stopped = hasGroups
+      ? endFamily(child.pid, graceMs)
+      : Promise.try(() => child.kill()).catch(() => {});
+  };
+  signal.addEventListener("abort", stop);
+  const { code } = await child.status;
+  signal.removeEventListener("abort", stop);
+  await stopped;
+  return ok(code);
+}
+
+function endFamily(pid: number, graceMs: number): Promise<unknown> {
+  const family = new ProcessFamily(pid);
+  const killAtMs = performance.now() + graceMs;
+  return Promise.all([
+    family.signal("SIGTERM"),
+    family.endWithin(() => killAtMs - performance.now()),
+  ]);
+}

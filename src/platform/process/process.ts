@@ -1,0 +1,328 @@
+/**
+ * This process and its children: arguments, environment, standard streams, signals and exit.
+ */
+
+import { hostname, setPriority } from "node:os";
+import nodeProcess from "node:process";
+import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
+import { Launcher, thisProgram } from "./launcher.ts";
+import { type ClusterLevel, createLog, type LogSettings, plainLines } from "./log.ts";
+import { LogLines, sleep } from "./log_lines.ts";
+import { notifyReady } from "./systemd.ts";
+import { type LineRequest, readLine } from "./terminal.ts";
+
+export type Child = {
+  readonly pid: number;
+  readonly done: Promise<{ readonly code: number; readonly signal: string | null }>;
+  kill(signal: SignalName | "SIGKILL"): void;
+};
+
+export type SpawnOptions = {
+  readonly args: readonly string[];
+  /** Called for each line that the child writes to standard output or standard error. */
+  readonly line: (text: string) => void;
+};
+
+export type ThisProcess = {
+  readonly args: readonly string[];
+  /** The environment variables whose names start with `prefix`. */
+  env(prefix: string): Readonly<Record<string, string>>;
+  /** `$XDG_STATE_HOME/keva` or its default. Undefined without a home directory. */
+  readonly stateDirectory: string | undefined;
+  /** Keva's folder among the user's settings. Undefined without a home directory. */
+  readonly configDirectory: string | undefined;
+  readonly readLine: (request: LineRequest) => Promise<string | null>;
+  hostname(): string;
+  readonly stdin: {
+    readonly isTerminal: boolean;
+    /** The whole input, or null if it is longer than `sizeBytesMax`. */
+    read(sizeBytesMax: number): Promise<Uint8Array | null>;
+    /** The input in parts, as they arrive. */
+    chunks(): AsyncIterable<Uint8Array>;
+    /** Resolves at the end of the input. */
+    ended(): Promise<void>;
+  };
+  readonly stdout: Output;
+  readonly stderr: Output;
+  /** Calls `run` for each of these signals, until the returned function is called. */
+  onSignal(name: SignalName, run: () => void): () => void;
+  /** Calls `report` for uncaught errors, instead of printing a stack trace. */
+  onCrash(report: (error: unknown) => void): void;
+  /** Lets other processes go first from now on. */
+  lowerPriority(): void;
+  /** Tells systemd that the service has started, if it waits for that. Logs a failure. */
+  notifyReady(log: Log): Promise<void>;
+  spawn(options: SpawnOptions): Child;
+  /**
+   * Opens the log of a service on standard error. From then on, everything that this process writes
+   * to either output is part of a log: no write waits or fails, and with the format `json` every
+   * line is an event.
+   */
+  openLog(settings: LogSettings): Log;
+  /** Ends the process immediately. Waiting output is written if that is possible without delay. */
+  exit(code: number): never;
+  /** Ends the process when its output is written, or after one second. */
+  end(code: number): Promise<never>;
+};
+
+/**
+ * Takes away this process's permissions to start others and to load native code or remote modules, in case
+ * it is made to run foreign code. Deno then also closes /proc, /sys and devices.
+ */
+export async function giveUpChildren(): Promise<void> {
+  for (const name of ["run", "ffi", "import"] as const) await Deno.permissions.revoke({ name });
+}
+
+/**
+ * The same number as for the command `nice`. With 10, long work takes more than twice as long on a busy
+ * machine, and others wait no less.
+ */
+const LOW_PRIORITY = 5;
+/** The time to write the log at the end of the process. */
+const FLUSH_TIMEOUT_MS = 1_000;
+/** The pause before the next write to a non-blocking pipe that was full. */
+const REFUSED_PAUSE_MS = 5;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export function thisProcess(): ThisProcess {
+  const stdout = new StandardOutput("standard output", Deno.stdout);
+  const stderr = new StandardOutput("standard error", Deno.stderr);
+  const launcher = Launcher.find();
+  return {
+    args: Deno.args,
+    env: (prefix) =>
+      Object.fromEntries(
+        Object.entries(Deno.env.toObject()).filter(([name]) => name.startsWith(prefix)),
+      ),
+    stateDirectory: stateDirectory(),
+    configDirectory: configDirectory(Deno.build.os, (name) => Deno.env.get(name)),
+    readLine,
+    hostname,
+    stdin: {
+      isTerminal: Deno.stdin.isTerminal(),
+      read: readStdin,
+      chunks: stdinChunks,
+      ended: stdinEnded,
+    },
+    stdout,
+    stderr,
+    onSignal: (name, run) => onSignal(name, run, launcher),
+    onCrash,
+    lowerPriority,
+    notifyReady,
+    spawn,
+    openLog: (settings) => {
+      stdout.becomeLog(settings, "info");
+      const log = stderr.becomeLog(settings, "error");
+      // By default the runtime prints warnings itself. It would wait for the output, and never use
+      // JSON.
+      nodeProcess.removeAllListeners("warning");
+      nodeProcess.on(
+        "warning",
+        ({ name, message }) => log.warn("runtime warning", { name, message }),
+      );
+      return log;
+    },
+    exit: (code) => {
+      for (const output of [stdout, stderr]) output.lines?.flushNow();
+      return Deno.exit(code);
+    },
+    end: async (code) => {
+      await Promise.all([stdout, stderr].map(({ lines }) => lines?.flush(FLUSH_TIMEOUT_MS)));
+      return Deno.exit(code);
+    },
+  };
+}
+
+function lowerPriority(): void {
+  try {
+    setPriority(LOW_PRIORITY);
+  } catch {
+    // It is lower already.
+  }
+}
+
+function stateDirectory(): string | undefined {
+  const [state, home] = [Deno.env.get("XDG_STATE_HOME"), Deno.env.get("HOME")];
+  if (state?.startsWith("/")) return `${state}/keva`;
+  return home ? `${home}/.local/state/keva` : undefined;
+}
+
+export function configDirectory(
+  os: string,
+  variable: (name: string) => string | undefined,
+): string | undefined {
+  const [config, home] = [variable("XDG_CONFIG_HOME"), variable("HOME")];
+  if (os === "windows") {
+    const base = config || variable("APPDATA");
+    return base ? `${base.replaceAll("\\", "/")}/keva` : undefined;
+  }
+  if (config?.startsWith("/")) return `${config}/keva`;
+  if (!home) return undefined;
+  return os === "darwin" ? `${home}/Library/Application Support/keva` : `${home}/.config/keva`;
+}
+
+class StandardOutput implements Output {
+  readonly isTerminal: boolean;
+  readonly colour: boolean;
+  /** Set when the output is part of a log. */
+  lines: LogLines | null = null;
+  readonly #name: string;
+  readonly #stream: typeof Deno.stdout;
+  #closed = false;
+  #asLines: (text: string) => string = (text) => text;
+
+  constructor(name: string, stream: typeof Deno.stdout) {
+    this.#name = name;
+    this.#stream = stream;
+    this.isTerminal = stream.isTerminal();
+    this.colour = this.isTerminal && !Deno.noColor;
+  }
+
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  // An arrow function, because callers pass it without its object.
+  readonly write = (data: string | Uint8Array): void => {
+    if (this.lines === null) return this.#write(data);
+    this.lines.add(this.#asLines(typeof data === "string" ? data : decoder.decode(data)));
+  };
+
+  async send(text: string): Promise<void> {
+    if (this.lines !== null) return this.write(text);
+    let rest = encoder.encode(text);
+    while (rest.length > 0) {
+      try {
+        rest = rest.subarray(await this.#stream.write(rest));
+      } catch (error) {
+        if (!(error instanceof Deno.errors.WouldBlock)) return this.#failed(error);
+        await new Promise((resolve) => setTimeout(resolve, REFUSED_PAUSE_MS));
+      }
+    }
+  }
+
+  /** From now on, plain text becomes log lines, with `level` if the format has levels. */
+  becomeLog(settings: LogSettings, level: ClusterLevel): Log {
+    const common = { ...settings, colour: this.colour, wallTime: Date.now };
+    const describeDropped = (count: number): string => {
+      let described = "";
+      const write = (line: string) => void (described = line);
+      createLog({ ...common, level: "warn", write }).warn("log lines dropped", { count });
+      return described;
+    };
+    const lines = this.lines ??= new LogLines({ stream: this.#stream, describeDropped });
+    this.#asLines = (text) => plainLines(text, level, common);
+    return createLog({ ...common, write: (line) => lines.add(line) });
+  }
+
+  #write(data: string | Uint8Array): void {
+    let rest = typeof data === "string" ? encoder.encode(data) : data;
+    while (rest.length > 0) {
+      try {
+        rest = rest.subarray(this.#stream.writeSync(rest));
+      } catch (error) {
+        if (error instanceof Deno.errors.WouldBlock) sleep(REFUSED_PAUSE_MS);
+        else if (error instanceof Deno.errors.BrokenPipe) return void (this.#closed = true);
+        else return this.#failed(error);
+      }
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#closed = error instanceof Deno.errors.BrokenPipe;
+    if (this.#stream === Deno.stderr) return; // there is no other place to report this
+    const reason = error instanceof Error ? error.message : String(error);
+    throw this.#closed
+      ? OutputError.unread()
+      : new OutputError(`${this.#name} cannot be written: ${reason}`);
+  }
+}
+
+async function readStdin(sizeBytesMax: number): Promise<Uint8Array | null> {
+  const all = new Uint8Array(sizeBytesMax + 1);
+  let length = 0;
+  while (length <= sizeBytesMax) {
+    const read = await Deno.stdin.read(all.subarray(length));
+    if (read === null) return all.slice(0, length);
+    length += read;
+  }
+  return null;
+}
+
+async function* stdinChunks(): AsyncGenerator<Uint8Array, void, void> {
+  const buffer = new Uint8Array(64 * 1024);
+  for (let read = await Deno.stdin.read(buffer); read !== null;) {
+    yield buffer.slice(0, read);
+    read = await Deno.stdin.read(buffer);
+  }
+}
+
+async function stdinEnded(): Promise<void> {
+  const buffer = new Uint8Array(256);
+  while (await Deno.stdin.read(buffer) !== null);
+}
+
+function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () => void {
+  if (Deno.build.os === "windows" && name !== "SIGINT") return () => {}; // it has no others
+  if (launcher !== undefined) return launcher.onSignal(name, run);
+  Deno.addSignalListener(name, run);
+  return () => Deno.removeSignalListener(name, run);
+}
+
+function onCrash(report: (error: unknown) => void): void {
+  // A write beyond the limit on file sizes would end the process without a word. Now it fails instead.
+  if (Deno.build.os !== "windows") Deno.addSignalListener("SIGXFSZ", () => {});
+  globalThis.addEventListener("error", (event) => {
+    event.preventDefault();
+    report(event.error);
+  });
+  globalThis.addEventListener("unhandledrejection", (event) => {
+    event.preventDefault();
+    report(event.reason);
+  });
+}
+
+/**
+ * Starts this program with other arguments. The child gets its own process group, so that Ctrl-C
+ * reaches only the parent, which then stops its children. The child's standard input ends when this
+ * process ends, for whatever reason.
+ */
+function spawn(options: SpawnOptions): Child {
+  const process = thisProgram(options.args, {
+    stdin: "piped",
+    stdout: "piped",
+    stderr: "piped",
+    detached: true,
+  }).spawn();
+  const read = Promise.all([
+    eachLine(process.stdout, options.line),
+    eachLine(process.stderr, options.line),
+  ]);
+  return {
+    pid: process.pid,
+    done: Promise.all([process.status, read]).then(([status]) => status),
+    kill: (signal) => {
+      try {
+        process.kill(signal);
+      } catch {
+        // It has already ended.
+      }
+    },
+  };
+}
+
+export async function eachLine(
+  stream: ReadableStream<Uint8Array<ArrayBuffer>>,
+  run: (line: string) => void,
+): Promise<void> {
+  let rest = "";
+  for await (const chunk of stream.pipeThrough(new TextDecoderStream())) {
+    const lines = (rest + chunk).split("\n");
+    rest = lines.pop() as string;
+    lines.forEach(run);
+  }
+  if (rest !== "") run(rest);
+}

@@ -1,0 +1,106 @@
+/**
+ * A program that leads a session of its own, with the processes that it has started. Most are in its
+ * process group. Some, as under `timeout`, have made another one, and are found in /proc or by `pgrep`.
+ * A daemon leaves the session, and escapes. Processes of another user, as under `sudo`, refuse signals.
+ */
+
+import { attempt } from "../attempt.ts";
+
+const POLL_MS = 20;
+/** A process that waits for a disk may outlast SIGKILL, but runs none of its code any more. */
+const KILLED_TIMEOUT_MS = 1_000;
+
+type Member = { readonly pid: number; readonly isInGroup: boolean; readonly hasEnded: boolean };
+
+/** Whether any process got a signal, and the running ones that refused it. */
+type Delivery = { readonly isReceived: boolean; readonly refusedBy: readonly number[] };
+
+export class ProcessFamily {
+  readonly #leader: number;
+
+  constructor(leader: number) {
+    this.#leader = leader;
+  }
+
+  async signal(name: Deno.Signal | 0): Promise<Delivery> {
+    // In this order, a process that is created in between does not get the signal twice.
+    const group = send(-this.#leader, name);
+    const members = await membersOf(this.#leader);
+    // The system may hide the processes of other users. A signal to the group still shows them.
+    if (members.length === 0) {
+      return { isReceived: group === "sent", refusedBy: group === "refused" ? [this.#leader] : [] };
+    }
+    const results = members.filter(({ hasEnded }) => !hasEnded)
+      .map(({ pid, isInGroup }) => ({ pid, result: send(pid, isInGroup ? 0 : name) }));
+    return {
+      isReceived: results.some(({ result }) => result === "sent"),
+      refusedBy: results.filter(({ result }) => result === "refused").map(({ pid }) => pid),
+    };
+  }
+
+  /** Waits until all have ended. When `leftMs` returns 0, kills those that it can. */
+  async endWithin(leftMs: () => number): Promise<void> {
+    // By a timer, because looking for the processes can take long on a busy machine.
+    let isOver = false;
+    const timer = setInterval(() => {
+      if (leftMs() > 0) return;
+      isOver = true;
+      send(-this.#leader, "SIGKILL");
+    }, POLL_MS);
+    while (!isOver && await this.#isRunning()) await pause();
+    clearInterval(timer);
+    const endsAt = performance.now() + KILLED_TIMEOUT_MS;
+    while ((await this.signal("SIGKILL")).isReceived && performance.now() < endsAt) await pause();
+  }
+
+  async #isRunning(): Promise<boolean> {
+    const { isReceived, refusedBy } = await this.signal(0);
+    return isReceived || refusedBy.length > 0;
+  }
+}
+
+function send(pid: number, name: Deno.Signal | 0): "sent" | "refused" | "gone" {
+  try {
+    Deno.kill(pid, name);
+    return "sent";
+  } catch (error) {
+    return error instanceof Deno.errors.PermissionDenied ? "refused" : "gone";
+  }
+}
+
+async function membersOf(leader: number): Promise<Member[]> {
+  if (Deno.build.os === "linux") return membersInProc(leader);
+  const session = await pgrep("-s", leader);
+  const group = await pgrep("-g", leader);
+  return [...new Set([...session, ...group])]
+    .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
+}
+
+/** In a container, nobody may ever collect the processes that have ended, so their state counts. */
+function membersInProc(leader: number): Member[] {
+  const members: Member[] = [];
+  for (const { name } of attempt(() => [...Deno.readDirSync("/proc")]) ?? []) {
+    if (!/^\d+$/.test(name)) continue;
+    const stat = attempt(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
+    // The fields follow the name of the program, which may contain anything.
+    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    const [state, group, session, threads] = [fields[0], fields[2], fields[3], fields[17]];
+    if (Number(session) !== leader) continue;
+    const hasEnded = state === "Z" && Number(threads) <= 1;
+    members.push({ pid: Number(name), isInGroup: Number(group) === leader, hasEnded });
+  }
+  return members;
+}
+
+async function pgrep(flag: string, id: number): Promise<number[]> {
+  try {
+    const { stdout } = await new Deno.Command("pgrep", { args: [flag, String(id)] }).output();
+    return new TextDecoder().decode(stdout).split("\n").map(Number).filter((pid) => pid > 1);
+  } catch {
+    return [];
+  }
+}
+
+function pause(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
+}

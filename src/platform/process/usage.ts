@@ -1,0 +1,81 @@
+/**
+ * The Process port, implemented with the operating system.
+ */
+
+import process, { cpuUsage } from "node:process";
+import type { Process } from "../../base/mod.ts";
+import { controlGroupLimits } from "./control_group.ts";
+import { beginCollection, returnMemory } from "../workarounds/free_memory.ts";
+
+export const systemProcess: Process = {
+  usage() {
+    const { user, system } = cpuUsage();
+    const { rss, heapUsed, external } = Deno.memoryUsage();
+    return {
+      cpuSeconds: (user + system) / 1e6,
+      residentBytes: rss,
+      heapBytes: heapUsed,
+      bufferBytes: unwrapped(external, rss),
+      openFiles: countOpenFiles(),
+    };
+  },
+  memoryLimitBytes,
+  returnMemory: () => returnMemory(systemProcess),
+  collectGarbage: beginCollection,
+  spareFiles: (enough) => tryFiles(enough).count,
+};
+
+/** The runtime reports the size of buffers modulo 4 GiB. Nearly all of a large process is buffers. */
+export function unwrapped(bufferBytes: number, residentBytes: number): number {
+  return bufferBytes + 2 ** 32 * Math.max(0, Math.floor((residentBytes - bufferBytes) / 2 ** 32));
+}
+
+function memoryLimitBytes(): number | undefined {
+  const isKnown = isGranted({ name: "sys", kind: "systemMemoryInfo" });
+  const machine = isKnown ? Deno.systemMemoryInfo().total : 0;
+  // Without all permissions, the runtime still tells the hard limit of the process's own group. Later
+  // versions of Deno than ours want a permission for that.
+  const own = isKnown || Deno.version.deno.startsWith("2.7.") ? process.constrainedMemory() : 0;
+  // Without a limit, version 2 gives 0, and version 1 about 2^63.
+  const known = [...controlGroupLimits(), own, machine]
+    .filter((bytes) => bytes > 0 && Number.isSafeInteger(bytes));
+  return known.length === 0 ? undefined : Math.min(...known);
+}
+
+/** Whether it is certain that this process cannot open `count` more files. */
+export function lacksFiles(count: number): boolean {
+  const error = tryFiles(count).error as { readonly code?: unknown } | undefined;
+  return error?.code === "EMFILE" || error?.code === "ENFILE";
+}
+
+/** Opens files to find the limit, because reading it requires all permissions. */
+function tryFiles(enough: number): { readonly count: number; readonly error?: unknown } {
+  if (Deno.build.os === "windows") return { count: enough }; // it has no limit
+  const opened: Deno.FsFile[] = [];
+  try {
+    while (opened.length < enough) opened.push(Deno.openSync("/dev/null"));
+    return { count: enough };
+  } catch (error) {
+    return { count: opened.length, error };
+  } finally {
+    opened.forEach((file) => file.close());
+  }
+}
+
+/** A program that embeds a node may lack a permission. A prompt for it would stop the node. */
+function isGranted(permission: Deno.PermissionDescriptor): boolean {
+  return Deno.permissions.querySync(permission).state === "granted";
+}
+
+function countOpenFiles(): number | undefined {
+  if (!isGranted({ name: "read", path: "/proc/self/fd" })) return undefined;
+  try {
+    // Since Linux 6.2 this is their number, which saves listing thousands of connections.
+    const { size } = Deno.statSync("/proc/self/fd");
+    if (size > 0) return size;
+    // One of them is the directory itself, which is open for this call.
+    return [...Deno.readDirSync("/proc/self/fd")].length - 1;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,282 @@
+/**
+ * All uses of the library for X.509: certificates that contain only a node's key, those of the
+ * cluster's authority, and what other certificates say.
+ */
+
+// It must be loaded before @peculiar/x509. The bundle keeps that order only if no other file imports them.
+import "reflect-metadata";
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  Extension,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  Name,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from "@peculiar/x509";
+import { createHash } from "node:crypto";
+import { isIP } from "node:net";
+import {
+  bytesEqual,
+  type CertificateRequest,
+  latin1Text,
+  type PublicKeyBytes,
+} from "../../base/mod.ts";
+
+const ED25519 = { name: "Ed25519" };
+/** Keys do not expire. To revoke one, remove it from the list of authorised keys. */
+const NOT_BEFORE = new Date("1970-01-01T00:00:00Z");
+const NOT_AFTER = new Date("9999-12-31T23:59:59Z");
+
+/**
+ * TLS requires certificates, but nodes only check the Ed25519 key. So each key has one certificate,
+ * which any process can create: except for the signature, its content follows from the key.
+ *
+ * The certificate of `key` as PEM, signed with `signer`. The owner of the key signs it to prove the
+ * key. A process that only needs it as trust anchor can sign it with any key.
+ */
+export async function certificateOf(key: PublicKeyBytes, signer: CryptoKey): Promise<string> {
+  const name = `CN=${key.toHex()}`;
+  const certificate = await X509CertificateGenerator.create({
+    serialNumber: "01",
+    subject: name,
+    issuer: name,
+    notBefore: NOT_BEFORE,
+    notAfter: NOT_AFTER,
+    signingAlgorithm: ED25519,
+    publicKey: await crypto.subtle.importKey("raw", key.slice(), ED25519, true, ["verify"]),
+    signingKey: signer,
+    // Without this, the runtime accepts the certificate as one of an authority.
+    extensions: [new BasicConstraintsExtension(false, undefined, true)],
+  });
+  return certificate.toString("pem");
+}
+
+/** Whether this certificate, as DER, is one for `key`. */
+export function certifiesKey(der: Uint8Array, key: PublicKeyBytes): boolean {
+  const { algorithm, rawData } = new X509Certificate(der.slice()).publicKey;
+  return algorithm.name === ED25519.name &&
+    bytesEqual(new Uint8Array(rawData).subarray(-key.length), key);
+}
+
+/**
+ * A key for signatures that are never verified, because this process trusts the certificate anyway.
+ */
+export async function throwawaySigner(): Promise<CryptoKey> {
+  const pair = await crypto.subtle.generateKey(ED25519, false, ["sign", "verify"]);
+  return (pair as CryptoKeyPair).privateKey;
+}
+
+export async function signerOf(privateKeyPem: string): Promise<CryptoKey> {
+  const der = Uint8Array.fromBase64(privateKeyPem.replace(/-----[^-]+-----|\s/g, ""));
+  return await crypto.subtle.importKey("pkcs8", der, ED25519, false, ["sign"]);
+}
+
+/** As DER. It has the extensions that strict clients demand, such as Python from 3.13 on. */
+export async function signedCertificate(
+  { serial, name, purpose, hosts, issuer, notBeforeMs, notAfterMs }: CertificateRequest,
+  keys: { readonly subject: CryptoKey; readonly issuer: CryptoKeyPair },
+): Promise<ArrayBuffer> {
+  const isAuthority = purpose === "authority";
+  const { keyCertSign, cRLSign, digitalSignature } = KeyUsageFlags;
+  const usage = purpose === "server" ? ExtendedKeyUsage.serverAuth : ExtendedKeyUsage.clientAuth;
+  const names = hosts?.map((value) => ({ type: isIP(value) ? "ip" : "dns", value } as const));
+  // As a plain string, the library would interpret quotes, backslashes and a leading #.
+  const nameOf = (utf8String: string) => new Name([{ CN: [{ utf8String }] }]);
+  const certificate = await X509CertificateGenerator.create({
+    serialNumber: serial,
+    subject: nameOf(name),
+    issuer: nameOf(issuer.name),
+    notBefore: new Date(notBeforeMs),
+    notAfter: new Date(notAfterMs),
+    signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
+    publicKey: keys.subject,
+    signingKey: keys.issuer.privateKey,
+    extensions: [
+      new BasicConstraintsExtension(isAuthority, undefined, true),
+      new KeyUsagesExtension(isAuthority ? keyCertSign | cRLSign : digitalSignature, true),
+      await SubjectKeyIdentifierExtension.create(keys.subject),
+      await AuthorityKeyIdentifierExtension.create(keys.issuer.publicKey),
+      ...isAuthority ? [] : [new ExtendedKeyUsageExtension([usage])],
+      ...names === undefined ? [] : [new SubjectAlternativeNameExtension(names)],
+    ],
+  });
+  return certificate.rawData;
+}
+
+/**
+ * All common names of the subject. Read from the parsed structure, because in the text form an
+ * attribute's value could look like another attribute, and `node:tls` reports only the last name.
+ */
+export function commonNames(der: Uint8Array): string[] {
+  return hasWideName(der) ? [] : new X509Certificate(der.slice()).subjectName.getField("CN");
+}
+
+/** The type "common name", and the tag of a UniversalString, which has four bytes per character. */
+const UNIVERSAL_NAME = "\x06\x03\x55\x04\x03\x1c";
+
+/** The parser keeps only 16 bits of each such character, so U+10061 would become the letter a. */
+function hasWideName(der: Uint8Array): boolean {
+  return latin1Text(der).split(UNIVERSAL_NAME).slice(1).some((rest) => {
+    const first = rest.charCodeAt(0);
+    const start = first < 0x80 ? 1 : 1 + first - 0x80;
+    let length = first < 0x80 ? first : 0;
+    for (let at = 1; at < start; at++) length = length * 256 + rest.charCodeAt(at);
+    return !/^(\0\0..)*$/s.test(rest.slice(start, start + length));
+  });
+}
+
+/** What `client_chain.ts` needs to know of a certificate. */
+export type ChainLink = {
+  readonly parsed: X509Certificate;
+  readonly commonNames: readonly string[];
+  /** SHA-256, in hexadecimal. */
+  readonly fingerprint: string;
+  readonly subject: string;
+  readonly issuer: string;
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+  readonly isAuthority: boolean;
+  /** How many authorities may follow it in a chain. */
+  readonly pathLengthMax: number;
+  readonly constrainsNames: boolean;
+  /** It is of version 3, allows this purpose, and has no critical extension that is unknown. */
+  readonly isForClients: boolean;
+  /** "unknown" if the issuer's key is too long for Web Crypto. */
+  isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
+};
+
+const BASIC_CONSTRAINTS = "2.5.29.19";
+const NAME_CONSTRAINTS = "2.5.29.30";
+const PURPOSES = "2.5.29.37";
+/** Key usage, other names, basic and name constraints, lists of revocations, and purposes. */
+const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
+const RSA_BITS = { min: 2_048, max: 4_096 };
+
+/** Parsing and verifying take longer than a handshake, and the same clients come again and again. */
+const recentLinks = new Map<string, ChainLink>();
+const RECENT_LINKS_MAX = 64;
+
+/** From PEM or DER. Undefined if it is damaged. */
+export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undefined {
+  const digest = createHash("sha256").update(certificate).digest("hex");
+  const link = recentLinks.get(digest) ?? parseLink(certificate);
+  if (link === undefined) return undefined;
+  recentLinks.delete(digest);
+  recentLinks.set(digest, link);
+  if (recentLinks.size > RECENT_LINKS_MAX) {
+    recentLinks.delete(recentLinks.keys().next().value as string);
+  }
+  return link;
+}
+
+/** The library parses all extensions at once, and throws for a malformed one that nobody needs. */
+class LazyCertificate extends X509Certificate {
+  readonly rawExtensions: readonly Extension[] = Array.from(
+    this.asn.tbsCertificate.extensions ?? [],
+    ({ extnID, critical, extnValue }) => new Extension(extnID, critical, extnValue.buffer),
+  );
+
+  parseExtension<T>(id: string, Type: new (der: ArrayBuffer) => T): T | undefined {
+    const raw = this.rawExtensions.find(({ type }) => type === id);
+    return raw && new Type(raw.rawData);
+  }
+}
+
+function parseLink(certificate: string | Uint8Array): ChainLink | undefined {
+  try {
+    const parsed = new LazyCertificate(certificate.slice());
+    const { subject, issuer, notBefore, notAfter, rawExtensions: extensions } = parsed;
+    const der = new Uint8Array(parsed.rawData);
+    const constraints = parsed.parseExtension(BASIC_CONSTRAINTS, BasicConstraintsExtension);
+    const purposes = parsed.parseExtension(PURPOSES, ExtendedKeyUsageExtension)?.usages;
+    const verdicts = new WeakMap<ChainLink, boolean | "unknown">();
+    return {
+      parsed,
+      commonNames: commonNames(der),
+      fingerprint: createHash("sha256").update(der).digest("hex"),
+      subject,
+      issuer,
+      notBefore,
+      notAfter,
+      isAuthority: constraints?.ca ?? false,
+      pathLengthMax: constraints?.pathLength ?? Infinity,
+      constrainsNames: extensions.some(({ type }) => type === NAME_CONSTRAINTS),
+      isForClients: isVersion3(der) && (purposes?.includes(ExtendedKeyUsage.clientAuth) ?? true) &&
+        extensions.every(({ critical, type }) => !critical || KNOWN_EXTENSION.test(type)),
+      isSignedBy: async (signer) => {
+        const verdict = verdicts.get(signer) ??
+          await isSignedBy(parsed, signer.parsed).catch(() => false);
+        verdicts.set(signer, verdict);
+        return verdict;
+      },
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/** The version is the first field inside of two sequences. */
+function isVersion3(der: Uint8Array): boolean {
+  const content = (element: Uint8Array): Uint8Array =>
+    element.subarray(2 + Math.max(0, (element[1] ?? 0) - 0x80));
+  return content(content(der)).subarray(0, 5).toHex() === "a003020102";
+}
+
+async function isSignedBy(
+  signed: X509Certificate,
+  { publicKey }: X509Certificate,
+): Promise<boolean | "unknown"> {
+  const { modulusLength: bits = RSA_BITS.min } = publicKey.algorithm as { modulusLength?: number };
+  if (bits < RSA_BITS.min || hasWeakSignature(signed)) return false;
+  return bits > RSA_BITS.max ? "unknown" : await signed.verify({ publicKey, signatureOnly: true });
+}
+
+/** `type` is "dns" or "ip". */
+export type HostName = { readonly type: string; readonly value: string };
+
+export type CertificateFacts = {
+  readonly subject: string;
+  readonly issuer: string;
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+  /** From subjectAltName. */
+  readonly names: readonly HostName[];
+  readonly isAuthority: boolean;
+  readonly isForServers: boolean;
+  readonly maySign: boolean;
+  readonly hasWeakSignature: boolean;
+};
+
+/** SHA-1, and MD5 with RSA, for which the library has no name. */
+const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
+
+/** Throws if the certificate is damaged. */
+export function factsOf(pem: string): CertificateFacts {
+  const certificate = new X509Certificate(pem);
+  const { subject, issuer, notBefore, notAfter } = certificate;
+  const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
+  // Without these extensions, every use is allowed.
+  const purposes = certificate.getExtension(ExtendedKeyUsageExtension)?.usages;
+  const usages = certificate.getExtension(KeyUsagesExtension)?.usages;
+  return {
+    subject,
+    issuer,
+    notBefore,
+    notAfter,
+    names: names.filter(({ type }) => type === "dns" || type === "ip"),
+    isAuthority: certificate.getExtension(BasicConstraintsExtension)?.ca ?? false,
+    isForServers: purposes?.includes(ExtendedKeyUsage.serverAuth) ?? true,
+    maySign: usages === undefined || (usages & KeyUsageFlags.digitalSignature) !== 0,
+    hasWeakSignature: hasWeakSignature(certificate),
+  };
+}
+
+function hasWeakSignature({ signatureAlgorithm }: X509Certificate): boolean {
+  return WEAK_SIGNATURE.test(JSON.stringify(signatureAlgorithm));
+}

@@ -1,0 +1,105 @@
+/** Why clients would refuse the certificate of a server, although the server can use it. */
+
+import { isIP, SocketAddress } from "node:net";
+import { type CertificateUse, printableText } from "../../base/mod.ts";
+import { type CertificateFacts, factsOf, type HostName } from "./certificate.ts";
+import { certificateBlocks } from "./tls_credentials.ts";
+
+/** Returns what is wrong, to follow the words "the certificate", or null. */
+type Check = (certificate: CertificateFacts, use: CertificateUse) => string | null;
+
+const OF_SERVER: readonly Check[] = [wrongName, asAuthority, wrongKeyUsage];
+const OF_INTERMEDIATE: readonly Check[] = [expired, noAuthority];
+const OF_BOTH: readonly Check[] = [notYetValid, wrongPurpose, weakSignature];
+
+const NAMES_SHOWN_MAX = 5;
+
+/** See `TlsNetwork.faults`. */
+export function certificateFaults(pem: string, use: CertificateUse): string[] {
+  try {
+    const [own, ...others] = certificateBlocks(pem).map(factsOf);
+    if (own === undefined) return [];
+    const faults = (one: CertificateFacts, checks: readonly Check[], subject: string) =>
+      [...checks, ...OF_BOTH].flatMap((check) => check(one, use) ?? [])
+        .map((fault) => printableText(`${subject} ${fault}`));
+    return faults(own, OF_SERVER, "the certificate").concat(
+      intermediatesOf(own, others).flatMap((one) =>
+        faults(one, OF_INTERMEDIATE, `the intermediate certificate of ${one.subject}`)
+      ),
+    );
+  } catch (error) {
+    return [`the certificate cannot be examined: ${printableText(String(error))}`];
+  }
+}
+
+/** Clients ignore certificates that have signed none of the chain, and have their own copy of a root. */
+function intermediatesOf(own: CertificateFacts, others: CertificateFacts[]): CertificateFacts[] {
+  const issuers = others.filter(({ subject }) => subject === own.issuer);
+  if (issuers.length === 0 || issuers.some(isRoot)) return [];
+  const latest = issuers.reduce((a, b) => a.notAfter >= b.notAfter ? a : b);
+  return [latest, ...intermediatesOf(latest, others.filter((one) => !issuers.includes(one)))];
+}
+
+function isRoot({ subject, issuer }: CertificateFacts): boolean {
+  return subject === issuer;
+}
+
+function wrongName({ names }: CertificateFacts, { hosts }: CertificateUse): string | null {
+  if (hosts.some((host) => names.some((name) => covers(name, host)))) return null;
+  const needed = shown({ type: isIP(hosts[0]) ? "ip" : "dns", value: hosts[0] });
+  if (names.length === 0) {
+    return "has no host in subjectAltName, and clients ignore its common name; " +
+      `make one with ${needed}`;
+  }
+  const more = names.length > NAMES_SHOWN_MAX ? " and more" : "";
+  return `is for ${names.slice(0, NAMES_SHOWN_MAX).map(shown).join(", ")}${more}, not for this ` +
+    `node; make one with ${needed} in subjectAltName, or add the name that clients use to http.hosts`;
+}
+
+/** RFC 9525, sections 6.3 and 6.4. */
+function covers({ type, value }: HostName, host: string): boolean {
+  if (isIP(host)) return type === "ip" && isIP(value) !== 0 && shortest(value) === shortest(host);
+  const [name, wanted] = [value.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
+  return type === "dns" && (name === wanted || name === wanted.replace(/^[^.]+(?=\..+\.)/, "*"));
+}
+
+function shortest(address: string): string {
+  return isIP(address) === 6 ? new SocketAddress({ address, family: "ipv6" }).address : address;
+}
+
+/** As openssl takes it. */
+function shown({ type, value }: HostName): string {
+  return `${type.toUpperCase()}:${value}`;
+}
+
+function asAuthority({ isAuthority }: CertificateFacts): string | null {
+  if (!isAuthority) return null;
+  return "is that of an authority (CA:TRUE), which keva's commands do not accept from a server; " +
+    "make one with basicConstraints=CA:FALSE";
+}
+
+function noAuthority({ isAuthority }: CertificateFacts): string | null {
+  return isAuthority ? null : "may not sign others, because it lacks CA:TRUE";
+}
+
+function expired({ notAfter }: CertificateFacts, { nowMs }: CertificateUse): string | null {
+  return notAfter.getTime() < nowMs ? `expired on ${notAfter.toISOString()}; replace it` : null;
+}
+
+function notYetValid({ notBefore }: CertificateFacts, { nowMs }: CertificateUse): string | null {
+  if (notBefore.getTime() <= nowMs) return null;
+  return `is not valid before ${notBefore.toISOString()}; wait, or check the clock`;
+}
+
+function wrongPurpose({ isForServers }: CertificateFacts): string | null {
+  return isForServers ? null : "is not for servers; make one with serverAuth in extendedKeyUsage";
+}
+
+function wrongKeyUsage({ maySign }: CertificateFacts): string | null {
+  if (maySign) return null;
+  return "does not allow the signatures of TLS 1.3; make one with digitalSignature in keyUsage";
+}
+
+function weakSignature({ hasWeakSignature }: CertificateFacts): string | null {
+  return hasWeakSignature ? "is signed with SHA-1 or MD5; have it signed with SHA-256" : null;
+}

@@ -1,0 +1,74 @@
+/**
+ * Verifies the certificates of a client. The runtime's verdict is not enough, because a library runs
+ * on the Deno of its user: 2.9 calls every resumed session authorised, even one that it has refused
+ * before, and lets anybody show a certificate of version 1 without holding its key.
+ *
+ * The rules are those that the runtime applies in a full handshake (RFC 5280, section 6).
+ */
+
+import { limits } from "../../base/mod.ts";
+import { type ChainLink, chainLinkOf } from "./certificate.ts";
+import { certificateBlocks } from "./tls_credentials.ts";
+
+export type Verified = {
+  /** The authority at which the chain ends, as PEM. */
+  readonly authority: string;
+  /**
+   * False if the chain has name constraints or an RSA key of more than 4,096 bits, which only the
+   * runtime can check.
+   */
+  readonly isComplete: boolean;
+};
+
+/** Authorities that may sign the certificates of clients. */
+export class Authorities {
+  readonly #links = new Map<string, ChainLink | undefined>();
+
+  /** Those of `before` are not parsed again. */
+  constructor(pem = "", before?: Authorities) {
+    for (const block of certificateBlocks(pem)) {
+      this.#links.set(block, (before && before.#links.get(block)) ?? chainLinkOf(block));
+    }
+  }
+
+  has(authority: string): boolean {
+    return this.#links.has(authority);
+  }
+
+  /** `own` is the client's certificate, and `others` came with it. Null: none of these has signed it. */
+  async verify(own: ChainLink, others: readonly ChainLink[]): Promise<Verified | null> {
+    for (const [authority, link] of this.#links) {
+      if (link?.fingerprint === own.fingerprint) return { authority, isComplete: true };
+    }
+    if (own.isAuthority || !isUsable(own)) return null;
+    const intermediates = others.filter((one) => one.isAuthority && isUsable(one));
+    let checksLeft = limits.clientChainSignaturesMax;
+    const signs = (issuer: ChainLink, signed: ChainLink) =>
+      issuer.subject === signed.issuer && checksLeft-- > 0 ? signed.isSignedBy(issuer) : false;
+    const extend = async (path: readonly ChainLink[]): Promise<Verified | null> => {
+      const last = path.at(-1) as ChainLink;
+      for (const [authority, link] of this.#links) {
+        const signed = link !== undefined && await signs(link, last);
+        if (signed !== false) return { authority, isComplete: isChecked(signed, link) };
+      }
+      for (const next of intermediates) {
+        if (path.includes(next) || path.length - 1 > next.pathLengthMax) continue;
+        const signed = await signs(next, last);
+        const rest = signed === false ? null : await extend([...path, next]);
+        if (rest === null) continue;
+        return { ...rest, isComplete: rest.isComplete && isChecked(signed, next) };
+      }
+      return null;
+    };
+    return await extend([own]);
+  }
+}
+
+function isUsable({ notBefore, notAfter, isForClients }: ChainLink): boolean {
+  const now = new Date();
+  return isForClients && notBefore <= now && now <= notAfter;
+}
+
+function isChecked(signed: boolean | "unknown", issuer: ChainLink | undefined): boolean {
+  return signed === true && issuer?.constrainsNames === false;
+}

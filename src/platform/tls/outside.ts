@@ -1,0 +1,58 @@
+/** Access to stores of others on the internet. */
+
+import { rootCertificates } from "node:tls";
+import { err, ok, readVariables, type Result } from "../../base/mod.ts";
+import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
+
+type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
+
+export type Outside = {
+  /** `fetch` with the public certificate authorities, which the program otherwise does not trust. */
+  readonly web: WebFetch;
+  /** `fetch` with the certificates in this PEM text instead, or what is wrong with them. */
+  readonly webTrusting: (authorities: string) => Result<WebFetch, string>;
+  readonly variables: Readonly<Record<string, string>>;
+  readonly home: string | undefined;
+};
+
+export function outside(): Outside {
+  const env = Deno.env.toObject();
+  const variables = readVariables(Object.fromEntries(
+    Object.entries(env).filter(([name]) => name.startsWith("AWS_")),
+  ));
+  // Kept, so that their connections are used again.
+  let standard: WebFetch | undefined;
+  let last: { readonly authorities: string; readonly web: WebFetch } | undefined;
+  return {
+    variables,
+    home: env["HOME"] || env["USERPROFILE"] || undefined,
+    web: async (url, init) => await (standard ??= trusting([...rootCertificates]))(url, init),
+    webTrusting: (authorities) => {
+      if (last?.authorities === authorities) return ok(last.web);
+      const web = trustingOnly(authorities);
+      if (web.ok) last = { authorities, web: web.value };
+      return web;
+    },
+  };
+}
+
+/**
+ * Not by `node:https`, although that accepts a server whose certificate is marked as an authority:
+ * in this runtime it accepts forged certificates too.
+ */
+function trusting(caCerts: string[]): WebFetch {
+  const client = Deno.createHttpClient({ caCerts });
+  return (url, init) => fetch(url, { ...init, client });
+}
+
+/** The runtime judges the certificates: a system's bundle may have odd ones that do no harm. */
+function trustingOnly(authorities: string): Result<WebFetch, string> {
+  const certificates = certificatesOnly(authorities);
+  const found = certificates === "" ? certificatesIn(authorities) : undefined;
+  if (found?.ok === false) return found;
+  try {
+    return ok(trusting([certificates]));
+  } catch (error) {
+    return err((error as Error).message);
+  }
+}

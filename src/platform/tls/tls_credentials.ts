@@ -1,0 +1,129 @@
+/**
+ * Certificates and keys for TLS. They are checked before use, because this runtime ends the process
+ * if a client's key does not match, and fails every handshake if a server's does not. The runtime
+ * then gets only the checked parts, written again: its own parser silently stops at a byte-order
+ * mark or a missing line break.
+ */
+
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import {
+  err,
+  type Expiry,
+  ok,
+  parsePem,
+  type PemBlock,
+  pemText,
+  printableText,
+  type Result,
+} from "../../base/mod.ts";
+
+/** Errors of the runtime, and what they mean. */
+const REASONS: readonly [says: RegExp, means: string][] = [
+  [/KeyMismatch/, "the private key does not match the certificate"],
+  [/UnsupportedCertVersion/, "the certificate is of version 1; it must be of version 3"],
+  [/parse private key/, "the private key must be RSA of at least 2048 bits, ECDSA or Ed25519"],
+];
+
+const PASSPHRASE = "the private key is protected by a passphrase, which a server cannot ask for; " +
+  '"openssl pkey -in OLD -out NEW" removes it';
+
+/** The expiry of the certificate, or why the pair cannot be used. */
+export function checkPair(certificate: string, privateKey: string): Result<Expiry, string> {
+  const chain = certificatesIn(certificate);
+  const keys = parsePem(privateKey);
+  if (!keys.ok) return keys;
+  if (!chain.ok) return isSwapped(certificate, keys.value) ? err(SWAPPED) : chain;
+  const key = keys.value.find(isPrivateKey);
+  if (key === undefined) return err(`it contains no private key${insteadOf(keys.value)}`);
+  if (key.encrypted || key.label === "ENCRYPTED PRIVATE KEY") return err(PASSPHRASE);
+  try {
+    // Lets the runtime itself check them. A check of our own could come to another result.
+    const pair = { cert: certificatesOnly(certificate), key: pemText(key) };
+    Deno.listenTls({ hostname: "127.0.0.1", port: 0, ...pair }).close();
+  } catch (error) {
+    const { message } = error as Error;
+    const reason = REASONS.find(([says]) => says.test(message))?.[1] ?? message;
+    return err(misplaced(chain.value, pemText(key)) ?? reason);
+  }
+  const expiry = new Date((chain.value[0] as X509Certificate).validTo);
+  return ok({ atMs: expiry.getTime(), text: expiry.toISOString() });
+}
+
+const SWAPPED = "the certificate and the private key are swapped";
+
+function isSwapped(certificate: string, keys: readonly PemBlock[]): boolean {
+  const blocks = parsePem(certificate);
+  return blocks.ok && blocks.value.some(isPrivateKey) && keys.some(isCertificate);
+}
+
+/** What to do if the key matches a later certificate of the chain. Null: it matches none. */
+function misplaced([first, ...others]: X509Certificate[], privateKey: string): string | null {
+  try {
+    const key = createPrivateKey(privateKey);
+    const own = others.find((one) => one.checkPrivateKey(key));
+    if (own === undefined) return null;
+    return `the certificate of ${oneLine(own.subject)}, which matches the private key, must come ` +
+      `first, before that of ${oneLine(first?.subject)}`;
+  } catch {
+    return null; // a kind of key that this runtime does not know
+  }
+}
+
+/** Why these certificates cannot be used as authorities, or null. */
+export function checkAuthorities(pem: string): string | null {
+  const found = certificatesIn(pem);
+  if (!found.ok) return found.error;
+  const other = found.value.find(({ ca }) => !ca);
+  return other === undefined
+    ? null
+    : `the certificate of ${oneLine(other.subject)} does not belong to an authority`;
+}
+
+/** The certificates of a checked text, each as PEM. */
+export function certificateBlocks(pem: string): string[] {
+  const blocks = parsePem(pem);
+  return blocks.ok ? blocks.value.filter(isCertificate).map(pemText) : [];
+}
+
+/** The certificates of a checked text, without anything else. */
+export function certificatesOnly(pem: string): string {
+  return certificateBlocks(pem).join("");
+}
+
+/** The private key of a checked text, without anything else. */
+export function privateKeyOnly(pem: string): string {
+  const blocks = parsePem(pem);
+  const key = blocks.ok ? blocks.value.find(isPrivateKey) : undefined;
+  return key === undefined ? "" : pemText(key);
+}
+
+export function certificatesIn(pem: string): Result<X509Certificate[], string> {
+  const blocks = parsePem(pem);
+  if (!blocks.ok) return blocks;
+  const certificates = blocks.value.filter(isCertificate);
+  if (certificates.length === 0) {
+    return err(`it contains no certificate in PEM format${insteadOf(blocks.value)}`);
+  }
+  try {
+    return ok(certificates.map((block) => new X509Certificate(pemText(block))));
+  } catch {
+    return err("it contains a damaged certificate");
+  }
+}
+
+/** For example `, but a CERTIFICATE REQUEST`. */
+function insteadOf([block]: readonly PemBlock[]): string {
+  return block === undefined ? "" : `, but a ${block.label}`;
+}
+
+function isCertificate({ label }: PemBlock): boolean {
+  return label === "CERTIFICATE";
+}
+
+function isPrivateKey({ label }: PemBlock): boolean {
+  return label.endsWith("PRIVATE KEY");
+}
+
+function oneLine(subject: string | undefined): string {
+  return printableText((subject ?? "nobody").replaceAll("\n", ", "));
+}

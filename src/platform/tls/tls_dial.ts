@@ -1,0 +1,55 @@
+/** Connections for HTTP/2 with TLS, for given authorities and with an optional client certificate. */
+
+import {
+  type Address,
+  type Connection,
+  type Network,
+  NetworkError,
+  ok,
+  type Result,
+  type TlsTrust,
+} from "../../base/mod.ts";
+import { mapErrors, TcpConnection } from "../net/network.ts";
+import { type ClientTls, clientTls } from "./tls_fetch.ts";
+
+const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
+  [/UnknownIssuer|BadSignature/, "its certificate is not signed by the given authority"],
+  [
+    /alert: .*(Certificate|UnknownCA)/,
+    "it needs a client certificate of an authority that it trusts",
+  ],
+  [/corrupt message/, "it does not speak TLS"],
+];
+
+/** An error says which certificate or key is wrong, and why. */
+export function tlsDialer(
+  trust: TlsTrust & { readonly authorities: string },
+): Result<Network["dial"], string> {
+  const tls = clientTls(trust);
+  if (!tls.ok) return tls;
+  return ok((address, timeoutMs) => mapErrors(address, () => dial(address, timeoutMs, tls.value)));
+}
+
+/** The handshake is left to the first read or write, whose caller has a timeout of its own. */
+async function dial(address: Address, timeoutMs: number, tls: ClientTls): Promise<Connection> {
+  // `Deno.startTls` takes no client certificate, and this function no signal.
+  const { host: hostname, port } = address;
+  const dialing = Deno.connectTls({ hostname, port, alpnProtocols: ["h2"], ...tls });
+  const late = Promise.withResolvers<never>();
+  const timer = setTimeout(() => {
+    late.reject(new NetworkError("timeout", `no answer within ${timeoutMs / 1000} s`));
+    dialing.then((connection) => connection.close(), () => {});
+  }, timeoutMs);
+  try {
+    return new TcpConnection(await Promise.race([dialing, late.promise]), reworded);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The usual text for errors of TLS is about the keys of nodes. */
+function reworded(error: unknown): unknown {
+  if (!(error instanceof Deno.errors.InvalidData)) return error;
+  const [, says] = TLS_FAILURES.find(([pattern]) => pattern.test(error.message)) ?? [];
+  return new NetworkError("other", says ?? `TLS has failed: ${error.message}`);
+}

@@ -1,0 +1,37 @@
+/**
+ * `fetch` with TLS, for given authorities and with an optional client certificate.
+ */
+
+import { err, ok, type Result, type TlsTrust } from "../../base/mod.ts";
+import {
+  certificatesOnly,
+  checkAuthorities,
+  checkPair,
+  privateKeyOnly,
+} from "./tls_credentials.ts";
+
+/** In the form of the runtime. */
+export type ClientTls = {
+  readonly caCerts: string[];
+  readonly cert?: string;
+  readonly key?: string;
+};
+
+/** An error says which certificate or key is wrong, and why. */
+export function tlsFetch(trust: TlsTrust): Result<typeof fetch, string> {
+  const tls = clientTls(trust);
+  if (!tls.ok) return tls;
+  const client = Deno.createHttpClient(tls.value);
+  return ok((input, init) => fetch(input, { ...init, client }));
+}
+
+export function clientTls({ authorities, own }: TlsTrust): Result<ClientTls, string> {
+  const fault = authorities === undefined ? null : checkAuthorities(authorities);
+  if (fault !== null) return err(`the authority: ${fault}`);
+  const pair = own && checkPair(own.certificate, own.privateKey);
+  if (pair?.ok === false) return err(`the certificate of this client: ${pair.error}`);
+  return ok({
+    caCerts: authorities === undefined ? [] : [certificatesOnly(authorities)],
+    ...own && { cert: certificatesOnly(own.certificate), key: privateKeyOnly(own.privateKey) },
+  });
+}

@@ -1,0 +1,165 @@
+/**
+ * TLS for clients. Client certificates are optional or required, and must be signed by one of the
+ * configured authorities. An invalid certificate is refused even if certificates are optional,
+ * because the client expects to be identified by it.
+ */
+
+import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
+import {
+  type Address,
+  type Connection,
+  limits,
+  type ListenAddress,
+  type TlsCredentials,
+  type TlsListener,
+  type TlsListenOptions,
+} from "../../base/mod.ts";
+import { type ChainLink, chainLinkOf } from "./certificate.ts";
+import { Authorities, type Verified } from "./client_chain.ts";
+import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
+import { SocketConnection } from "../net/socket_connection.ts";
+import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
+import { listenTls, type TlsContext } from "./tls_server.ts";
+
+const UNFINISHED = "the handshake failed: no TLS 1.3, no valid client certificate, or too slow";
+const UNTRUSTED = "it has no certificate of a configured authority";
+const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
+
+export async function listenForClients(
+  address: ListenAddress,
+  { credentials, clientsCertified, sharedHandshakes, accept, refused }: TlsListenOptions,
+): Promise<TlsListener> {
+  const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
+  const handshakes = new UnfinishedHandshakes({
+    max: limits.halfOpenClientsMax,
+    perAddressMax: limits.halfOpenClientsPerAddressMax,
+    shared: sharedHandshakes,
+    timeoutMs: limits.clientHandshakeTimeoutMs,
+    unproven: UNFINISHED,
+    refused,
+  });
+  let trust = trustOf(credentials);
+  const certified = new Map<SocketConnection, Verified>();
+  const encrypted = async (socket: TLSSocket, remote: Address): Promise<void> => {
+    const refuse = (reason: string): void => {
+      socket.destroy();
+      if (handshakes.remove(socket)) refused(remote, reason);
+    };
+    const admit = (connection: SocketConnection): void =>
+      handshakes.remove(socket) ? accept(connection) : connection.close();
+    const [shown, ...others] = isAsked ? certificatesOf(socket) : [];
+    if (shown === undefined) {
+      if (isAsked && clientsCertified) return refuse(UNTRUSTED);
+      return admit(new SocketConnection(socket, remote));
+    }
+    const own = socket.authorized ? chainLinkOf(shown) : undefined;
+    if (own === undefined) return refuse(UNTRUSTED);
+    const isListed = trust.fingerprints.has(own.fingerprint);
+    const connection = new SocketConnection(socket, remote, {
+      certified: nameIn(own),
+      fingerprint: isListed ? own.fingerprint : undefined,
+    });
+    const isResumed = socket.isSessionReused();
+    const verified = await verify(trust, own, others.flatMap((one) => chainLinkOf(one) ?? []));
+    if (verified === null || !isFullyChecked(own, verified, isResumed)) return refuse(UNTRUSTED);
+    // The authorities may have changed meanwhile.
+    if (!isTrusted(trust, connection, verified)) return refuse(UNLISTED);
+    if (socket.destroyed) return; // it is reported as an unfinished handshake
+    certified.set(connection, verified);
+    socket.once("close", () => certified.delete(connection));
+    admit(connection);
+  };
+  const server = await listenTls(address, {
+    context: contextOf(credentials),
+    settings: {
+      requestCert: isAsked,
+      rejectUnauthorized: isAsked && clientsCertified,
+      // Programs that speak both get HTTP/1.1. With HTTP/2 they keep a connection after a timeout, even
+      // if it is dead, and their retries would fail too.
+      ALPNProtocols: ["http/1.1", "h2"],
+    },
+    // Browsers notice dead connections by pings. With HTTP/1.1, six watches would block all requests.
+    browserProtocols: ["h2", "http/1.1"],
+    handshakes,
+    encrypted: (socket, remote) => void encrypted(socket, remote),
+  });
+  return {
+    address: server.address,
+    use: (next) => {
+      server.use(contextOf(next));
+      trust = trustOf(next, trust);
+      for (const [connection, verified] of certified) {
+        if (!isTrusted(trust, connection, verified)) connection.close();
+      }
+    },
+    close: () => server.close(),
+  };
+}
+
+/** `issued` are the authorities of which only the certificates in `fingerprints` count. */
+type Trust = {
+  readonly issued: Authorities;
+  readonly fingerprints: ReadonlySet<string>;
+  readonly others: Authorities;
+};
+
+function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust): Trust {
+  return {
+    issued: new Authorities(issued?.authorities, before?.issued),
+    fingerprints: new Set(issued?.fingerprints),
+    others: new Authorities(clientAuthorities, before?.others),
+  };
+}
+
+/** `issued` come first, so that a revoked certificate stays so if its authority is in both. */
+async function verify(
+  { issued, others }: Trust,
+  own: ChainLink,
+  intermediates: readonly ChainLink[],
+): Promise<Verified | null> {
+  return await issued.verify(own, intermediates) ?? await others.verify(own, intermediates);
+}
+
+function isTrusted(trust: Trust, { fingerprint }: Connection, { authority }: Verified): boolean {
+  return trust.issued.has(authority)
+    ? fingerprint !== undefined && trust.fingerprints.has(fingerprint)
+    : trust.others.has(authority);
+}
+
+/** The chains that only the runtime can check, and that have passed a full handshake. Newest last. */
+const passed = new Set<string>();
+
+/** The runtime checks nothing when a session is resumed, so its verdict is remembered. */
+function isFullyChecked(own: ChainLink, verified: Verified, isResumed: boolean): boolean {
+  if (verified.isComplete) return true;
+  const chain = own.fingerprint + verified.authority;
+  if (!passed.delete(chain) && isResumed) return false;
+  passed.add(chain);
+  if (passed.size > limits.clientChainsRememberedMax) {
+    passed.delete(passed.keys().next().value as string);
+  }
+  return true;
+}
+
+function contextOf(credentials: TlsCredentials): TlsContext {
+  const { certificate, privateKey, clientAuthorities = "", issued } = credentials;
+  const ca = certificatesOnly(clientAuthorities) + (issued?.authorities ?? "");
+  return { cert: certificatesOnly(certificate), key: privateKeyOnly(privateKey), ...ca && { ca } };
+}
+
+/** What the client has sent, as DER: first its own certificate. */
+function certificatesOf(socket: TLSSocket): Uint8Array[] {
+  const chain = new Set<DetailedPeerCertificate>();
+  try {
+    let one = socket.getPeerCertificate(true);
+    for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
+  } catch {
+    chain.add(socket.getPeerCertificate(false) as DetailedPeerCertificate); // another is damaged
+  }
+  return [...chain].slice(0, limits.clientChainCertificatesMax).map(({ raw }) => raw);
+}
+
+/** Empty if there is not exactly one name. */
+function nameIn({ commonNames: [name, ...others] }: ChainLink): string {
+  return name === undefined || others.length > 0 ? "" : name;
+}

@@ -1,0 +1,81 @@
+/**
+ * The listening side of TLS, for nodes and clients. Uses `node:tls`, because connections of
+ * `Deno.listenTls` stay open if they never finish their handshake.
+ */
+
+import type { TlsOptions, TLSSocket } from "node:tls";
+import type { Address, ListenAddress } from "../../base/mod.ts";
+import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
+import { isOfBrowser, peekAtHello } from "./client_hello.ts";
+import { socketClosed } from "../workarounds/free_memory.ts";
+import { listenOn } from "../net/network.ts";
+import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
+
+export type TlsContext = {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string | undefined;
+};
+
+export type TlsServerOptions = {
+  readonly context: TlsContext;
+  readonly settings?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "ALPNProtocols">;
+  /** In place of `settings.ALPNProtocols`, if the client is a browser. */
+  readonly browserProtocols?: readonly string[];
+  /** Contains each connection until the caller removes it. */
+  readonly handshakes: UnfinishedHandshakes;
+  /** Called when TLS is established. */
+  readonly encrypted: (socket: TLSSocket, remote: Address) => void;
+};
+
+export type TlsServer = {
+  readonly address: Address;
+  /** Sets the certificate and key for new handshakes. */
+  use(context: TlsContext): void;
+  close(): void;
+};
+
+/** The oldest accepted version. */
+const VERSION = { minVersion: "TLSv1.3" } as const;
+/** `handshakes` has the deadlines. The timer of Deno 2.9 would keep a failed socket for two minutes. */
+const NO_TIMER = { handshakeTimeout: -1 } as const;
+
+export async function listenTls(
+  address: ListenAddress,
+  { context, settings, browserProtocols, handshakes, encrypted }: TlsServerOptions,
+): Promise<TlsServer> {
+  // Loaded on demand. Otherwise a bundle would load them in every process.
+  const [net, tls] = [await import("node:net"), await import("node:tls")];
+  const serverWith = (more: TlsOptions) =>
+    tls.createServer({ ...context, ...settings, ...more, ...VERSION, ...NO_TIMER }, (socket) => {
+      guardSocket(socket);
+      encrypted(socket, remoteOf(socket));
+    }).on("tlsClientError", () => {}); // the "close" event follows
+  const usual = serverWith({});
+  const forBrowsers = browserProtocols && serverWith({ ALPNProtocols: [...browserProtocols] });
+  const front = net.createServer((socket) => {
+    // After a peek, the runtime may close the socket of a failed handshake before it has sent the
+    // alert that tells the client why.
+    let hasPeeked = false;
+    guardSocket(socket, () => hasPeeked);
+    // Here, because one whose handshake fails keeps memory too, and never becomes a connection.
+    socket.on("close", () => socketClosed("tls"));
+    if (!handshakes.add(socket)) return;
+    if (forBrowsers === undefined) return void usual.emit("connection", socket);
+    peekAtHello(socket, (hello) => {
+      hasPeeked = true;
+      (isOfBrowser(hello) ? forBrowsers : usual).emit("connection", socket);
+    });
+  });
+  const listener = await listenOn(front, address);
+  return {
+    address: listener.address,
+    use: (next) => {
+      for (const server of [usual, forBrowsers]) server?.setSecureContext({ ...next, ...VERSION });
+    },
+    close: () => {
+      listener.close();
+      handshakes.close();
+    },
+  };
+}

@@ -1,0 +1,53 @@
+/** Makes the runtime free memory. It has no function for this, so side effects are used. */
+
+import { limits, type Process } from "../../base/mod.ts";
+
+/**
+ * The new memory that makes V8 begin a collection. By default 64 MiB do. With the program's flags
+ * (tools/npm/deno_options.js) it takes 4 % of the buffers plus a few times the heap. The sum covers both.
+ */
+const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
+/** Time for a collection, which runs in small steps. */
+const COLLECTION_MS = 1_000;
+/** How many closed sockets of a kind cause a collection. Each keeps about 2 KB, or 13 KB with TLS. */
+const SOCKETS_MAX = { plain: 2_000, tls: 500 };
+
+/** At 1, a collection is due. */
+let closedShare = 0;
+
+/**
+ * The runtime frees the native part of a closed socket only in a full garbage collection.
+ * V8 does not know of this memory, so it would wait until many short connections have taken 100 MB.
+ */
+export function socketClosed(kind: keyof typeof SOCKETS_MAX): void {
+  closedShare += 1 / SOCKETS_MAX[kind];
+  if (closedShare < 1) return;
+  closedShare = 0;
+  beginCollection();
+}
+
+/**
+ * glibc keeps freed memory for later use. The runtime tells it to return that to the system when a
+ * worker ends (https://github.com/denoland/deno/pull/32617), so this starts one that does nothing.
+ */
+export function returnMemory(process: Pick<Process, "spareFiles">): void {
+  beginCollection();
+  if (Deno.build.os !== "linux") return;
+  Deno.unrefTimer(setTimeout(() => {
+    // The runtime ends the whole process if it cannot open the files of a worker.
+    if (process.spareFiles(limits.openFilesPerThread) < limits.openFilesPerThread) return;
+    const worker = new Worker("data:text/javascript,close()", { type: "module" });
+    worker.onerror = (event) => event.preventDefault(); // then the memory stays with the process
+  }, COLLECTION_MS));
+}
+
+/** The system never provides this memory, because nothing is written to it. */
+export function beginCollection(): void {
+  const { rss, heapUsed } = Deno.memoryUsage();
+  const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
+  try {
+    new ArrayBuffer(bytes).transfer(0);
+  } catch {
+    // The system refuses so much, and V8 has collected all garbage before it gave up.
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is given to
+ * {@link guardSocket}. After that, anybody may destroy it, or the TLS socket on it, at any time.
+ *
+ * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn later
+ * that its TCP socket is gone, and a write to it in that time makes the runtime panic.
+ */
+
+import type { Socket } from "node:net";
+import { setImmediate } from "node:timers";
+import type { Address } from "../../base/mod.ts";
+
+/** The event just before a guarded socket is destroyed. */
+const DESTROYING = "keva:destroying";
+
+/** The parts of a socket that the runtime does not publish. */
+type Internals = {
+  readonly _parent?: Socket | null;
+  readonly _handle?: { readStart(): number; readStop(): number } | null;
+};
+
+/** If `waits` returns true, the socket is destroyed a turn later. */
+export function guardSocket(socket: Socket, waits?: () => boolean): void {
+  const { destroy } = socket;
+  const destroyNow: Socket["destroy"] = (error) => {
+    socket.emit(DESTROYING);
+    return destroy.call(socket, error);
+  };
+  const value: Socket["destroy"] = (error) => {
+    socket.pause(); // the runtime never frees a socket that is destroyed while it reads
+    if (waits?.() !== true) return destroyNow(error);
+    setImmediate(() => destroyNow(error));
+    return socket;
+  };
+  // If it were assigned, V8 would keep each closed socket in memory until a full collection.
+  Object.defineProperty(socket, "destroy", { value });
+  // After an error of TLS the runtime would go on reading, and keep all that arrives.
+  socket.on("error", () => socket.destroy());
+  tcpUnder(socket)?.once(DESTROYING, () => socket.destroy());
+}
+
+/** The TCP socket of a TLS socket. */
+export function tcpUnder(socket: Socket): Socket | undefined {
+  return (socket as Internals)._parent ?? undefined;
+}
+
+/** A paused TLS socket would go on reading its TCP socket, and keep all that arrives. */
+export function stopReading(socket: Socket): void {
+  socket.pause();
+  (tcpUnder(socket) as Internals | undefined)?._handle?.readStop();
+}
+
+export function resumeReading(socket: Socket): void {
+  if (socket.destroyed) return;
+  (tcpUnder(socket) as Internals | undefined)?._handle?.readStart();
+  socket.resume();
+}
+
+/** The host is empty if the other side has already reset the connection. */
+export function remoteOf(socket: Socket): Address {
+  return { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 };
+}

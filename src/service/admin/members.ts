@@ -1,0 +1,268 @@
+/** The members of the cluster: their list, a watch of it, and changes. */
+
+import {
+  type Clock,
+  err,
+  isNodeName,
+  leaderAmong,
+  limits,
+  NODE_NAME,
+  ok,
+  parseLocation,
+  type Result,
+  servesClients,
+} from "../../base/mod.ts";
+import { memberEvents } from "../../members/mod.ts";
+import type { Invited, MemberAnswer, MemberTerms, Replica } from "../../node/mod.ts";
+import type {
+  ClusterView,
+  EndpointList,
+  MemberList,
+  MemberUpdate,
+  NodeStatus,
+  Removal,
+} from "../../wire/mod.ts";
+import type { Access, Caller } from "../access.ts";
+import type { AdminAction, AdminGate, AdminOptions } from "../admin_gate.ts";
+import { authorOf } from "../auth/authors.ts";
+import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
+import type { RequestOptions } from "../types.ts";
+
+export type MemberServiceOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly access: Access;
+  readonly clusterView: () => Promise<ClusterView>;
+  readonly gate: AdminGate;
+  readonly deadline: (options?: RequestOptions) => number;
+};
+
+export type MemberRequest = AdminOptions & { readonly name: string };
+
+type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
+
+type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commit" | "applied"> & {
+  /** The memory for the bytes of items. */
+  readonly sizeBytes: number;
+};
+
+const NO_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
+const NO_COUNT = err(
+  refusal("parameterInvalid", `The count must be a number from 1 to ${limits.nodesMax - 1}.`),
+);
+
+export class MemberService {
+  readonly #options: MemberServiceOptions;
+
+  constructor(options: MemberServiceOptions) {
+    this.#options = options;
+  }
+
+  /** As far as this node knows, so that it also works without a majority. */
+  list(caller: Caller): Result<MemberList, ServiceError> {
+    const { access, replica } = this.#options;
+    const refused = access.refuse(caller, "inspect");
+    if (refused !== null) return err(refused);
+    return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
+  }
+
+  /**
+   * The members and the state of this node, as clients of etcd need them to connect. Every known caller
+   * may ask.
+   */
+  overview(caller: Caller): Result<Overview, ServiceError> {
+    const { access, replica } = this.#options;
+    const known = access.readable(caller, "read");
+    if (!known.ok) return known;
+    const { outage, state: { sizeBytes } } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { leader, commit, applied } = replica.status();
+    return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
+  }
+
+  /** For every caller that is let in, because it needs them when its node fails. */
+  endpoints(): Result<EndpointList, ServiceError> {
+    const { replica } = this.#options;
+    const { outage } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { cluster, members } = replica.memberList();
+    const staying = members.filter(({ role }) => role !== "leaving");
+    return ok({ cluster, endpoints: staying.map(({ clientAddress }) => clientAddress) });
+  }
+
+  get self(): string {
+    return this.#options.replica.id;
+  }
+
+  /**
+   * The members that serve clients now. Every known caller may ask, because it needs them to connect.
+   * A node that is about to stop still answers, because some clients ask only one node, and keep their
+   * old list after an error.
+   */
+  async servers(caller: Caller): Answer<Server[]> {
+    const { access, replica, clusterView } = this.#options;
+    const known = access.readable(caller, "read");
+    if (!known.ok) return known;
+    const { outage } = replica;
+    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const { members } = await clusterView();
+    const leader = leaderAmong(members);
+    const voters = members.filter(({ isVoter }) => isVoter);
+    if (
+      leader === undefined &&
+      2 * voters.filter(({ reachable }) => reachable).length <= voters.length
+    ) {
+      return err(
+        refusal("noLeader", "This node reaches neither a leader nor a majority; ask another one."),
+      );
+    }
+    // Clients cannot write without the leader, and may reach it although this node does not.
+    const serving = members.filter((member) =>
+      (member.role === "voter" || member.role === "spare") &&
+      (servesClients(member, leader) || (member === leader && !member.reachable))
+    );
+    return ok(
+      serving.map(({ id, clientAddress }) => ({ id, clientAddress, isLeader: id === leader?.id })),
+    );
+  }
+
+  watch(caller: Caller): Result<MemberWatch, ServiceError> {
+    const list = this.list(caller);
+    return list.ok ? ok(new MemberWatch(this.#options, () => this.list(caller))) : list;
+  }
+
+  invite(caller: Caller, request: MemberRequest): Answer<Invited> {
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member invite" },
+      (terms) => members.invite(request.name, terms),
+    );
+  }
+
+  inviteSeveral(
+    caller: Caller,
+    request: AdminOptions & { readonly count: number },
+  ): Answer<Invited> {
+    const { count } = request;
+    if (!Number.isInteger(count) || count < 1 || count >= limits.nodesMax) {
+      return Promise.resolve(NO_COUNT);
+    }
+    const members = this.#options.replica.memberOperations;
+    return this.#admitted(
+      caller,
+      { ...request, action: "member invite", subject: `${count} nodes` },
+      (terms) => members.inviteSeveral(count, terms),
+    );
+  }
+
+  withdraw(caller: Caller, request: AdminOptions): Answer<MemberList> {
+    const { replica } = this.#options;
+    return this.#admitted(caller, { ...request, action: "member withdraw" }, async (terms) => {
+      const withdrawn = await replica.memberOperations.withdraw(terms);
+      return withdrawn.ok ? ok(replica.memberList()) : withdrawn;
+    });
+  }
+
+  replace(caller: Caller, request: MemberRequest): Answer<Invited & Removal> {
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member replace" },
+      (terms) => members.replace(request.name, terms),
+    );
+  }
+
+  remove(caller: Caller, request: MemberRequest): Answer<Removal> {
+    const members = this.#options.replica.memberOperations;
+    return this.#change(
+      caller,
+      { ...request, action: "member remove" },
+      (terms) => members.remove(request.name, terms),
+    );
+  }
+
+  /** It needs no stamp, because the member must answer at the address now. */
+  async move(caller: Caller, request: MemberRequest & { readonly to: string }): Answer<MemberList> {
+    const { gate, replica, deadline } = this.#options;
+    const to = parseLocation(request.to);
+    if (!to.ok) return err(refusal("parameterInvalid", `The new address ${to.error}.`));
+    if (!isNodeName(request.name)) return NO_NAME;
+    return await gate.run(caller, { action: "member move", subject: request.name }, async () => {
+      const moved = await replica.memberOperations.move(request.name, to.value, deadline(request));
+      return moved.ok ? ok(replica.memberList()) : err(writeFailure(moved.error));
+    });
+  }
+
+  async #change<T>(
+    caller: Caller,
+    request: MemberRequest & { readonly action: string },
+    run: (terms: MemberTerms) => MemberAnswer<T>,
+  ): Answer<T> {
+    if (!isNodeName(request.name)) return NO_NAME;
+    return await this.#admitted(caller, { ...request, subject: request.name }, run);
+  }
+
+  #admitted<T>(
+    caller: Caller,
+    request: AdminAction & AdminOptions,
+    run: (terms: MemberTerms) => MemberAnswer<T>,
+  ): Answer<T> {
+    return this.#options.gate.change(caller, request, async (terms) => {
+      const author = authorOf(this.#options.replica, caller);
+      if (!author.ok) return author;
+      const answer = await run({ ...terms, author: author.value?.name ?? null });
+      return answer.ok ? answer : err(writeFailure(answer.error));
+    });
+  }
+}
+
+/** Nothing is queued for a slow reader: it gets the newest list, and the events that lead to it. */
+export class MemberWatch {
+  readonly #options: MemberServiceOptions;
+  readonly #list: () => Result<MemberList, ServiceError>;
+  #last: MemberList | null = null;
+  #wake = (): void => {};
+  #isEnded = false;
+
+  constructor(options: MemberServiceOptions, list: () => Result<MemberList, ServiceError>) {
+    this.#options = options;
+    this.#list = list;
+  }
+
+  /**
+   * The next list; "unchanged" after a while without one. Null when the watch has ended, the node is
+   * out of service, or the caller has lost the permission.
+   */
+  async next(): Promise<MemberUpdate | "unchanged" | null> {
+    const update = this.#take();
+    if (update !== "unchanged") return update;
+    const { replica, access, clock } = this.#options;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const sources = [replica.memberChanges, replica.outages, access.changes];
+    const stops = sources.map((source) => source.listen(resolve));
+    const timer = clock.after(limits.watchProgressIntervalMs, resolve);
+    this.#wake = resolve;
+    await promise;
+    timer.cancel();
+    for (const stop of stops) stop();
+    return this.#take();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#wake();
+  }
+
+  #take(): MemberUpdate | "unchanged" | null {
+    const list = this.#list();
+    if (this.#isEnded || !list.ok) return null;
+    const last = this.#last;
+    if (JSON.stringify(list.value) === JSON.stringify(last)) return "unchanged";
+    this.#last = list.value;
+    return {
+      ...list.value,
+      events: memberEvents((last ?? list.value).members, list.value.members),
+    };
+  }
+}

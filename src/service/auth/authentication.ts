@@ -1,0 +1,185 @@
+/**
+ * Identifies the sender of a request by its token, or else by the client certificate of its
+ * connection. The token has priority because a program chooses it for each request. An invalid
+ * token is refused even if the certificate is valid.
+ *
+ * A node refuses a revoked token once it has applied the revocation, which `Tokens` waits for.
+ */
+
+import {
+  err,
+  type Hash,
+  hex,
+  limits,
+  ok,
+  type Random,
+  type Result,
+  type Secret,
+  utf8,
+} from "../../base/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import { callerName } from "../../access/mod.ts";
+import { type Caller, type Credentials, nobody, OPERATOR_ROLE } from "../access.ts";
+import { readFailure, refusal, type ServiceError } from "../errors.ts";
+import {
+  anyTokenId,
+  isTokenText,
+  newTokenText,
+  saltedHash,
+  type TokenCheck,
+  tokenIdOf,
+} from "./token_text.ts";
+import { storedTokens } from "./tokens.ts";
+
+export type AuthenticationOptions = {
+  readonly replica: Replica;
+  readonly hash: Hash;
+  /** True: requests without a token or certificate are refused. */
+  readonly required: boolean;
+  /** Absent: there is none. */
+  readonly operator?: OperatorToken | undefined;
+};
+
+export type OperatorToken = { readonly text: Secret; readonly check: TokenCheck };
+
+type Holder = { readonly caller: Caller; readonly check: TokenCheck };
+type Identified = Result<Caller, ServiceError>;
+
+/** Has the length of other ids, but no other token can have it, because those are hexadecimal. */
+const OPERATOR_ID = "nodeoperator";
+const SCHEME = /^bearer +(\S+)$/i;
+const NOBODY = ok(nobody);
+const STORED_NAME_BYTES_MAX = limits.requestNameBytesMax - limits.idempotencyKeyBytesMax - 1;
+
+/**
+ * A token for whoever can read the files of this node. It is valid on this node until the process
+ * ends. It is needed to create the first token of a cluster, and to create one when all others are
+ * lost.
+ */
+export function makeOperatorToken(ports: { random: Random; hash: Hash }): OperatorToken {
+  const text = newTokenText(OPERATOR_ID, ports.random);
+  const salted = saltedHash(text, ports);
+  return { text, check: { id: OPERATOR_ID, createdAtMs: 0, roles: [OPERATOR_ROLE], ...salted } };
+}
+
+export class Authentication {
+  readonly #options: AuthenticationOptions;
+  /** By id. */
+  readonly #holders = new Map<string, Holder>();
+  /** By the header `Authorization`. Saves computing the hash of the token for each request. */
+  readonly #known = new Map<string, Identified>();
+  /** By the name in a client certificate of another authority. */
+  readonly #certified = new Map<string, Identified>();
+  /** By the fingerprint of one that the cluster has issued. */
+  readonly #issued = new Map<string, Identified>();
+  /** The version of the records from which `#holders` was made. */
+  #version = -1;
+
+  constructor(options: AuthenticationOptions) {
+    this.#options = options;
+  }
+
+  identify({ authorization, certified, fingerprint }: Credentials): Identified {
+    if (authorization !== null) return this.#bearer(authorization);
+    if (certified !== undefined) return this.#named(certified, fingerprint);
+    return this.#options.required ? err(NO_CREDENTIALS) : NOBODY;
+  }
+
+  /** The reason why a request of `caller` is refused before any rule is looked at, or null. */
+  refuse(caller: Caller): ServiceError | null {
+    return caller.name === null && this.#options.required ? NO_CREDENTIALS : null;
+  }
+
+  /** False if the token of `caller` has been revoked. */
+  isCurrent({ token }: Caller): boolean {
+    if (token === undefined) return true;
+    this.#follow();
+    return this.#holders.has(token);
+  }
+
+  /** Always returns the same object for a certificate, because permissions are cached by caller. */
+  #named(commonName: string, fingerprint: string | undefined): Identified {
+    const cache = fingerprint === undefined ? this.#certified : this.#issued;
+    const known = cache.get(fingerprint ?? commonName);
+    if (known !== undefined) return known;
+    if (commonName === "") return err(noName("its subject needs exactly one common name"));
+    const name = callerName(commonName);
+    if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
+    const bytes = utf8(name.value);
+    // No name has a comma.
+    const short = bytes.length > STORED_NAME_BYTES_MAX &&
+      { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
+    const identified = ok({
+      name: name.value,
+      roles: [],
+      ...short,
+      ...fingerprint && { fingerprint },
+    });
+    if (cache.size >= limits.knownTokensMax) cache.clear();
+    cache.set(fingerprint ?? commonName, identified);
+    return identified;
+  }
+
+  #bearer(authorization: string): Identified {
+    this.#follow();
+    const known = this.#known.get(authorization);
+    if (known !== undefined) return known;
+    const text = SCHEME.exec(authorization)?.[1];
+    if (text === undefined) return err(NO_TOKEN);
+    const holder = this.#holders.get(anyTokenId(text, this.#options.hash));
+    if (holder === undefined || !isTokenText(text, holder.check, this.#options.hash)) {
+      const { outage, reachesLeader } = this.#options.replica;
+      if (outage?.code === "joining") return err(readFailure(outage));
+      if (tokenIdOf(text) === null) return err(NO_TOKEN);
+      const isCurrent = reachesLeader && (outage === null || outage.code === "stopping");
+      return err(isCurrent ? WRONG_TOKEN : TOKEN_IN_DOUBT);
+    }
+    const identified = ok(holder.caller);
+    if (this.#known.size >= limits.knownTokensMax) this.#known.clear();
+    this.#known.set(authorization, identified);
+    return identified;
+  }
+
+  /** Clears the caches if any record may have changed. */
+  #follow(): void {
+    const { replica, operator } = this.#options;
+    const { recordsVersion } = replica.state;
+    if (recordsVersion === this.#version) return;
+    this.#version = recordsVersion;
+    this.#known.clear();
+    this.#holders.clear();
+    for (const { name, check } of storedTokens(replica)) {
+      this.#holders.set(check.id, {
+        caller: { name, roles: check.roles, token: check.id },
+        check,
+      });
+    }
+    if (operator === undefined) return;
+    // No token or certificate can have this name.
+    const { roles } = operator.check;
+    const caller = { name: `operator of ${replica.id}`, roles, token: OPERATOR_ID };
+    this.#holders.set(OPERATOR_ID, { caller, check: operator.check });
+  }
+}
+
+export const NO_CREDENTIALS = refusal(
+  "unauthenticated",
+  "The request has neither a token nor a client certificate.",
+);
+const NO_TOKEN = refusal(
+  "unauthenticated",
+  'The field Authorization is not "Bearer" and a token of Keva.',
+);
+const WRONG_TOKEN = refusal(
+  "unauthenticated",
+  "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
+    "node or of an earlier start.",
+);
+export const TOKEN_IN_DOUBT = refusal(
+  "unauthenticated",
+  `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,
+);
+
+function noName(reason: string): ServiceError {
+  return refusal("unauthenticated", `The certificate of the connection names nobody: ${reason}.`);
+}

@@ -1,0 +1,344 @@
+/**
+ * The certificate authority of the cluster: its creation and rotation, and client certificates.
+ *
+ * Invariant: its private key is in no answer and in no log line.
+ */
+
+import { callerName } from "../../access/mod.ts";
+import {
+  assert,
+  type Clock,
+  err,
+  type Hash,
+  hex,
+  limits,
+  type Log,
+  ok,
+  parsePem,
+  type Result,
+} from "../../base/mod.ts";
+import { ACTIONS_LEVEL, type Revision, type Write } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type {
+  AuthorityIds,
+  AuthorityView,
+  CertificateList,
+  CertificateView,
+  IssuedCertificate,
+  Revocation,
+  Rotation,
+} from "../../wire/mod.ts";
+import type { Access, Caller } from "../access.ts";
+import { type AdminGate, type AdminOptions, type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import {
+  type Authority,
+  authorityIsAt,
+  type ClientCertificate,
+  deleteCertificate,
+  setAuthority,
+  setCertificate,
+  type Stored,
+  storedAuthority,
+  storedCertificates,
+  trustedCertificates,
+} from "./authority_records.ts";
+import { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
+import { linearize } from "../linearize.ts";
+import { revisionOf, settled } from "../record_change.ts";
+
+/** The TLS of a node with `tls.authority`. */
+export interface AuthorityInUse {
+  /** The authorities that clients should trust, as PEM. Null until the node has its certificate. */
+  readonly certificates: string | null;
+  /** Whether clients can verify the node. */
+  readonly isReady: boolean;
+}
+
+export type AuthorityParts = SigningPorts & {
+  readonly hash: Hash;
+  readonly log: Log;
+  /** Absent: this node does not use the authority, although the cluster may have one. */
+  readonly inUse?: AuthorityInUse | undefined;
+};
+
+export type AuthorityServiceOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly access: Access;
+  readonly gate: AdminGate;
+  readonly deadline: () => number;
+  /** Absent: the authority must not be changed. */
+  readonly authority?: AuthorityParts | undefined;
+};
+
+export type CertificateWish = {
+  readonly name: string;
+  /** As PEM. */
+  readonly publicKey: string;
+  readonly ttlMs: number;
+};
+
+/** What a change starts from. */
+type Terms = ChangeTerms & { readonly authority: Stored<Authority>; readonly by: string };
+
+/** The bound of X.509. */
+const NAME_LENGTH_MAX = 64;
+const NAMES_SHOWN_MAX = 20;
+
+const MISSING = refusal("authorityMissing", "This cluster has no certificate authority.");
+
+/** Does nothing if the cluster has one. Several nodes may try it at once. */
+export async function createAuthority(
+  parts: SigningPorts & { readonly replica: Replica; readonly log: Log },
+  deadlineAt: number,
+): Answer<void> {
+  const { replica, log } = parts;
+  const failed = await linearize(replica, deadlineAt);
+  if (failed !== null) return err(failed);
+  if (storedAuthority(replica) !== undefined) return ok();
+  if (replica.state.level < ACTIONS_LEVEL) {
+    return err(refusal("upgradeIncomplete", "Older versions cannot store an authority."));
+  }
+  const authority = await newAuthority(parts);
+  const command = { checks: [authorityIsAt(0)], mutations: [setAuthority(authority)] };
+  const created = revisionOf(await replica.execute(command, deadlineAt));
+  if (!created.ok) return created;
+  if (created.value !== null) log.info("authority created", { authority: authority.id });
+  return ok();
+}
+
+export class AuthorityService {
+  readonly #options: AuthorityServiceOptions;
+
+  constructor(options: AuthorityServiceOptions) {
+    this.#options = options;
+  }
+
+  /** Why this node is not ready for clients although it has all data, or null. */
+  get trouble(): ServiceError | null {
+    return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
+  }
+
+  /** As far as this node knows. It asks no other, because everybody may call this. */
+  show(): Result<AuthorityView, ServiceError> {
+    const { replica, authority: { inUse } = {} } = this.#options;
+    const origin = replica.origin === null ? {} : { origin: replica.origin };
+    if (inUse !== undefined) {
+      const { certificates } = inUse;
+      return certificates === null ? err(this.#pending()) : ok({ certificates, ...origin });
+    }
+    const stored = storedAuthority(replica);
+    return stored === undefined
+      ? err(MISSING)
+      : ok({ certificates: trustedCertificates(stored), ...origin });
+  }
+
+  async list(caller: Caller): Answer<CertificateList> {
+    const { replica, access, deadline } = this.#options;
+    const refused = access.refuse(caller, "admin") ?? await linearize(replica, deadline()) ??
+      access.refuse(caller, "admin");
+    if (refused !== null) return err(refused);
+    const authority = this.#stored();
+    if (!authority.ok) return authority;
+    return ok({ ...idsOf(authority.value), certificates: storedCertificates(replica).map(view) });
+  }
+
+  /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */
+  issue(caller: Caller, wish: CertificateWish, options: AdminOptions): Answer<IssuedCertificate> {
+    const request = { action: "ca issue", ...options };
+    return this.#change(caller, request, async (terms) => {
+      const issued = await this.#issue(wish, terms);
+      if (!issued.ok) return issued;
+      const { certificate, revision } = issued.value;
+      return ok({ ...view(issued.value), certificate, ...await settled(this.#options, revision) });
+    });
+  }
+
+  /** Revokes the certificate with this id, or else all with this name. */
+  revoke(caller: Caller, nameOrId: string, options: AdminOptions): Answer<Revocation> {
+    return this.#change(caller, { action: "ca revoke", ...options }, async (terms) => {
+      const all = storedCertificates(this.#options.replica);
+      const byId = all.filter(({ id }) => id === nameOrId.toLowerCase());
+      const found = byId.length > 0 ? byId : all.filter(({ name }) => name === nameOrId);
+      const revoked = found.filter(({ revision }) => revision <= terms.asOf);
+      if (revoked.length === 0) {
+        const detail = found.length === 0
+          ? "No certificate has this name or id."
+          : "The certificate is newer than this request, and stays.";
+        return err(refusal("certificateMissing", detail));
+      }
+      const changed = await this.#write(revoked.map(deleteCertificate), terms);
+      if (!changed.ok) return changed;
+      this.#logRevoked(revoked, terms);
+      return ok({ revoked: revoked.map(view), ...await settled(this.#options, changed.value) });
+    });
+  }
+
+  /** Makes a new authority. The present one counts too, until the rotation is finished. */
+  rotate(caller: Caller, options: AdminOptions): Answer<Rotation> {
+    return this.#change(caller, { action: "ca rotate", ...options }, async (terms) => {
+      const { authority: present, asOf, by } = terms;
+      if (present.former !== undefined) return ok(await this.#rotation(present));
+      if (present.revision > asOf) return err(OUTDATED); // perhaps by this very rotation
+      const next = await newAuthority(this.#parts, present);
+      const changed = await this.#write([setAuthority(next)], terms);
+      if (!changed.ok) return changed;
+      this.#parts.log.info("rotation begun", { authority: next.id, former: present.id, by });
+      return ok(await this.#rotation({ ...next, revision: changed.value }, []));
+    });
+  }
+
+  /**
+   * Ends the former authority and its certificates. Without `force`, this is refused while a client
+   * has only such a certificate.
+   */
+  finishRotation(
+    caller: Caller,
+    { force, ...options }: AdminOptions & { readonly force: boolean },
+  ): Answer<Rotation> {
+    return this.#change(caller, { action: "ca rotate --finish", ...options }, async (terms) => {
+      const { authority: { former, ...authority }, asOf, by } = terms;
+      if (former === undefined) return ok(await this.#rotation(authority));
+      if (authority.revision > asOf) {
+        return err(refusal("rotationRefused", "The rotation is newer than this request."));
+      }
+      const all = storedCertificates(this.#options.replica);
+      const refused = force ? null : this.#refuseFinish(all, former.id);
+      if (refused !== null) return err(refused);
+      const revoked = all.filter((one) => one.authority === former.id);
+      const mutations = [setAuthority(authority), ...revoked.map(deleteCertificate)];
+      const changed = await this.#write(mutations, terms);
+      if (!changed.ok) return changed;
+      this.#logRevoked(revoked, terms);
+      this.#parts.log.info("rotation finished", { authority: authority.id, former: former.id, by });
+      return ok(await this.#rotation({ ...authority, revision: changed.value }, revoked));
+    });
+  }
+
+  async #issue(wish: CertificateWish, terms: Terms): Answer<Stored<ClientCertificate>> {
+    const { replica } = this.#options;
+    const { name, publicKey } = wish;
+    const invalid = (why: string) => err(refusal("certificateInvalid", `It is refused: ${why}.`));
+    const fault = nameFault(name);
+    if (fault !== null) return invalid(`the name cannot be used, because ${fault}`);
+    const all = storedCertificates(replica);
+    const key = this.#sha256(publicKey);
+    const earlier = all.find((one) =>
+      one.revision > terms.asOf && one.name === name && one.keyHash === key
+    );
+    if (earlier !== undefined) return ok(earlier);
+    if (replica.state.recordDeletedAt > terms.asOf) return err(OUTDATED); // perhaps this very one
+    const isFull = all.length >= limits.clientCertificatesMax;
+    const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
+    if (isFull && expired.length === 0) {
+      return err(refusal("recordsFull", `There are ${all.length} client certificates already.`));
+    }
+    const { authority, by } = terms;
+    const signed = await signCertificate(this.#parts, authority, { ...wish, purpose: "client" });
+    if (!signed.ok) return invalid(signed.error);
+    const fingerprint = this.#sha256(signed.value.certificate);
+    const made = { ...signed.value, name, authority: authority.id, keyHash: key, fingerprint };
+    const written = await this.#write(
+      [...expired.map(deleteCertificate), setCertificate(made)],
+      terms,
+    );
+    if (!written.ok) return written;
+    this.#parts.log.info("certificate issued", { certificate: name, id: made.id, by });
+    return ok({ ...made, revision: written.value });
+  }
+
+  #refuseFinish(all: readonly CertificateView[], former: string): ServiceError | null {
+    const valid = all.filter((one) => !this.#hasExpired(one));
+    const renewed = new Set(valid.filter((one) => one.authority !== former).map((one) => one.name));
+    const left = [...new Set(valid.map(({ name }) => name)).difference(renewed)];
+    if (left.length === 0) return null;
+    const more = left.length > NAMES_SHOWN_MAX ? ` and ${left.length - NAMES_SHOWN_MAX} more` : "";
+    const names = left.slice(0, NAMES_SHOWN_MAX).join(", ") + more;
+    return refusal(
+      "rotationRefused",
+      `These clients have only certificates of the former authority, and would be cut off: ${names}.`,
+    );
+  }
+
+  /** `revoked`: absent if nothing was changed. */
+  async #rotation(authority: Stored<Authority>, revoked?: CertificateView[]): Promise<Rotation> {
+    return {
+      ...idsOf(authority),
+      certificates: trustedCertificates(authority),
+      isChanged: revoked !== undefined,
+      revoked: revoked?.map(view) ?? [],
+      ...await settled(this.#options, authority.revision),
+    };
+  }
+
+  #change<T>(
+    caller: Caller,
+    request: AdminOptions & { readonly action: string },
+    act: (terms: Terms) => Answer<T>,
+  ): Answer<T> {
+    return this.#options.gate.change(caller, request, async (terms) => {
+      const authority = this.#stored();
+      if (!authority.ok) return authority;
+      return await act({ ...terms, authority: authority.value, by: caller.name ?? "nobody" });
+    });
+  }
+
+  /** Only if the authority is still the same, so that no certificate outlives the one that signed it. */
+  async #write(mutations: Write["mutations"], { authority, deadlineAt }: Terms): Answer<Revision> {
+    const command = { checks: [authorityIsAt(authority.revision)], mutations };
+    const written = revisionOf(await this.#options.replica.execute(command, deadlineAt));
+    if (!written.ok) return written;
+    return written.value === null ? err(OUTDATED) : ok(written.value);
+  }
+
+  #stored(): Result<Stored<Authority>, ServiceError> {
+    const { replica, authority } = this.#options;
+    const stored = storedAuthority(replica);
+    if (stored !== undefined) return ok(stored);
+    return err(authority?.inUse === undefined ? MISSING : this.#pending());
+  }
+
+  #pending(): ServiceError {
+    const need = this.#options.replica.state.level < ACTIONS_LEVEL
+      ? `, which needs level ${ACTIONS_LEVEL}: after an upgrade, run "keva upgrade finish"`
+      : "";
+    return refusal("authorityPending", `This node waits for the cluster's authority${need}.`);
+  }
+
+  #hasExpired({ expiresMs }: CertificateView): boolean {
+    return expiresMs < this.#options.clock.wallTime();
+  }
+
+  /** Of the first block. */
+  #sha256(pem: string): string {
+    const blocks = parsePem(pem);
+    return hex(this.#parts.hash.sha256(blocks.ok && blocks.value[0]?.bytes || new Uint8Array()));
+  }
+
+  #logRevoked(revoked: readonly CertificateView[], { by }: Terms): void {
+    for (const { name, id } of revoked) {
+      this.#parts.log.info("certificate revoked", { certificate: name, id, by });
+    }
+  }
+
+  get #parts(): AuthorityParts {
+    const { authority } = this.#options;
+    assert(authority !== undefined, "the service was started with what a request administers");
+    return authority;
+  }
+}
+
+function nameFault(name: string): string | null {
+  if ([...name].length > NAME_LENGTH_MAX) return `it has more than ${NAME_LENGTH_MAX} characters`;
+  const spelled = callerName(name);
+  return spelled.ok ? null : spelled.error;
+}
+
+function idsOf({ id, former }: Authority): AuthorityIds {
+  return { authority: id, former: former?.id ?? null };
+}
+
+function view({ id, name, authority, expiresMs }: CertificateView): CertificateView {
+  return { id, name, authority, expiresMs };
+}

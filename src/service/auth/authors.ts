@@ -1,0 +1,24 @@
+/** Finds the credentials with which the invitations of a caller end. */
+
+import { err, ok, type Result } from "../../base/mod.ts";
+import { type Author, authorNamed, CERTIFICATE_PREFIX } from "../../members/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type { Caller } from "../access.ts";
+import { storedCertificates } from "./authority_records.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+
+const REVOKED = err(refusal("unauthenticated", "The certificate of this caller was revoked."));
+
+/**
+ * Null if the cluster cannot revoke them: the operator token, or a certificate of another authority.
+ * The state must be current.
+ */
+export function authorOf(
+  replica: Replica,
+  { name, token, fingerprint }: Caller,
+): Result<Author | null, ServiceError> {
+  if (token !== undefined) return ok(authorNamed(replica.state, name ?? "") ?? null);
+  if (fingerprint === undefined) return ok(null);
+  const found = storedCertificates(replica).find((one) => one.fingerprint === fingerprint);
+  return found ? ok({ name: CERTIFICATE_PREFIX + found.id, revision: found.revision }) : REVOKED;
+}

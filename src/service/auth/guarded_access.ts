@@ -1,0 +1,103 @@
+/**
+ * Access control of a node: `Authentication` identifies the caller, and the policy says what it may
+ * do. Without a policy, every caller may do everything.
+ *
+ * Invariant: a refusal does not depend on stored data, and so cannot reveal it.
+ */
+
+import type { Action, Permissions } from "../../access/mod.ts";
+import { type ChangeNotifier, err, ok, printableText, type Result } from "../../base/mod.ts";
+import type { KeyRange } from "../../kv/mod.ts";
+import {
+  type Access,
+  type Caller,
+  type Credentials,
+  EVERY_KEY,
+  OPERATOR_ROLE,
+  type VisibleKeys,
+} from "../access.ts";
+import { type Authentication, NO_CREDENTIALS } from "./authentication.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import type { PolicyInForce } from "./policy_in_force.ts";
+
+/** Longer keys are cut in error messages. */
+const SHOWN_LENGTH_MAX = 64;
+
+export class GuardedAccess implements Access {
+  /** Even if every caller may do everything, because invalid tokens are refused. */
+  readonly guarded = true;
+  readonly #authentication: Authentication;
+  readonly #policy: PolicyInForce;
+
+  constructor(authentication: Authentication, policy: PolicyInForce) {
+    this.#authentication = authentication;
+    this.#policy = policy;
+  }
+
+  identify(credentials: Credentials): Result<Caller, ServiceError> {
+    return this.#authentication.identify(credentials);
+  }
+
+  refuse(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok) return permissions.error;
+    if (permissions.value === null || permissions.value.of(caller).allows(action, key)) return null;
+    return forbidden(caller, action, key === undefined ? "" : ` for the key ${shown(key)}`);
+  }
+
+  refuseRange(caller: Caller, action: Action, { start, end }: KeyRange): ServiceError | null {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok) return permissions.error;
+    if (permissions.value === null || permissions.value.of(caller).allowsAll(action, start, end)) {
+      return null;
+    }
+    const until = end === null ? "" : ` up to ${shown(end)}`;
+    return forbidden(caller, action, ` for every key from ${shown(start)}${until}`);
+  }
+
+  readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError> {
+    const permissions = this.#permissionsOf(caller);
+    if (!permissions.ok) return permissions;
+    if (permissions.value === null) return ok(EVERY_KEY);
+    const grants = permissions.value.of(caller);
+    return ok({
+      includes: (key) => grants.allows(action, key),
+      ranges: () => grants.ranges(action),
+      bounds: grants.bounds(action),
+    });
+  }
+
+  get changes(): ChangeNotifier {
+    return this.#policy.changes;
+  }
+
+  get version(): number {
+    return this.#policy.version;
+  }
+
+  /** The permissions to look up; null: this caller may do everything. */
+  #permissionsOf(caller: Caller): Result<Permissions | null, ServiceError> {
+    const refused = this.#authentication.refuse(caller);
+    if (refused !== null) return err(refused);
+    // The token may have been revoked since `identify`, above all during a watch.
+    if (!this.#authentication.isCurrent(caller)) return REVOKED;
+    if (caller.roles.includes(OPERATOR_ROLE)) return NO_POLICY;
+    const permissions = this.#policy.permissions();
+    if (!permissions.ok || permissions.value === null) return permissions;
+    return caller.name === null ? err(NO_CREDENTIALS) : permissions;
+  }
+}
+
+const NO_POLICY = ok(null);
+const REVOKED = err(refusal("unauthenticated", "The token of this caller was revoked."));
+
+function forbidden({ name }: Caller, permission: Action, what: string): ServiceError {
+  const detail = `The policy does not give ${name} the permission "${permission}"${what}.`;
+  return { ...refusal("forbidden", detail), permission };
+}
+
+function shown(key: Uint8Array): string {
+  const text = new TextDecoder().decode(key);
+  const start = printableText(text.slice(0, SHOWN_LENGTH_MAX));
+  return text.length > SHOWN_LENGTH_MAX ? `"${start}…"` : `"${start}"`;
+}

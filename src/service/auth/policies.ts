@@ -1,0 +1,218 @@
+/**
+ * Changes of the policy, and questions about it. Rules that are added here are stored as records of
+ * the cluster, so that every node applies them. Rules in the files of a node apply on that node
+ * only.
+ */
+
+import {
+  type Action,
+  type CallerNames,
+  hasPlainNames,
+  parseCallerName,
+  parseRule,
+  roleSubject,
+  rowsOf,
+  type Rule,
+  ruleText,
+  type SourcedRule,
+} from "../../access/mod.ts";
+import {
+  type Clock,
+  err,
+  type Hash,
+  limits,
+  type Log,
+  ok,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
+import type { Write } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
+import { type Caller, OPERATOR_ROLE } from "../access.ts";
+import { type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import { refuseLevel } from "../commands.ts";
+import { type Answer, refusal, type ServiceError } from "../errors.ts";
+import { linearize } from "../linearize.ts";
+import {
+  NOBODY_IS_KNOWN,
+  type PolicyInForce,
+  ruleRecordName,
+  samePolicyState,
+} from "./policy_in_force.ts";
+import { failedCheck, revisionOf, settled } from "../record_change.ts";
+import { storedTokens } from "./tokens.ts";
+
+export type PoliciesOptions = {
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly hash: Hash;
+  readonly log: Log;
+  readonly policy: PolicyInForce;
+  /** Whether every client must authenticate. */
+  readonly required: boolean;
+};
+
+export type PolicyAddOptions = {
+  /** Refuse a first rule that would not let the caller add or remove others. */
+  readonly keepAdmin?: boolean;
+};
+
+export type PolicyQuestion = {
+  readonly name: string;
+  /** Added to the roles of the token with this name, if there is one. */
+  readonly roles: readonly string[];
+  readonly action: Action;
+  /** Absent for actions that are not about a key. */
+  readonly key?: Uint8Array | undefined;
+};
+
+/** From this level on, nodes can parse rules with any name of a certificate. */
+const ANY_NAMES_LEVEL = 3;
+
+export class Policies {
+  readonly #options: PoliciesOptions;
+
+  constructor(options: PoliciesOptions) {
+    this.#options = options;
+  }
+
+  async list(deadlineAt: number): Answer<PolicyView> {
+    const { replica, policy } = this.#options;
+    const failed = await linearize(replica, deadlineAt);
+    if (failed !== null) return err(failed);
+    const { exists: inForce, trouble } = policy;
+    return ok({ node: replica.id, inForce, rules: policy.rules.map(view), trouble });
+  }
+
+  async add(
+    caller: Caller,
+    text: string,
+    { asOf, deadlineAt }: ChangeTerms,
+    { keepAdmin = false }: PolicyAddOptions = {},
+  ): Answer<PolicyChange> {
+    const { replica, required, policy } = this.#options;
+    const rule = ruleOf(text);
+    if (!rule.ok) return rule;
+    if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
+    const body = utf8(ruleText(rule.value));
+    if (body.length > limits.policyRuleBytesMax) return err(TOO_LONG);
+    if (!hasPlainNames(rule.value)) {
+      const refused = await refuseLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
+      if (refused !== null) return err(refused);
+    }
+    if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
+    if (replica.state.records("policy").length >= limits.policyRulesMax) {
+      return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
+    }
+    if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
+      return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
+    }
+    const name = ruleRecordName(this.#options.hash, rule.value);
+    const same = samePolicyState(replica);
+    return await this.#change(caller, rule.value, {
+      event: "policy rule added",
+      checks: [{ kind: "record", of: "policy", name, revision: 0 }, ...same.checks],
+      mutations: [{ kind: "setRecord", of: "policy", name, body }, ...same.mutations],
+      otherwise: refusal("policyExists", "The cluster has this rule already."),
+    }, deadlineAt);
+  }
+
+  async remove(
+    caller: Caller,
+    text: string,
+    { asOf, deadlineAt }: ChangeTerms,
+  ): Answer<PolicyChange> {
+    const { replica } = this.#options;
+    const rule = ruleOf(text);
+    if (!rule.ok) return rule;
+    const name = ruleRecordName(this.#options.hash, rule.value);
+    const found = replica.state.records("policy").find((record) => record.name === name);
+    const missing = refusal("policyMissing", "The cluster has no such rule.");
+    if (found === undefined) return err(missing);
+    if (found.revision > asOf) {
+      return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
+    }
+    return await this.#change(caller, rule.value, {
+      event: "policy rule removed",
+      checks: [{ kind: "record", of: "policy", name, revision: found.revision }],
+      mutations: [{ kind: "deleteRecord", of: "policy", name }],
+      otherwise: missing,
+    }, deadlineAt);
+  }
+
+  /** Answers for this node, since others may have other rules in their files. */
+  async test(
+    { name: given, roles, action, key }: PolicyQuestion,
+    deadlineAt: number,
+  ): Answer<PolicyVerdict> {
+    const { replica, policy } = this.#options;
+    const failed = await linearize(replica, deadlineAt);
+    if (failed !== null) return err(failed);
+    const permissions = policy.permissions();
+    if (!permissions.ok) return permissions;
+    const parsed = parseCallerName(given);
+    const name = parsed.ok ? parsed.value : null; // no rule applies to any other
+    const token = storedTokens(replica).find((one) => one.name === name);
+    const who: CallerNames = { name, roles: [...new Set([...token?.check.roles ?? [], ...roles])] };
+    const { value } = permissions;
+    if (value === null) return ok({ allowed: true, roles: who.roles, by: null, inForce: false });
+    const { allowed, by } = value.explain(who, action, key);
+    const rule = by === null ? undefined : policy.rules.find((one) => says(one.rule, by));
+    return ok({ allowed, roles: who.roles, by: rule ? view(rule) : null, inForce: true });
+  }
+
+  async #change(
+    caller: Caller,
+    rule: Rule,
+    { event, otherwise, ...change }: Write & {
+      readonly event: string;
+      /** If the first check fails. */
+      readonly otherwise: ServiceError;
+    },
+    deadlineAt: number,
+  ): Answer<PolicyChange> {
+    const { replica, log } = this.#options;
+    const outcome = await replica.execute(change, deadlineAt);
+    const changed = revisionOf(outcome);
+    if (!changed.ok) return changed;
+    const { value: revision } = changed;
+    if (revision === null) {
+      return err(failedCheck(outcome, change.checks) === change.checks[0] ? otherwise : OUTDATED);
+    }
+    const text = ruleText(rule);
+    log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
+    return ok({ rule: text, ...await settled(this.#options, revision) });
+  }
+}
+
+const TOO_LONG = refusal(
+  "policyInvalid",
+  `The rule is not valid: with its escapes it has more than ${limits.policyRuleBytesMax} bytes.`,
+);
+
+/** Whether `caller` could still change the policy if `rule` were its only rule. */
+function leavesAdmin(rule: Rule, { name, roles }: Caller): boolean {
+  if (roles.includes(OPERATOR_ROLE)) return true;
+  if (rule.kind !== "permission" || rule.effect === "deny") return false;
+  const isAbout = rule.subject === name || roles.some((role) => rule.subject === roleSubject(role));
+  return isAbout && rule.actions.includes("admin");
+}
+
+function lockedOut(name: string): string {
+  return `With this as the first rule, ${name} could not change the policy again: ` +
+    `run keva policy add "p, ${name}, *, admin" first.`;
+}
+
+function ruleOf(text: string): Result<Rule, ServiceError> {
+  const rule = parseRule(text);
+  return rule.ok ? rule : err(refusal("policyInvalid", `The rule is not valid: ${rule.error}.`));
+}
+
+function view({ rule, source }: SourcedRule): { rule: string; source: string } {
+  return { rule: ruleText(rule), source };
+}
+
+function says(rule: Rule, row: readonly string[]): boolean {
+  return rowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
+}

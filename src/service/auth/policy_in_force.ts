@@ -1,0 +1,217 @@
+/**
+ * The policy that this node enforces: the rules in its files, and the rules in the records of the
+ * cluster that it has applied.
+ *
+ * Invariant: a decision includes every rule that was applied before it. Casbin is loaded when there
+ * is a rule for the first time; until then, requests fail with `policyLoading`.
+ */
+
+import {
+  loadRuleEvaluator,
+  parseRule,
+  Permissions,
+  type Rule,
+  type RuleEvaluator,
+  ruleText,
+  type SourcedRule,
+} from "../../access/mod.ts";
+import {
+  assert,
+  ChangeNotifier,
+  EMPTY,
+  err,
+  fromUtf8,
+  type Hash,
+  hex,
+  type Log,
+  ok,
+  type Refresh,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
+import type { Write } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import { unchanged } from "../record_change.ts";
+import { storedRecords } from "./stored_records.ts";
+
+/** Reads the rules from the files. */
+export type PolicyFiles = () => Result<readonly SourcedRule[], string>;
+
+export type PolicyInForceOptions = {
+  readonly replica: Replica;
+  readonly log: Log;
+  /** Absent: the configuration names none. */
+  readonly files?: PolicyFiles | undefined;
+  /** Called before `files` for a reload, so that it need not wait for a disk. */
+  readonly refresh?: Refresh;
+};
+
+/** The source of rules that are not in a file. */
+const CLUSTER = "cluster";
+const FIRST_RULE = { of: "setting", name: "policy" } as const;
+/** The first level with that record. */
+const FIRST_RULE_LEVEL = 3;
+
+export class PolicyInForce {
+  /** Notifies its listeners when the policy or any record has changed. */
+  readonly changes = new ChangeNotifier();
+  /** The error of the last reload, or null. */
+  trouble: string | null = null;
+  readonly #options: PolicyInForceOptions;
+  readonly #loaded = Promise.withResolvers<void>();
+  #fileRules: readonly SourcedRule[] = [];
+  #storedRules: readonly SourcedRule[] = [];
+  #evaluator: RuleEvaluator | null = null;
+  #isLoading = false;
+  #permissions: Permissions | null = null;
+  /** Increases when `changes` notifies its listeners. */
+  #version = 0;
+  #recordsVersion = -1;
+  #reloading: Promise<void> | null = null;
+
+  private constructor(options: PolicyInForceOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the files. If there are rules, waits until requests can be decided. */
+  static async open(options: PolicyInForceOptions): Promise<Result<PolicyInForce, string>> {
+    const policy = new PolicyInForce(options);
+    const read = options.files?.() ?? ok([]);
+    if (!read.ok) return read;
+    policy.#fileRules = read.value;
+    // Notices the first rule at once, so that Casbin is loaded before a request needs it.
+    options.replica.advances.listen(() => policy.#follow());
+    policy.#follow();
+    if (policy.exists) await policy.#loaded.promise;
+    return ok(policy);
+  }
+
+  /** False: there are no rules, and every client may do everything. */
+  get exists(): boolean {
+    this.#follow();
+    return this.#options.files !== undefined || this.#storedRules.length > 0;
+  }
+
+  get version(): number {
+    this.#follow();
+    return this.#version;
+  }
+
+  /** Those of the files first. */
+  get rules(): readonly SourcedRule[] {
+    this.#follow();
+    return [...this.#fileRules, ...this.#storedRules];
+  }
+
+  /** Null: there is no policy. */
+  permissions(): Result<Permissions | null, ServiceError> {
+    if (!this.exists) return ok(null);
+    return this.#permissions === null ? LOADING : ok(this.#permissions);
+  }
+
+  /** Resolves when the last `reloadBeforeRequests` has ended. Null if it has. */
+  get reloading(): Promise<void> | null {
+    return this.#reloading;
+  }
+
+  /** Like `reload`, but servers let new requests wait for it, so that these meet the new rules. */
+  reloadBeforeRequests(): Promise<void> {
+    const reloading = this.reload().finally(() => {
+      if (this.#reloading === reloading) this.#reloading = null;
+    });
+    return this.#reloading = reloading;
+  }
+
+  /** Reads the files again. If there is an error, the previous rules stay in force. */
+  async reload(): Promise<void> {
+    const { files, refresh, log } = this.#options;
+    if (files === undefined) return;
+    if (refresh !== undefined) await refresh(() => void this.reload());
+    const read = files();
+    this.trouble = read.ok ? null : read.error;
+    if (!read.ok) return log.error("policy not reloaded", { reason: read.error });
+    const before = new Set(textsOf(this.#fileRules));
+    const after = new Set(textsOf(read.value));
+    this.#fileRules = read.value;
+    const added = after.difference(before).size;
+    const removed = before.difference(after).size;
+    if (added + removed === 0) return;
+    log.info("policy reloaded", { added, removed, rules: after.size });
+    this.#renew();
+  }
+
+  /** Takes over changes of the records. */
+  #follow(): void {
+    const { replica } = this.#options;
+    const { recordsVersion } = replica.state;
+    if (recordsVersion === this.#recordsVersion) return;
+    this.#recordsVersion = recordsVersion;
+    const stored = storedRules(replica);
+    const before = new Set(this.#storedRules);
+    const isSame = stored.length === before.size && stored.every((rule) => before.has(rule));
+    this.#storedRules = stored;
+    if (isSame && this.#version > 0) this.#tell();
+    else this.#renew();
+  }
+
+  #renew(): void {
+    this.#permissions = null;
+    if (this.exists && this.#evaluator === null) void this.#load();
+    else if (this.exists && this.#evaluator !== null) {
+      this.#permissions = new Permissions(this.#evaluator, this.rules.map(({ rule }) => rule));
+    }
+    this.#tell();
+  }
+
+  #tell(): void {
+    this.changes.notify(++this.#version);
+  }
+
+  async #load(): Promise<void> {
+    if (this.#isLoading) return;
+    this.#isLoading = true;
+    this.#evaluator = await loadRuleEvaluator();
+    this.#loaded.resolve();
+    this.#renew();
+  }
+}
+
+/** The rules of which this node has applied the log entries. */
+export const storedRules = storedRecords("policy", ({ name, body }): SourcedRule => {
+  const text = fromUtf8(body);
+  const rule = text.ok ? parseRule(text.value) : text;
+  assert(rule.ok, `policy ${name} is a record that this version can read`);
+  return { rule: rule.value, source: CLUSTER };
+});
+
+/** The name of a rule's record is its hash, because a rule can be longer than a name. */
+export function ruleRecordName(hash: Hash, rule: Rule): string {
+  return hex(hash.sha256(utf8(ruleText(rule))));
+}
+
+/**
+ * For a command that adds rules: it fails if the cluster has got its first rule or lost its last one
+ * since now. No check can say that there is no rule, so every first rule rewrites one record.
+ */
+export function samePolicyState(replica: Replica): Write {
+  const [rule] = replica.state.records("policy");
+  if (rule !== undefined) {
+    return { checks: [unchanged(replica, "policy", rule.name)], mutations: [] };
+  }
+  if (replica.state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
+  return {
+    checks: [unchanged(replica, FIRST_RULE.of, FIRST_RULE.name)],
+    mutations: [{ kind: "setRecord", ...FIRST_RULE, body: EMPTY }],
+  };
+}
+
+function textsOf(rules: readonly SourcedRule[]): string[] {
+  return rules.map(({ rule }) => ruleText(rule));
+}
+
+const LOADING = err(refusal("policyLoading", "This node is still loading the policy."));
+
+export const NOBODY_IS_KNOWN =
+  "Callers do not have to prove who they are on this node, so a policy would shut all of them out: " +
+  'set access.clients = "authenticated" first.';

@@ -1,0 +1,143 @@
+/**
+ * The rules that are added and removed in one command with a token.
+ *
+ * A token for some prefixes gets a role of its own, whose name has the token's id. So no later token
+ * inherits its rules, also if a node of an older version revokes it and leaves them.
+ */
+
+import { parseRule, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
+import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../base/mod.ts";
+import type { Mutation, Write } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+import type { TokenChange } from "../../wire/mod.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import {
+  NOBODY_IS_KNOWN,
+  type PolicyInForce,
+  ruleRecordName,
+  samePolicyState,
+  storedRules,
+} from "./policy_in_force.ts";
+import { unchanged } from "../record_change.ts";
+
+export type TokenRulesOptions = {
+  readonly replica: Replica;
+  readonly hash: Hash;
+  /** Absent: tokens cannot be limited to prefixes. */
+  readonly policy?: PolicyInForce;
+  /** Whether every client must authenticate. */
+  readonly required?: boolean;
+  /** Whether clients may have certificates of another authority, whose names the cluster does not know. */
+  readonly acceptsCertificates?: boolean;
+};
+
+export type Grant = {
+  readonly role: string;
+  /** Literal text; `*` is every key. */
+  readonly prefixes: readonly string[];
+  readonly isReadOnly: boolean;
+  /** The names of all other tokens, of open invitations and of issued certificates. */
+  readonly others: readonly string[];
+};
+
+export type RulesChange = Write & { readonly rules: readonly string[] };
+
+export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
+
+/** The role of those who could do everything before the first rule. */
+const FULL_ACCESS = "full-access";
+/** So that a command stays below `limits.operationsPerCommandMax`. */
+const OTHERS_MAX = 100;
+const ROLE_LENGTH_MAX = 64;
+
+export function ownRole(name: string, id: string): string {
+  return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
+}
+
+/** If they are the first rules, others are added by which all other callers keep their access. */
+export function addedRules(
+  options: TokenRulesOptions,
+  { role, prefixes, isReadOnly, others }: Grant,
+): Result<RulesChange, ServiceError> {
+  const { replica, hash, policy, required, acceptsCertificates } = options;
+  if (policy === undefined || !required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
+  const invalid = whatIsWrong(prefixes);
+  if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+  const words = isReadOnly ? ["consume"] : ["consume", "write"];
+  const lines = [...new Set(prefixes)].flatMap((text) => {
+    const prefix = text === "*" ? "" : latin1Text(utf8(text));
+    return words.map((word) => permissionText(role, prefix, word));
+  });
+  if (!policy.exists) {
+    if (acceptsCertificates || others.length > OTHERS_MAX) return err(LOCKS_OUT);
+    if (others.length > 0) lines.push(...fullAccess(others));
+  }
+  if (replica.state.records("policy").length + lines.length > limits.policyRulesMax) {
+    return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
+  }
+  const same = samePolicyState(replica);
+  const mutations: Mutation[] = [...same.mutations];
+  for (const line of lines) {
+    const rule = parseRule(line);
+    if (!rule.ok) return err(refusal("tokenInvalid", `The prefix is too long: ${rule.error}.`));
+    const name = ruleRecordName(hash, rule.value);
+    mutations.push({ kind: "setRecord", of: "policy", name, body: utf8(line) });
+  }
+  return ok({ checks: same.checks, mutations, rules: lines });
+}
+
+/** The last rules stay, because every token could do everything without them. */
+export function removedRules({ replica, hash }: TokenRulesOptions, role: string): RulesChange {
+  const isOwn = (rule: Rule) => rule.kind === "permission" && rule.subject === roleSubject(role);
+  const all = storedRules(replica).map(({ rule }) => rule);
+  const own = all.filter(isOwn).slice(0, OTHERS_MAX);
+  const other = all.find((rule) => !isOwn(rule));
+  if (own.length === 0 || other === undefined) return NO_RULES;
+  return {
+    checks: [unchanged(replica, "policy", ruleRecordName(hash, other))],
+    mutations: own.map((rule) => ({
+      kind: "deleteRecord",
+      of: "policy",
+      name: ruleRecordName(hash, rule),
+    })),
+    rules: own.map(ruleText),
+  };
+}
+
+export function rulesOfName(
+  { policy }: TokenRulesOptions,
+  name: string,
+): Pick<TokenChange, "rulesOfName"> {
+  const found = (policy?.rules ?? []).map(({ rule }) => rule)
+    .filter((rule) => name === (rule.kind === "role" ? rule.name : rule.subject));
+  return found.length === 0 ? {} : { rulesOfName: found.map(ruleText) };
+}
+
+function fullAccess(names: readonly string[]): string[] {
+  return [
+    ...["admin", "consume", "write"].map((word) => permissionText(FULL_ACCESS, "", word)),
+    ...names.map((name) => ruleText({ kind: "role", name, role: FULL_ACCESS })),
+  ];
+}
+
+function permissionText(role: string, prefix: string, word: string): string {
+  const subject = roleSubject(role);
+  return ruleText({ kind: "permission", subject, prefix, word, actions: [], effect: "allow" });
+}
+
+function whatIsWrong(prefixes: readonly string[]): string | null {
+  if (prefixes.length > limits.prefixesPerTokenMax) {
+    return `A token is created with at most ${limits.prefixesPerTokenMax} prefixes.`;
+  }
+  if (prefixes.includes("")) return "The prefix is empty: write * for all keys.";
+  if (!prefixes.every((prefix) => prefix.isWellFormed())) return "The prefix is not valid Unicode.";
+  return prefixes.some((prefix) => prefix !== "*" && prefix.endsWith("*"))
+    ? "A prefix matches all keys that begin with it: remove the * at its end."
+    : null;
+}
+
+const LOCKS_OUT: ServiceError = refusal(
+  "tokenInvalid",
+  "These would be the first rules, and would shut out clients with certificates, or more than " +
+    `${OTHERS_MAX} tokens: give them rules with "keva policy add" first.`,
+);

@@ -1,0 +1,224 @@
+/**
+ * Validation and authorisation of transactions, and their errors, which name the check or step.
+ *
+ * The caller needs the permissions for all checks and steps of both branches. Otherwise an error
+ * would reveal which branch was taken, and so what is stored.
+ */
+
+import { limits, STAMP_BYTES } from "../../base/mod.ts";
+import {
+  ACTIONS_LEVEL,
+  type Check,
+  type KeyMutation,
+  type LeaseId,
+  leaseOf,
+  type Outcome,
+  type Step,
+  type StepFailure,
+  type StepResult,
+  type Transaction,
+} from "../../kv/mod.ts";
+import type { Access, Caller } from "../access.ts";
+import { refusal, type ServiceError } from "../errors.ts";
+import type { LeaseService } from "./leases.ts";
+import { rangeUnder } from "./list.ts";
+import type { Written } from "../types.ts";
+import {
+  checkContentType,
+  checkKey,
+  checkLifetime,
+  checkOperationCount,
+  checkValue,
+} from "../validation.ts";
+
+type NumberStep = Extract<Step, { readonly operand: bigint }>;
+
+export type KeyCheck = Extract<Check, { readonly key: Uint8Array }>;
+
+export type WantedStep =
+  | KeyMutation
+  | NumberStep
+  | Extract<Step, { readonly kind: "combine" | "putStamped" }>
+  | { readonly kind: "get"; readonly key: Uint8Array }
+  | { readonly kind: "append"; readonly key: Uint8Array; readonly value: Uint8Array }
+  | {
+    readonly kind: "deleteRange";
+    readonly prefix: Uint8Array;
+    readonly start?: Uint8Array | undefined;
+    readonly end?: Uint8Array | undefined;
+  };
+
+export type TransactRequest = {
+  readonly checks: readonly KeyCheck[];
+  /** Done if all checks hold. */
+  readonly steps: readonly WantedStep[];
+  /** Done otherwise. */
+  readonly elseSteps: readonly WantedStep[];
+  /** It may have up to `limits.operationsPerLargeCommandMax` checks and steps. */
+  readonly mayBeLarge?: boolean;
+};
+
+export type TransactAnswer = Written & {
+  /** Position of the first check that did not hold; null: all held. */
+  readonly failedCheck: number | null;
+  /** Of the steps that were done, in order. */
+  readonly results: readonly StepResult[];
+};
+
+export type Judge = {
+  readonly caller: Caller;
+  readonly access: Access;
+  readonly leases: LeaseService;
+  readonly valueBytesMax: number;
+};
+
+/** The most that a check or step needs in addition to its keys and values. */
+const OPERATION_BYTES = 64 + limits.contentTypeBytesMax;
+
+export function transactionOf(request: TransactRequest, valueBytesMax: number): Transaction {
+  const steps = (wanted: readonly WantedStep[]) =>
+    wanted.map((step) => stepOf(step, valueBytesMax));
+  const { checks } = request;
+  return { checks, steps: steps(request.steps), elseSteps: steps(request.elseSteps) };
+}
+
+/** The default of `limits.value_bytes_max` in the releases before level 3. */
+const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
+
+/**
+ * The limit for appends, and another with which the same request may have been sent before. The limit
+ * is part of the command, so a repetition is only recognised with the same one.
+ */
+export function appendLimits(
+  { steps, elseSteps }: TransactRequest,
+  valueBytesMax: number,
+  level: number,
+): readonly [number, number?] {
+  const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
+  if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
+  // Older nodes, which may get the repetition, try only their own.
+  return level < ACTIONS_LEVEL
+    ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
+    : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
+}
+
+/** The reason why `request` is not valid or not allowed, or null. */
+export function refuseTransaction(request: TransactRequest, judge: Judge): ServiceError | null {
+  const { checks, steps, elseSteps } = request;
+  const countMax = request.mayBeLarge ? limits.operationsPerLargeCommandMax : undefined;
+  return checkOperationCount(checks.length + steps.length + elseSteps.length, countMax) ??
+    firstRefused("checks", checks, (check) => refuseCheck(check, judge)) ??
+    firstRefused("then", steps, (step) => refuseStep(step, judge)) ??
+    firstRefused("else", elseSteps, (step) => refuseStep(step, judge)) ??
+    refuseSize([...checks, ...steps, ...elseSteps]);
+}
+
+/** The lowest level whose nodes can apply it. */
+export function levelFor({ checks, steps, elseSteps }: TransactRequest): number {
+  if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
+  const isNew = ({ kind }: WantedStep) => kind === "combine" || kind === "putStamped";
+  const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
+  return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
+}
+
+/** Whether the answer can reveal stored values. */
+export function tellsValues({ checks, steps, elseSteps }: TransactRequest): boolean {
+  return checks.some(({ kind }) => kind === "value") ||
+    [...steps, ...elseSteps].some((step) => reads(step));
+}
+
+export function stepFailed(
+  { isElse, step, reason }: Extract<Outcome, { kind: "stepFailed" }>,
+  { steps, elseSteps }: TransactRequest,
+  valueBytesMax: number,
+): ServiceError {
+  const name = (isElse ? elseSteps : steps)[step]?.kind ?? "step";
+  const place = `${isElse ? "else" : "then"}[${step}]`;
+  return refusal("stepFailed", `${place} (${name}): ${REASONS[reason](valueBytesMax)}`);
+}
+
+const REASONS: Readonly<Record<StepFailure, (valueBytesMax: number) => string>> = {
+  notANumber: () => "The value that is there is no signed 64-bit number in decimal.",
+  otherType: () =>
+    "The stored value and the operand are not numbers of the same type and of at most 1 KiB.",
+  overflow: () => "The sum is no signed 64-bit number.",
+  valueTooLong: (max) => `The value would have more than ${max} bytes.`,
+  tooManyItems: () => `Up to here it is about more than ${limits.transactionItemsMax} items.`,
+  tooManyBytes: () => `Up to here it writes more than ${limits.transactionBytesMax} bytes.`,
+  resultsTooLong: () => `Up to here it reads more than ${limits.transactionResultBytesMax} bytes.`,
+};
+
+function firstRefused<T>(
+  list: string,
+  operations: readonly T[],
+  refuse: (operation: T) => ServiceError | null,
+): ServiceError | null {
+  for (const [position, operation] of operations.entries()) {
+    const refused = refuse(operation);
+    if (refused !== null) return { ...refused, detail: `${list}[${position}]: ${refused.detail}` };
+  }
+  return null;
+}
+
+/** A caller that may write a key may also check its revision, as with If-Match. */
+function refuseCheck(check: KeyCheck, { caller, access }: Judge): ServiceError | null {
+  const { kind, key } = check;
+  const refused = checkKey(key);
+  if (refused !== null) return refused;
+  if (kind !== "value" && access.refuse(caller, "write", key) === null) return null;
+  return access.refuse(caller, "read", key);
+}
+
+function refuseStep(step: WantedStep, judge: Judge): ServiceError | null {
+  const { caller, access, valueBytesMax } = judge;
+  if (step.kind === "deleteRange") {
+    const range = rangeUnder(step.prefix, step.start, step.end);
+    const bounds = [step.prefix, step.start ?? step.prefix, step.end ?? step.prefix];
+    const long = bounds.find(({ length }) => length > limits.keyBytesMax);
+    return (long && checkKey(long)) ?? access.refuseRange(caller, "write", range);
+  }
+  const { kind, key } = step;
+  const lease = leaseIn(step);
+  return checkKey(key) ??
+    (reads(step) ? access.refuse(caller, "read", key) : null) ??
+    (kind === "putStamped" ? refuseStamped(key, judge) : null) ??
+    (kind === "get" ? null : access.refuse(caller, "write", key)) ??
+    ("value" in step ? checkValue(step.value, valueBytesMax) : null) ??
+    ("contentType" in step ? checkContentType(step.contentType) : null) ??
+    ("lifetime" in step ? checkLifetime(step.lifetime) : null) ??
+    (lease === undefined ? null : judge.leases.refuseItem(caller, lease));
+}
+
+function leaseIn(step: WantedStep): LeaseId | undefined {
+  return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
+}
+
+/** The end of the key is not known yet. */
+function refuseStamped(key: Uint8Array, { caller, access }: Judge): ServiceError | null {
+  return checkKey(new Uint8Array(key.length + STAMP_BYTES)) ??
+    access.refuseRange(caller, "write", rangeUnder(key, undefined, undefined));
+}
+
+function reads(step: WantedStep): boolean {
+  return step.kind === "get" || step.kind === "combine" || "operand" in step;
+}
+
+/** A transaction is one command in the log, whose size is limited. */
+function refuseSize(operations: readonly (KeyCheck | WantedStep)[]): ServiceError | null {
+  let bytes = OPERATION_BYTES;
+  for (const operation of operations) {
+    bytes += OPERATION_BYTES;
+    bytes += "key" in operation ? operation.key.length : 2 * limits.keyBytesMax;
+    if ("value" in operation) bytes += operation.value.length;
+  }
+  if (bytes <= limits.commandBytesMax) return null;
+  const detail =
+    `The transaction needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
+  return refusal("valueTooLarge", detail);
+}
+
+function stepOf(step: WantedStep, bytesMax: number): Step {
+  if (step.kind === "append") return { ...step, bytesMax };
+  if (step.kind !== "deleteRange") return step;
+  return { kind: "deleteRange", range: rangeUnder(step.prefix, step.start, step.end) };
+}

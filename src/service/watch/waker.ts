@@ -1,0 +1,169 @@
+/**
+ * Wakes waiting watches when a key under their prefix changes, when rules change, or after a
+ * timeout. A write takes no time for watches of other prefixes.
+ *
+ * Invariant: no key under the prefix of a watch has changed between the time when it began to wait
+ * and the cursor with which it is woken.
+ */
+
+import { type ChangeNotifier, type Clock, latin1Text, limits } from "../../base/mod.ts";
+import type { Cursor } from "../../kv/mod.ts";
+import type { Replica } from "../../node/mod.ts";
+
+export type WakerOptions = {
+  readonly replica: Pick<Replica, "state" | "advances">;
+  readonly clock: Clock;
+  /** Notifies its listeners when callers may be allowed to see other keys. */
+  readonly rules: ChangeNotifier;
+};
+
+export type Sleep = {
+  /** Resolves when the watch must look at the changes after this cursor. */
+  readonly over: Promise<Cursor>;
+  /** Ends it early. */
+  wake(): void;
+};
+
+type Sleeper = {
+  /** The part of its prefix that is compared. */
+  readonly start: string;
+  readonly onWake: (upTo: Cursor) => void;
+};
+
+/**
+ * Bounds the number of lookups for a change. Watches whose prefixes differ only after this many
+ * bytes are woken together; those that are not concerned go on waiting.
+ */
+const COMPARED_BYTES = 256;
+
+export class Waker {
+  readonly #options: WakerOptions;
+  readonly #asleep = new Map<string, Set<Sleeper>>();
+  /** How many keys of `#asleep` have each length. */
+  readonly #lengths = new Map<number, number>();
+  /** Each resumes a watch. */
+  readonly #due = new Set<() => void>();
+  #isWaking = false;
+  /** The number of changes in the last `look`. */
+  #examined = 0;
+  /** Functions that stop listening. */
+  #silence: readonly (() => void)[] = [];
+  /** The changes up to this cursor have been compared with the prefixes. */
+  #seen: Cursor;
+
+  constructor(options: WakerOptions) {
+    this.#options = options;
+    this.#seen = options.replica.state.now;
+  }
+
+  /** The watch must have looked at all changes before this call. */
+  sleep(prefix: Uint8Array, timeoutMs: number): Sleep {
+    const { promise: over, resolve } = Promise.withResolvers<Cursor>();
+    const sleeper = this.#sleeper(prefix, (upTo) => {
+      timer.cancel();
+      this.inTurn(() => resolve(upTo));
+    });
+    const wake = (): void => this.#wake([sleeper], this.#seen);
+    const timer = this.#options.clock.after(timeoutMs, wake);
+    return { over, wake };
+  }
+
+  /**
+   * Like `sleep` without a timeout, but calls `onWake` at once, which must do little. The result cancels
+   * it.
+   */
+  listen(prefix: Uint8Array, onWake: (upTo: Cursor) => void): () => void {
+    const sleeper = this.#sleeper(prefix, onWake);
+    return () => void this.#remove(sleeper);
+  }
+
+  /** Calls `resume` in this turn, or in a later one if many others were before it. */
+  inTurn(resume: () => void): void {
+    this.#due.add(resume);
+    if (!this.#isWaking) void this.#wakeDue();
+  }
+
+  /** Compares the latest changes with the prefixes. This also happens at the end of each turn. */
+  look(): void {
+    const { state } = this.#options.replica;
+    const before = this.#seen;
+    if (before.revision === state.applied) return;
+    this.#seen = state.now;
+    if (this.#asleep.size === 0) return;
+    this.#examined = 0;
+    const isWhole = state.history.keysSince(before, (key) => this.#concern(key, before));
+    if (!isWhole) this.#wakeAll(before);
+  }
+
+  #sleeper(prefix: Uint8Array, onWake: Sleeper["onWake"]): Sleeper {
+    this.look();
+    const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
+    const sleeper = { start, onWake };
+    this.#add(sleeper);
+    return sleeper;
+  }
+
+  #concern(key: Uint8Array, before: Cursor): void {
+    this.#examined++;
+    if (this.#asleep.size === 0) return;
+    const start = latin1Text(key, 0, Math.min(key.length, COMPARED_BYTES));
+    for (const length of this.#lengths.keys()) {
+      const concerned = length <= start.length && this.#asleep.get(start.slice(0, length));
+      if (concerned) this.#wake(concerned, before);
+    }
+  }
+
+  #wakeAll(upTo: Cursor): void {
+    for (const sleepers of this.#asleep.values()) this.#wake(sleepers, upTo);
+  }
+
+  #wake(sleepers: Iterable<Sleeper>, upTo: Cursor): void {
+    for (const sleeper of sleepers) {
+      if (this.#remove(sleeper)) sleeper.onWake(upTo);
+    }
+  }
+
+  /** Wakes a few in each turn of the event loop, because thousands at once would block it. */
+  async #wakeDue(): Promise<void> {
+    this.#isWaking = true;
+    await null; // the caller may add more
+    // Applying so many changes has filled this turn already.
+    if (this.#examined > limits.watchChangesPerTurnMax) await this.#options.clock.yield();
+    for (let woken = 1; this.#due.size > 0; woken++) {
+      const resume = this.#due.values().next().value as () => void;
+      this.#due.delete(resume);
+      resume();
+      if (woken % limits.watchesWokenPerTurnMax === 0) await this.#options.clock.yield();
+    }
+    this.#isWaking = false;
+  }
+
+  #add(sleeper: Sleeper): void {
+    const { start } = sleeper;
+    if (this.#asleep.size === 0) {
+      const { replica, rules } = this.#options;
+      this.#silence = [
+        replica.advances.listen(() => this.look()),
+        rules.listen(() => this.#wakeAll(this.#seen)),
+      ];
+    }
+    const others = this.#asleep.get(start);
+    if (others !== undefined) return void others.add(sleeper);
+    this.#asleep.set(start, new Set([sleeper]));
+    this.#lengths.set(start.length, (this.#lengths.get(start.length) ?? 0) + 1);
+  }
+
+  /** False if it was removed before. */
+  #remove(sleeper: Sleeper): boolean {
+    const { start } = sleeper;
+    const group = this.#asleep.get(start);
+    if (group?.delete(sleeper) !== true) return false;
+    if (group.size > 0) return true;
+    this.#asleep.delete(start);
+    const alike = (this.#lengths.get(start.length) as number) - 1;
+    if (alike > 0) this.#lengths.set(start.length, alike);
+    else this.#lengths.delete(start.length);
+    if (this.#asleep.size === 0) { for (const silence of this.#silence) silence(); }
+    return true;
+  }
+}

@@ -1,0 +1,319 @@
+/** Items in slabs: lookup, order, valid views after changes, and bounded memory. */
+
+import assert from "node:assert/strict";
+import { compareBytes, EMPTY, type Hash, hex, limits, utf8 } from "../../../src/base/mod.ts";
+import { Items } from "../../../src/kv/items/items.ts";
+import { KeyIndex } from "../../../src/kv/items/key_index.ts";
+import { KeyOrder, slotsDown, slotsUp } from "../../../src/kv/items/key_order.ts";
+import { SORTED_SLOTS_MAX } from "../../../src/kv/items/key_sort.ts";
+import { Slabs } from "../../../src/kv/items/slabs.ts";
+import { NO_SLOT, type Slot, Slots } from "../../../src/kv/items/slots.ts";
+import { Views } from "../../../src/kv/items/views.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { fc } from "../../support/property.ts";
+
+const hash = nativeHash();
+/** A hash that puts all keys into a few buckets. */
+const colliding: Hash = { ...hash, keyed: (bytes) => (hash.crc32(bytes) % 3) * 0x5555_5555 };
+
+const SLAB_BYTES = 64 * 1024;
+const RECORD_HEAD_BYTES = 8;
+
+type Step = { readonly key: Uint8Array; readonly length: number; readonly act: "put" | "delete" };
+
+const lengths = fc.oneof(
+  fc.nat(300),
+  fc.nat(9_000),
+  fc.constantFrom(0, 8_180, 8_192, 65_536, 70_000),
+);
+
+function steps(keys: fc.Arbitrary<Uint8Array>, countMax: number): fc.Arbitrary<Step[]> {
+  const act = fc.constantFrom<Step["act"][]>("put", "put", "delete");
+  return fc.array(fc.record({ key: keys, length: lengths, act }), { maxLength: countMax });
+}
+
+const someKeys = fc.nat(60).map((number) => utf8(`${number * 7}`));
+const anyKeys = fc.uint8Array({ maxLength: 4 });
+
+class World {
+  readonly items: Items;
+  readonly expected = new Map<string, { key: Uint8Array; value: Uint8Array; type: string }>();
+
+  constructor(hash: Hash) {
+    this.items = new Items(hash);
+  }
+
+  step({ key, length, act }: Step, number: number): void {
+    const slot = this.items.find(key);
+    assert.equal(slot !== NO_SLOT, this.expected.has(hex(key)));
+    if (act === "delete") {
+      if (slot !== NO_SLOT) this.items.delete(slot, key);
+      this.expected.delete(hex(key));
+      return;
+    }
+    const value = new Uint8Array(length).fill(number);
+    const type = ["", "text/plain", "ä"][number % 3] as string;
+    if (slot === NO_SLOT) this.items.stamp(this.items.add(key, value, type), number, {});
+    else this.items.rewrite(slot, key, value, type);
+    this.expected.set(hex(key), { key, value, type });
+  }
+
+  check(): void {
+    const { items, expected } = this;
+    assert.equal(items.size, expected.size);
+    const inOrder = [...expected.values()].sort((a, b) => compareBytes(a.key, b.key));
+    const start = new Uint8Array();
+    for (const reverse of [false, true]) {
+      const found = [...items.range({ start, end: null }, reverse)];
+      assert.deepEqual(
+        (reverse ? found.reverse() : found).map(({ key, value, contentType }) => (
+          { key, value, type: contentType }
+        )),
+        inOrder,
+      );
+    }
+    for (const { key, value } of inOrder) {
+      assert.deepEqual(items.at(items.find(key)).value, value);
+    }
+  }
+}
+
+for (
+  const [name, keys, one] of [["few keys", someKeys, hash], [
+    "any keys",
+    anyKeys,
+    colliding,
+  ]] as const
+) {
+  Deno.test(`Items are found, and in order, whatever became of others: ${name}`, () => {
+    fc.assert(fc.property(steps(keys, 300), (all) => {
+      const world = new World(one);
+      const views: { readonly view: Uint8Array; readonly expected: Uint8Array }[] = [];
+      all.forEach((step, number) => {
+        world.step(step, number);
+        const slot = world.items.find(step.key);
+        if (slot === NO_SLOT) return;
+        const view = world.items.at(slot).value;
+        views.push({ view, expected: view.slice() });
+      });
+      world.check();
+      for (const { view, expected } of views) assert.deepEqual(view, expected); // S6
+    }));
+  });
+}
+
+Deno.test("Items are in order if that was deferred, also with long common parts of keys", () => {
+  const keys = fc.array(fc.constantFrom(0, 0, 0, 1, 255), { maxLength: 14 }).map((all) =>
+    Uint8Array.from(all)
+  );
+  fc.assert(fc.property(steps(keys, 300), fc.nat(300), (all, checkedAt) => {
+    const world = new World(hash);
+    world.items.deferOrder(true);
+    all.forEach((step, number) => {
+      world.step(step, number);
+      if (number === checkedAt) world.check();
+    });
+    world.items.deferOrder(checkedAt % 2 === 0);
+    world.check();
+  }));
+});
+
+Deno.test("Items are in order if more of them were deferred than one sort takes", () => {
+  const items = new Items(hash);
+  items.deferOrder(true);
+  const count = SORTED_SLOTS_MAX + 1_000;
+  const keyOf = (number: number) => utf8(`${number}`.padStart(6, "0"));
+  for (let at = 0; at < count; at++) items.add(keyOf(at * 7919 % count), EMPTY, "");
+  let next = 0;
+  for (const { key } of items.range({ start: EMPTY, end: null }, false)) {
+    assert.equal(compareBytes(key, keyOf(next++)), 0);
+  }
+  assert.equal(next, count);
+});
+
+Deno.test("Items keep a long value without copying it, unless it is a small part of its buffer", () => {
+  const items = new Items(hash);
+  const buffer = new Uint8Array(3 * limits.turnBytesMax).map((_, at) => at % 251);
+  const values = [buffer.subarray(100), buffer.subarray(-limits.turnBytesMax - 1)];
+  for (const [number, value] of values.entries()) {
+    const key = utf8(`${number}`);
+    items.add(key, value, "text/plain");
+    const stored = items.at(items.find(key));
+    assert.deepEqual(
+      { key: stored.key, value: stored.value, type: stored.contentType },
+      { key, value, type: "text/plain" },
+    );
+    assert.equal(stored.value.buffer === buffer.buffer, number === 0);
+    items.rewrite(items.find(key), key, utf8("short"), "");
+    assert.deepEqual(items.at(items.find(key)).value, utf8("short"));
+    assert.deepEqual(stored.value, value);
+  }
+  assert.ok(items.sizeBytes <= 2 * SLAB_BYTES);
+});
+
+Deno.test("Items by the thousand, in and against their order, and gone again", () => {
+  for (const direction of [1, -1, 7_919]) {
+    const world = new World(hash);
+    const keyAt = (i: number) => utf8(`${((i * direction + 90_000) % 10_007) + 10_000}`);
+    for (let i = 0; i < 6_000; i++) world.step({ key: keyAt(i), length: 9, act: "put" }, i);
+    world.check();
+    for (let i = 0; i < 6_000; i += 1 + (i % 3)) {
+      world.step({ key: keyAt(i), length: 0, act: "delete" }, i);
+    }
+    world.check();
+    for (let i = 0; i < 6_000; i++) world.step({ key: keyAt(i), length: 0, act: "delete" }, i);
+    world.check();
+    assert.equal(world.items.order.runs.length, 0);
+  }
+});
+
+Deno.test("Items in a range, from either end", () => {
+  const world = new World(hash);
+  for (let i = 0; i < 1_000; i++) {
+    world.step({ key: utf8(`${i + 1_000}`), length: 1, act: "put" }, i);
+  }
+  const text = new TextDecoder();
+  const keys = (from: string, to: string | null, reverse: boolean) => {
+    const range = { start: utf8(from), end: to === null ? null : utf8(to) };
+    return Array.from(world.items.range(range, reverse), ({ key }) => text.decode(key));
+  };
+  assert.deepEqual(keys("12555", "1258", false), ["1256", "1257"]);
+  assert.deepEqual(keys("1255", "1258", true), ["1257", "1256", "1255"]);
+  assert.deepEqual(keys("1998", null, false), ["1998", "1999"]);
+  assert.deepEqual(keys("1998", null, true), ["1999", "1998"]);
+  assert.deepEqual(keys("", "1001", true), ["1000"]);
+  assert.deepEqual(keys("1300", "1300", false), []);
+  assert.deepEqual(keys("1301", "1300", true), []);
+});
+
+Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enough (S14, S15)", () => {
+  const bit = fc.record({ value: fc.nat(999), freeze: fc.nat(40) });
+  fc.assert(
+    fc.property(fc.array(bit, { minLength: 200, maxLength: 2_000 }), (steps) => {
+      const order = new KeyOrder();
+      const there = new Set<number>();
+      const frozen: { readonly slots: Iterable<Slot>; readonly expected: Slot[] }[] = [];
+      const sorted = () => [...there].sort((a, b) => a - b);
+      for (const { value, freeze } of steps) {
+        const compare = (slot: Slot) => value - slot;
+        if (there.delete(value)) order.remove(value, compare);
+        else {
+          order.add(value, compare);
+          there.add(value);
+        }
+        if (freeze === 0) frozen.push({ slots: slotsUp(order.freeze()), expected: sorted() });
+      }
+      assert.deepEqual([...slotsUp(order.runs)], sorted());
+      assert.deepEqual([...slotsDown(order.runs)], sorted().reverse());
+      for (const { slots, expected } of frozen) assert.deepEqual([...slots], expected);
+      assert.ok(order.runs.length <= 1 + there.size / 60, `${order.runs.length} runs`);
+    }),
+    { numRuns: 30 },
+  );
+});
+
+Deno.test("KeyIndex finds what was added, and nothing else, however hashes fall together", () => {
+  const HASHES = [0, 1, 2, 3, 14, 15, 2 ** 31, 2 ** 32 - 1];
+  const bit = fc.record({ hash: fc.constantFrom(...HASHES), slot: fc.nat(200) });
+  fc.assert(fc.property(fc.array(bit, { maxLength: 500 }), (bits) => {
+    const index = new KeyIndex();
+    const hashes = new Map<Slot, number>();
+    for (const { hash, slot } of bits) {
+      const known = hashes.get(slot);
+      if (known === undefined) {
+        index.add(hash, slot);
+        hashes.set(slot, hash);
+      } else {
+        index.remove(known, slot);
+        hashes.delete(slot);
+      }
+    }
+    assert.equal(index.size, hashes.size);
+    for (let slot = 0; slot <= 200; slot++) {
+      for (const hash of HASHES) {
+        const expected = hashes.get(slot) === hash ? slot : NO_SLOT;
+        assert.equal(index.find(hash, (one) => one === slot), expected);
+      }
+    }
+  }));
+});
+
+Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
+  type Bit = { readonly at: number; readonly length: number; readonly keep: boolean };
+  const bit: fc.Arbitrary<Bit> = fc.record({ at: fc.nat(39), length: lengths, keep: fc.boolean() });
+  fc.assert(fc.property(fc.array(bit, { minLength: 100, maxLength: 2_000 }), (bits) => {
+    const slots = new Slots();
+    const slabs = new Slabs(slots);
+    const stored: (Slot | undefined)[] = [];
+    for (const { at, length, keep } of bits) {
+      let slot = stored[at];
+      if (slot !== undefined) slabs.release(slot);
+      if (slot !== undefined && !keep) {
+        slots.giveBack(slot);
+        stored[at] = undefined;
+      } else {
+        slot ??= slots.take();
+        slabs.put(slot, utf8("key"), utf8("t"), new Uint8Array(length));
+        stored[at] = slot;
+      }
+      const live = stored.reduce<number>(
+        (sum, one) => sum + (one === undefined ? 0 : RECORD_HEAD_BYTES + slots.bytes(one)),
+        0,
+      );
+      assert.ok(slabs.sizeBytes <= 5 / 4 * live + 2 * SLAB_BYTES, `${slabs.sizeBytes} for ${live}`);
+      const heads = RECORD_HEAD_BYTES * stored.filter((one) => one !== undefined).length;
+      assert.equal(slabs.unusedBytes, slabs.sizeBytes - live + heads);
+    }
+  }));
+});
+
+/** 2,000 items of 4 KiB, and a function that overwrites one of them at random and returns its slot. */
+function overwritable(): { items: Items; overwrite: (before?: (slot: Slot) => void) => Slot } {
+  const items = new Items(hash);
+  const value = new Uint8Array(4_096);
+  for (let i = 0; i < 2_000; i++) items.add(utf8(`${i}`), value, "");
+  let count = 0;
+  const overwrite = (before?: (slot: Slot) => void) => {
+    const key = utf8(`${hash.crc32(utf8(`${count++}`)) % 2_000}`);
+    const slot = items.find(key);
+    before?.(slot);
+    items.rewrite(slot, key, value, "");
+    return slot;
+  };
+  return { items, overwrite };
+}
+
+Deno.test("Items that are overwritten at random take little more than their size", () => {
+  const { items, overwrite } = overwritable();
+  const slabsOfNew = new Set(Array.from({ length: 6_000 }, () => items.at(overwrite()).slab));
+  assert.ok(items.sizeBytes < 1.25 * 2_000 * 4_096, `${items.sizeBytes}`);
+  // The history keeps these slabs, so moved items must not be in them.
+  assert.ok(slabsOfNew.size <= 6_000 / 15 + 1, `${slabsOfNew.size}`);
+});
+
+Deno.test("A view keeps the old items in memory, but not their slabs", () => {
+  const { items, overwrite } = overwritable();
+  const views = new Views(items);
+  const view = views.open(Infinity);
+  for (let i = 0; i < 300; i++) overwrite((slot) => views.keep(slot, items.at(slot)));
+  const slabs = new Set([...view.kept.values()].map(({ slab }) => slab));
+  assert.ok(slabs.size <= 300 / 15, `${slabs.size}`);
+  assert.ok(views.keptBytes > view.kept.size * 4_096);
+  view.close();
+  assert.equal(views.keptBytes, 0);
+});
+
+Deno.test("A view that is read once keeps only what it or an older view has yet to read", () => {
+  for (const hasOlder of [false, true]) {
+    const { items, overwrite } = overwritable();
+    const views = new Views(items);
+    if (hasOlder) views.open(Infinity);
+    const view = views.open(Infinity);
+    const reading = view.entriesOnce();
+    for (let i = 0; i < 1_500; i++) reading.next();
+    const changed = new Set<Slot>();
+    for (let i = 0; i < 2_000; i++) changed.add(overwrite((at) => views.keep(at, items.at(at))));
+    const unread = [...reading].map(({ key }) => items.find(key)).filter((at) => changed.has(at));
+    assert.deepEqual(new Set(view.kept.keys()), hasOlder ? changed : new Set(unread));
+  }
+});

@@ -1,0 +1,313 @@
+/** Invitations for users, and the rules that come and go with a token. */
+
+import assert from "node:assert/strict";
+import { hex, limits, type Result, utf8 } from "../../../src/base/mod.ts";
+import { correctTimeCommand } from "../../../src/kv/mod.ts";
+import { nativeHash } from "../../../src/platform/mod.ts";
+import { setCertificate } from "../../../src/service/auth/authority_records.ts";
+import {
+  Authentication,
+  type Caller,
+  GuardedAccess,
+  Logins,
+  Policies,
+  PolicyInForce,
+  type ServiceError,
+  Tokens,
+} from "../../../src/service/mod.ts";
+import { FakeReplica } from "../../support/fake_replica.ts";
+import { MemoryLog } from "../../support/memory_log.ts";
+import { SeededRandom } from "../../support/seeded_random.ts";
+import { valueOf } from "../../support/value_of.ts";
+import { VirtualClock } from "../../support/virtual_clock.ts";
+import { until } from "../../support/wait.ts";
+
+const ROOT: Caller = { name: "root", roles: [] };
+const LATER = 5_000;
+const TERMS = { asOf: Infinity, deadlineAt: LATER };
+const [MINE, THEIRS] = ["a".repeat(32), "b".repeat(32)];
+
+async function setUp({ level = 3, required = true, acceptsCertificates = false } = {}) {
+  const replica = new FakeReplica();
+  if (level > 1) await replica.raiseLevel(level, LATER);
+  const [hash, log] = [nativeHash(), new MemoryLog()];
+  const policy = valueOf(await PolicyInForce.open({ replica, log }));
+  const random = new SeededRandom(1);
+  const parts = { replica, clock: new VirtualClock(), hash, random, log, policy, required };
+  const access = new GuardedAccess(new Authentication(parts), policy);
+  const [tokens, logins] = [new Tokens({ ...parts, acceptsCertificates }), new Logins(parts)];
+  const callerOf = ({ token }: { token: { reveal(): string } }) =>
+    valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
+  return {
+    ...{ replica, log, tokens, logins, callerOf, policies: new Policies(parts) },
+    create: async (name: string, more: { prefixes?: string[]; readOnly?: boolean } = {}) =>
+      valueOf(await tokens.create(ROOT, { name, roles: [], ...more }, TERMS)),
+    invite: async (name: string, by = ROOT) => {
+      const { secret } = valueOf(await logins.invite(by, { name, roles: ["ops"] }, TERMS));
+      return { name, secret: secret.reveal(), nonce: MINE };
+    },
+    /** The actions that the holder of a token may do with a key. */
+    allowed: async (token: Parameters<typeof callerOf>[0], key: string) => {
+      await until("the policy", () => policy.permissions().ok);
+      return (["read", "watch", "write", "admin"] as const).filter((action) =>
+        access.refuse(callerOf(token), action, action === "admin" ? undefined : utf8(key)) === null
+      ).join();
+    },
+  };
+}
+
+function errorOf(result: Result<unknown, ServiceError>): ServiceError {
+  assert.ok(!result.ok);
+  return result.error;
+}
+
+Deno.test("an invitation gives one token: again for the same nonce, and none for another", async () => {
+  const { invite, logins, callerOf, replica, log } = await setUp();
+  const login = await invite("ann");
+  const stored = hex(replica.state.record("login", "ann")?.body as Uint8Array);
+  assert.ok(!stored.includes(hex(utf8(login.secret))));
+  const [first, second, repeated] = await Promise.all(
+    [MINE, THEIRS, MINE].map((nonce) => logins.redeem({ ...login, nonce }, LATER)),
+  );
+  const { token } = valueOf(first!);
+  assert.equal(errorOf(second!).code, "loginRefused");
+  assert.equal(valueOf(repeated!).token.reveal(), token.reveal());
+  assert.equal(valueOf(await logins.redeem(login, LATER)).token.reveal(), token.reveal());
+  assert.deepEqual([callerOf({ token }).name, callerOf({ token }).roles], ["ann", ["ops"]]);
+  assert.deepEqual(valueOf(await logins.list(LATER)), []);
+  for (const secret of [login.secret, MINE, token.reveal()]) {
+    assert.ok(!JSON.stringify(log.lines).includes(secret));
+  }
+});
+
+Deno.test("a repeated login gets the token whose answer was lost, and never a revoked one", async () => {
+  const { invite, logins, tokens } = await setUp();
+  const login = await invite("ann");
+  valueOf(await logins.redeem(login, LATER));
+  valueOf(await tokens.revoke(ROOT, "ann", TERMS));
+  assert.equal(errorOf(await logins.redeem(login, LATER)).code, "loginRefused");
+  assert.deepEqual(valueOf(await tokens.list(LATER)), []);
+});
+
+Deno.test("an invitation ends by time, revocation, replacement, its author's token and a restore", async () => {
+  type World = Awaited<ReturnType<typeof setUp>>;
+  const ends: [RegExp, (world: World) => unknown][] = [
+    [/has expired/, ({ replica }) => replica.clusterTimeMs += limits.loginMs],
+    [/has ended/, ({ tokens }) => tokens.revoke(ROOT, "ann", TERMS)],
+    [/has ended/, ({ invite }) => invite("ann")],
+    [/token that was revoked/, async ({ tokens, create }) => {
+      await tokens.revoke(ROOT, "boss", TERMS);
+      await create("boss");
+    }],
+    [/restored/, ({ replica }) => replica.origin = "another"],
+  ];
+  for (const [reason, end] of ends) {
+    const world = await setUp();
+    const login = await world.invite("ann", world.callerOf(await world.create("boss")));
+    const [open] = valueOf(await world.logins.list(LATER));
+    assert.deepEqual([open?.name, open?.author], ["ann", "boss"]);
+    await end(world);
+    assert.match(errorOf(await world.logins.redeem(login, LATER)).detail, reason);
+    assert.ok(!valueOf(await world.logins.list(LATER)).some(({ id }) => id === open?.id));
+  }
+});
+
+Deno.test("a login fails if the author's token is revoked while its command is on the way", async () => {
+  const { invite, create, callerOf, logins, replica } = await setUp();
+  const login = await invite("ann", callerOf(await create("boss")));
+  const execute = replica.execute.bind(replica);
+  replica.execute = (command, deadlineAt) => {
+    replica.change({ kind: "deleteRecord", of: "token", name: "boss" });
+    return execute(command, deadlineAt);
+  };
+  assert.match(errorOf(await logins.redeem(login, LATER)).detail, /token that was revoked/);
+});
+
+Deno.test("a certificate that was revoked while its request waited invites nobody", async () => {
+  const { logins } = await setUp();
+  const caller = { name: "boss", roles: [], fingerprint: "00" };
+  const invited = await logins.invite(caller, { name: "ann", roles: [] }, TERMS);
+  assert.equal(errorOf(invited).code, "unauthenticated");
+});
+
+Deno.test("wrong secrets get one answer for all names, share their reads, and write nothing", async () => {
+  const { invite, create, logins, replica } = await setUp();
+  await create("ci");
+  await invite("ann");
+  const [reads, writes] = [replica.linearizeCalls, replica.commands.length];
+  const names = Array.from({ length: 300 }, (_, at) => ["ann", "ci", "nobody"][at % 3] as string);
+  const answers = await Promise.all(
+    names.map((name) => logins.redeem({ name, secret: "wrong", nonce: MINE }, LATER)),
+  );
+  assert.equal(new Set(answers.map((answer) => JSON.stringify(errorOf(answer)))).size, 1);
+  assert.deepEqual([replica.linearizeCalls - reads, replica.commands.length - writes], [2, 0]);
+  replica.failure = { code: "noLeader", effect: "none", reason: "n2 is silent", leader: "n2" };
+  const failed = errorOf(await logins.redeem({ name: "ann", secret: "x", nonce: MINE }, LATER));
+  assert.ok(failed.code === "timeout" && !JSON.stringify(failed).includes("n2"));
+});
+
+Deno.test("a node that is behind catches up before it refuses an invitation", async () => {
+  const { invite, logins, replica } = await setUp();
+  const login = await invite("ann");
+  const { body } = replica.state.record("login", "ann")!;
+  replica.change({ kind: "deleteRecord", of: "login", name: "ann" });
+  const gate = Promise.withResolvers<void>();
+  replica.gate = gate.promise;
+  const redeeming = logins.redeem(login, LATER);
+  replica.change({ kind: "setRecord", of: "login", name: "ann", body });
+  gate.resolve();
+  valueOf(await redeeming);
+});
+
+Deno.test("a name has a token or an invitation, and ended invitations are deleted", async () => {
+  const { invite, create, logins, tokens, replica } = await setUp();
+  await create("ci");
+  assert.equal(
+    errorOf(await logins.invite(ROOT, { name: "ci", roles: [] }, TERMS)).code,
+    "tokenExists",
+  );
+  for (const name of ["ann", "bob"]) await invite(name);
+  assert.equal(
+    errorOf(await tokens.create(ROOT, { name: "ann", roles: [] }, TERMS)).code,
+    "tokenExists",
+  );
+  replica.clusterTimeMs += limits.loginMs;
+  await create("ann");
+  await invite("eve");
+  assert.deepEqual(replica.state.records("login").map(({ name }) => name), ["eve"]);
+});
+
+Deno.test("setting cluster time back leaves an invitation the time that it had", async () => {
+  const { invite, logins, replica } = await setUp();
+  replica.clusterTimeMs = 10 * limits.loginMs;
+  const login = await invite("ann");
+  const nowMs = replica.clusterTimeMs;
+  replica.change(...correctTimeCommand(replica.state, nowMs, -nowMs).mutations);
+  replica.clusterTimeMs = limits.loginMs - 1;
+  assert.deepEqual(valueOf(await logins.list(LATER)).map((one) => one.expiresMs), [limits.loginMs]);
+  replica.clusterTimeMs++;
+  assert.match(errorOf(await logins.redeem(login, LATER)).detail, /has expired/);
+});
+
+Deno.test("a late request neither replaces a newer invitation nor brings one back", async () => {
+  const { invite, logins, tokens, replica } = await setUp();
+  const late = { asOf: replica.state.applied, deadlineAt: LATER };
+  const again = async () =>
+    errorOf(await logins.invite(ROOT, { name: "ann", roles: [] }, late)).code;
+  await invite("ann");
+  assert.equal(await again(), "outdated");
+  assert.equal(errorOf(await tokens.revoke(ROOT, "ann", late)).code, "tokenMissing");
+  valueOf(await tokens.revoke(ROOT, "ann", TERMS));
+  assert.equal(await again(), "outdated");
+});
+
+Deno.test("below level 3, no command names an invitation for a user", async () => {
+  const { logins, create, replica } = await setUp({ level: 2 });
+  const refused = await logins.invite(ROOT, { name: "ann", roles: [] }, TERMS);
+  assert.equal(errorOf(refused).code, "upgradeIncomplete");
+  await create("ci", { prefixes: ["app/"] });
+  assert.ok(!JSON.stringify(replica.commands).includes("login"));
+});
+
+Deno.test("the lifetime of an invitation has limits", async () => {
+  const { logins } = await setUp();
+  const invite = (ttlMs: number) => logins.invite(ROOT, { name: "ann", roles: [], ttlMs }, TERMS);
+  for (const ttlMs of [0, -1, 0.5, limits.loginMsMax + 1]) {
+    assert.equal(errorOf(await invite(ttlMs)).code, "tokenInvalid");
+  }
+  assert.equal(valueOf(await invite(limits.loginMsMax)).expiresMs, limits.loginMsMax);
+});
+
+Deno.test("a token for a prefix is one command, and the first rules lock nobody out", async () => {
+  const { create, invite, logins, allowed, replica } = await setUp();
+  const admin = await create("admin");
+  const login = await invite("ann");
+  const before = replica.commands.length;
+  const ci = await create("ci", { prefixes: ["app/", "a, b*c/ü"] });
+  assert.equal(replica.commands.length, before + 1);
+  const reader = await create("reader", { prefixes: ["*"], readOnly: true });
+  assert.equal(await allowed(ci, "app/x"), "read,watch,write");
+  assert.equal(await allowed(ci, "a, b*c/üx"), "read,watch,write");
+  assert.equal(await allowed(ci, "apple"), "");
+  assert.equal(await allowed(reader, "apple"), "read,watch");
+  for (const token of [admin, valueOf(await logins.redeem(login, LATER))]) {
+    assert.equal(await allowed(token, "apple"), "read,watch,write,admin");
+  }
+});
+
+Deno.test("revoking a token removes the rules of its prefixes, and names those that stay", async () => {
+  const { create, tokens, policies, allowed } = await setUp();
+  await create("admin");
+  const { rules = [] } = await create("ci", { prefixes: ["app/"] });
+  valueOf(await policies.add(ROOT, "p, ci, logs/, write", TERMS));
+  const revoked = valueOf(await tokens.revoke(ROOT, "ci", TERMS));
+  assert.deepEqual(revoked.rules?.toSorted(), rules.filter((rule) => rule.includes("app/")));
+  assert.deepEqual(revoked.rulesOfName, ["p, ci, logs/, write"]);
+  const later = await create("ci");
+  assert.deepEqual(later.rulesOfName, ["p, ci, logs/, write"]);
+  assert.equal(await allowed(later, "app/x"), "");
+});
+
+Deno.test("revoking tokens never removes the last rules, which would allow everything", async () => {
+  const { create, tokens, allowed, replica } = await setUp();
+  for (const name of ["a", "b"]) await create(name, { prefixes: [`${name}/`] });
+  const other = await create("other");
+  replica.gate = Promise.resolve(); // Both are planned before either is applied.
+  const answers = await Promise.all(["a", "b"].map((name) => tokens.revoke(ROOT, name, TERMS)));
+  assert.equal(errorOf(answers[1]!).code, "outdated");
+  assert.equal(valueOf(await tokens.revoke(ROOT, "b", TERMS)).rules, undefined);
+  assert.equal(await allowed(other, "b/x"), "");
+});
+
+Deno.test("a token for a prefix is refused as a whole if its rules are", async () => {
+  const cases: [Parameters<typeof setUp>[0], string[], RegExp][] = [
+    [{}, [""], /is empty/],
+    [{}, ["app/*"], /remove the \*/],
+    [{}, ["\ud800"], /not valid Unicode/],
+    [{}, [",".repeat(2_000)], /too long/],
+    [{}, [..."123456789"], /at most 8 prefixes/],
+    [{ required: false }, ["app/"], /access\.clients/],
+    [{ acceptsCertificates: true }, ["app/"], /shut out clients with certificates/],
+  ];
+  for (const [options, prefixes, reason] of cases) {
+    const { tokens, replica } = await setUp(options);
+    const refused = await tokens.create(ROOT, { name: "ci", roles: [], prefixes }, TERMS);
+    assert.match(errorOf(refused).detail, reason);
+    assert.deepEqual([...replica.state.records("token"), ...replica.state.records("policy")], []);
+  }
+});
+
+Deno.test("the first rules keep the access of certificates that the cluster has issued", async () => {
+  const { create, replica } = await setUp();
+  const hashes = { keyHash: "00", fingerprint: "00" };
+  const issued = { id: "01", authority: "02", expiresMs: 1, certificate: "", ...hashes };
+  replica.change(setCertificate({ ...issued, name: "Doe, Zoë" }));
+  const { rules } = await create("ci", { prefixes: ["app/"] });
+  assert.ok(rules?.includes("g, Doe%2C Zoë, role:full-access"));
+});
+
+Deno.test("of two commands that each add the first rules, the later one is outdated", async () => {
+  for (const order of [[0, 1], [1, 0]] as const) {
+    const { create, tokens, policies, replica } = await setUp();
+    await create("guest");
+    const commands = [
+      () => policies.add(ROOT, "p, root, *, admin", TERMS),
+      () => tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, TERMS),
+    ] as const;
+    replica.gate = Promise.resolve(); // Both are planned before either is applied.
+    const [first, second] = await Promise.all([commands[order[0]](), commands[order[1]]()]);
+    assert.deepEqual([first.ok, errorOf(second).code], [true, "outdated"]);
+    assert.ok((await commands[order[1]]()).ok);
+  }
+});
+
+Deno.test("the rules of a token do not become the first ones because the last one is removed", async () => {
+  const { tokens, policies, replica } = await setUp();
+  valueOf(await policies.add(ROOT, "p, root, *, admin", TERMS));
+  replica.gate = Promise.resolve();
+  const [, created] = await Promise.all([
+    policies.remove(ROOT, "p, root, *, admin", TERMS),
+    tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, TERMS),
+  ]);
+  assert.equal(errorOf(created).code, "outdated");
+});
