@@ -1,5 +1,5 @@
 /**
- * Runs the checks that a change must pass: `deno task ok`, `test` and `quick`.
+ * Runs the checks that a change must pass: `deno task test` and `test:all`.
  *
  * Everything runs even if something else has failed. The last line is `N passed, N failed`, in which
  * each failed check that is not a test counts as one failure.
@@ -9,16 +9,23 @@ import { buildBinary } from "./build.ts";
 import { orUsage } from "./command_line.ts";
 import { ROOT } from "./paths.ts";
 import { poolForThisMachine, runInPool } from "./pool.ts";
-import { isQuick, needsBuild, testFilesUnder, testJobs } from "./test_files.ts";
+import {
+  isShort,
+  needsBuild,
+  testFilesUnder,
+  type TestJob,
+  testJobs,
+  withOnly,
+} from "./test_files.ts";
 import { neverRun, progressLine, type SkipInJob, skipsOf, summary } from "./test_report.ts";
 import { type Job, killJobs, type Outcome, runJob } from "./test_run.ts";
 
-const USAGE = `deno task ok              checks formatting, types and lint, and runs every test
-deno task quick           the same without end-to-end tests and other long ones
-deno task test            the same as ok without formatting
-deno task test PATH…      only the tests under these paths
-deno task test --skipped  only the files in which the last full run skipped tests; fails if a test
-                          is skipped again that this machine could run`;
+const USAGE = `deno task test                checks types and lint, and runs the short tests
+deno task test PATH…          runs the tests under these paths, also long ones
+deno task test:all            checks formatting, types and lint, and runs every test
+deno task test:all --rest     only what deno task test leaves out
+deno task test:all --skipped  only the tests that the last runs skipped; fails if one is skipped
+                              again that this machine could run`;
 
 const SOURCES = ["main.ts", "src", "tests", "tools", "bench", "examples"];
 const FORMAT: Job = { name: "format", args: ["fmt", "--check"] };
@@ -26,39 +33,56 @@ const TYPES: Job = { name: "types", args: ["check", "--quiet", ...SOURCES] };
 /** Given paths that span the workspace, Deno would leave out its rules for packages. */
 const LINT: Job = { name: "lint", args: ["lint", "--quiet"] };
 
-/** The tests that the last full run skipped. */
+/** The tests that were skipped since the last run of the short ones. */
 const SKIPS_FOLDER = `${ROOT}/dist/.cache`;
 const SKIPS_FILE = `${SKIPS_FOLDER}/skipped.json`;
 
 const outcomes: Outcome[] = [];
 /** Failures outside of jobs. */
 const problems: string[] = [];
+/** The test files that only `test:all` runs. */
+let leftOut: string[] = [];
 
-async function main(mode: string | undefined, args: string[]): Promise<void> {
-  const format = mode === "test" ? [] : [FORMAT];
-  if (args.includes("--skipped")) await runSkipped();
-  else if (args.length > 0) await run(format, args.flatMap(filesFor));
-  else if (mode === "quick") await run([TYPES, LINT, ...format], filesFor("tests").filter(isQuick));
-  else {
-    await run([TYPES, LINT, ...format], filesFor("tests"));
-    await Deno.mkdir(SKIPS_FOLDER, { recursive: true });
-    await Deno.writeTextFile(SKIPS_FILE, JSON.stringify(skipsOf(outcomes)));
+async function main(args: string[]): Promise<void> {
+  if (args.includes("--skipped")) return await runSkipped();
+  if (args.includes("--rest")) {
+    await run([FORMAT], testJobs(filesFor("tests").filter((file) => !isShort(file))));
+    return await storeSkips([...await storedSkips() ?? [], ...skipsOf(outcomes)]);
   }
+  if (args.length > 0) return await run([], testJobs(args.flatMap(filesFor)));
+  const files = filesFor("tests");
+  if (isAll) await run([TYPES, LINT, FORMAT], testJobs(files));
+  else {
+    leftOut = files.filter((file) => !isShort(file));
+    await run([TYPES, LINT], testJobs(files.filter(isShort)));
+  }
+  await storeSkips(skipsOf(outcomes));
 }
 
 async function runSkipped(): Promise<void> {
-  const text = await Deno.readTextFile(SKIPS_FILE).catch(() => undefined);
-  if (text === undefined) {
-    problems.push("--skipped needs an earlier full run: run deno task test first.");
+  const before = await storedSkips();
+  if (before === undefined) {
+    problems.push("--skipped needs an earlier run: run deno task test:all first.");
     return;
   }
-  const before: SkipInJob[] = JSON.parse(text);
-  const jobs = testJobs(filesFor("tests"))
-    .filter(({ name }) => before.some(({ job }) => job === name));
-  await run([], jobs.flatMap(({ files }) => files));
+  // Long files have jobs of their own, so a job has the same name in every run.
+  const jobs = testJobs(filesFor("tests")).flatMap((job) => {
+    const tests = before.filter((skip) => skip.job === job.name).map(({ test }) => test);
+    return tests.length === 0 ? [] : [withOnly(job, tests)];
+  });
+  await run([], jobs);
   for (const { job, test, reason } of neverRun(before, skipsOf(outcomes))) {
     problems.push(`${job}: "${test}" was skipped in both runs: it ${reason}.`);
   }
+}
+
+function storedSkips(): Promise<SkipInJob[] | undefined> {
+  return Deno.readTextFile(SKIPS_FILE).then(JSON.parse, () => undefined);
+}
+
+async function storeSkips(skips: readonly SkipInJob[]): Promise<void> {
+  await Deno.mkdir(SKIPS_FOLDER, { recursive: true });
+  await Deno.writeTextFile(SKIPS_FILE, JSON.stringify(skips));
 }
 
 function filesFor(path: string): string[] {
@@ -69,10 +93,10 @@ function filesFor(path: string): string[] {
   return files;
 }
 
-async function run(checks: readonly Job[], files: readonly string[]): Promise<void> {
-  const isBuilt = files.some(needsBuild) && await built();
-  const tests = testJobs(files.filter((file) => isBuilt || !needsBuild(file)));
-  const jobs = [...checks, ...tests];
+async function run(checks: readonly Job[], tests: readonly TestJob[]): Promise<void> {
+  const needsProgram = ({ files }: TestJob) => files.some(needsBuild);
+  const isBuilt = tests.some(needsProgram) && await built();
+  const jobs = [...checks, ...tests.filter((job) => isBuilt || !needsProgram(job))];
   const runAndTell = (job: Job) => async (): Promise<void> => {
     const outcome = await runJob(job);
     outcomes.push(outcome);
@@ -93,19 +117,23 @@ async function built(): Promise<boolean> {
 }
 
 function end(): never {
-  console.log(summary(outcomes, problems));
+  console.log(summary(outcomes, problems, leftOut));
   Deno.exit(problems.length === 0 && outcomes.every(({ failed }) => failed === 0) ? 0 : 1);
 }
 
 /** Undefined for `--help`. */
 function parseArguments(args: string[]): string[] | undefined {
   if (args.includes("--help") || args.includes("-h")) return undefined;
-  const flag = args.find((arg) => arg.startsWith("-") && arg !== "--skipped");
-  if (flag !== undefined) throw new Error(`Unknown option '${flag}'`);
-  if (args.includes("--skipped") && args.length > 1) throw new Error("--skipped takes no paths");
+  const flag = args.find((arg) => arg.startsWith("-"));
+  if (flag === undefined) return args;
+  if (!isAll || !["--rest", "--skipped"].includes(flag)) {
+    throw new Error(`Unknown option '${flag}'`);
+  }
+  if (args.length > 1) throw new Error(`${flag} takes no other arguments`);
   return args;
 }
 
+const isAll = Deno.args[0] === "all";
 const args = orUsage(USAGE, () => parseArguments(Deno.args.slice(1)));
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   if (Deno.build.os === "windows" && signal !== "SIGINT") continue;
@@ -114,5 +142,5 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     end();
   });
 }
-await main(Deno.args[0], args);
+await main(args);
 end();

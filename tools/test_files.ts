@@ -8,7 +8,7 @@ const END_TO_END = "tests/e2e/";
 
 /**
  * Files that take long, with their approximate seconds. They start first, so that no processor is idle
- * at the end. Each has a process of its own, and `deno task quick` leaves them out.
+ * at the end. Each has a process of its own, and only `deno task test:all` runs them.
  */
 export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/e2e/abuse_test.ts": 120,
@@ -46,7 +46,10 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
 /** What other files take. */
 const END_TO_END_SECONDS = 25;
 const UNIT_SECONDS = 1;
-/** The only long file that `quick` runs. */
+/** The end-to-end files that `deno task test` runs. Other short tests cover every protocol. */
+const SHORT_END_TO_END = ["reads", "majority", "init", "etcdctl", "dkv", "distkv"]
+  .map((name) => `${END_TO_END}${name}_test.ts`);
+/** `deno task test` runs it, although it is long. */
 const NEW_SEEDS = "tests/sim/new_seeds_test.ts";
 const NEW_SEEDS_SECONDS = 20;
 
@@ -59,15 +62,16 @@ export function needsBuild(file: string): boolean {
   return file.startsWith(END_TO_END);
 }
 
-export function isQuick(file: string): boolean {
-  return !needsBuild(file) && !(file in LONG_FILES);
+/** Whether `deno task test` runs this file. */
+export function isShort(file: string): boolean {
+  return needsBuild(file) ? SHORT_END_TO_END.includes(file) : !(file in LONG_FILES);
 }
 
 export interface TestJob extends Job {
   readonly files: readonly string[];
 }
 
-/** The longest job comes first. The quick files of a folder are one job, which has its name. */
+/** The longest job comes first. The short files of a folder are one job, which has its name. */
 export function testJobs(files: readonly string[]): TestJob[] {
   const groups = Map.groupBy(new Set(files), (file) => canShare(file) ? dirname(file) : file);
   const seconds = ({ files }: TestJob) => files.reduce((sum, file) => sum + secondsOf(file), 0);
@@ -78,9 +82,15 @@ export function testJobs(files: readonly string[]): TestJob[] {
   }).sort((a, b) => seconds(b) - seconds(a));
 }
 
+/** The same job, restricted to the tests with these names. */
+export function withOnly(job: TestJob, tests: readonly string[]): TestJob {
+  const names = tests.map((name) => name.replace(/[\\.+*?()|[\]{}^$]/g, "\\$&"));
+  return { ...job, args: job.args.toSpliced(1, 0, "--filter", `/^(${names.join("|")})$/`) };
+}
+
 /** What a test without sanitizers leaves open would close during another file's test, and fail it. */
 function canShare(file: string): boolean {
-  return isQuick(file) &&
+  return isShort(file) && !needsBuild(file) &&
     !/sanitize(Ops|Resources): false/.test(Deno.readTextFileSync(`${ROOT}/${file}`));
 }
 

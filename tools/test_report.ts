@@ -1,5 +1,6 @@
 /** What the gate prints about the jobs that have ended. */
 
+import { basename, dirname } from "node:path/posix";
 import { NOT_ON_THIS_MACHINE, type Skip, withoutColours } from "./test_output.ts";
 import type { Outcome } from "./test_run.ts";
 
@@ -31,8 +32,12 @@ export function neverRun(before: readonly SkipInJob[], now: readonly SkipInJob[]
   );
 }
 
-/** `problems` are failures outside of jobs, a sentence each. */
-export function summary(outcomes: readonly Outcome[], problems: readonly string[]): string {
+/** `problems` are failures outside of jobs, a sentence each. `leftOut` are files that were not run. */
+export function summary(
+  outcomes: readonly Outcome[],
+  problems: readonly string[],
+  leftOut: readonly string[] = [],
+): string {
   const failures = outcomes.filter(({ failed }) => failed > 0);
   const slowest = outcomes.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST);
   const skipped = [...Map.groupBy(skipsOf(outcomes), ({ reason }) => reason)];
@@ -47,10 +52,17 @@ export function summary(outcomes: readonly Outcome[], problems: readonly string[
         skips.map(({ job, test }) => `${job}: ${test}`),
       )
     ),
+    ...section("left out; npm run test:all runs these too", namesByFolder(leftOut)),
     ...section("failed", [...failures.flatMap(causesOf), ...problems]),
     "",
     `${sum("passed")} passed, ${sum("failed") + problems.length} failed`,
   ].join("\n");
+}
+
+function namesByFolder(files: readonly string[]): string[] {
+  return [...Map.groupBy(files, (file) => dirname(file))].map(([folder, inIt]) =>
+    `${folder}: ${inIt.map((file) => basename(file, "_test.ts")).join(", ")}`
+  );
 }
 
 /** The first errors stand at the very end, because a log of CI may show only its last lines. */

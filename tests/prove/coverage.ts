@@ -11,8 +11,17 @@ export type FolderCoverage = {
   readonly missed: string[];
 };
 
-export const FOLDERS = ["raft", "kv", "storage", "peers"] as const;
-const TESTS = ["raft", "kv", "storage", "peers", "node", "crash", "sim/fixed_seeds_test.ts"];
+export const FOLDERS = ["raft", "kv", "storage", "peers", "service", "api"] as const;
+const TESTS = [
+  ...FOLDERS,
+  "node",
+  "server",
+  "client",
+  "cli",
+  "fuzz",
+  "crash",
+  "sim/fixed_seeds_test.ts",
+];
 
 export async function measureCoverage(): Promise<FolderCoverage[]> {
   const directory = Deno.makeTempDirSync({ prefix: "keva-coverage-" });
@@ -35,10 +44,11 @@ export async function measureCoverage(): Promise<FolderCoverage[]> {
 }
 
 export function percent({ found, hit }: Share): number {
-  return found === 0 ? 100 : 100 * hit / found;
+  return 100 * hit / found;
 }
 
-function coverageOf(folder: string, lcov: string): FolderCoverage {
+/** Throws if the report has nothing of `folder`, as after it was renamed. */
+export function coverageOf(folder: string, lcov: string): FolderCoverage {
   const lines: Share = { found: 0, hit: 0 };
   const branches: Share = { found: 0, hit: 0 };
   const missed: string[] = [];
@@ -53,6 +63,7 @@ function coverageOf(folder: string, lcov: string): FolderCoverage {
       if (parts[1] === "0") missed.push(`${file}:${parts[0]}`);
     } else if (kind === "BRDA") count(branches, parts[3]);
   }
+  if (lines.found === 0) throw new Error(`the tests have run no file in src/${folder}`);
   return { folder, lines, branches, missed };
 }
 

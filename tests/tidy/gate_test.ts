@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { relative } from "node:path";
+import { LAYERS } from "../../tools/layers.ts";
 import { ROOT, toFileUrl } from "../../tools/paths.ts";
 import { runInPool } from "../../tools/pool.ts";
-import { isQuick, LONG_FILES, testFilesUnder, testJobs } from "../../tools/test_files.ts";
+import { isShort, LONG_FILES, testFilesUnder, testJobs, withOnly } from "../../tools/test_files.ts";
 import { NOT_ON_THIS_MACHINE, resultsOf } from "../../tools/test_output.ts";
 import { neverRun, summary } from "../../tools/test_report.ts";
 import { type Outcome, runJob } from "../../tools/test_run.ts";
@@ -59,7 +60,8 @@ Deno.test("the summary has the output of a failed job, and its skipped tests wit
     testWith('says "hello": twice', [air, moon], () => { throw new Error("has run"); });`,
     `Deno.test("fails", () => { throw new Error("planted"); });`,
   );
-  const text = summary([outcome], ["The build failed."]);
+  const text = summary([outcome], ["The build failed."], ["t/a_test.ts", "t/b_test.ts"]);
+  assert.match(text, /── left out; .*\nt: a, b\n/);
   assert.match(text, /── output of [^]*Error: planted/);
   assert.match(text, /── 1 skipped: needs a moon\n\S+: says "hello": twice\n/);
   assert.match(text, /The build failed.\n\n1 passed, 2 failed$/);
@@ -118,13 +120,41 @@ Deno.test("a file that turns sanitizers off has a process of its own", () => {
   assert.deepEqual(jobs.find(({ name }) => name === file)?.files, [file]);
 });
 
-Deno.test("every file is in one job; long files exist, run alone and first, and are not quick", () => {
+Deno.test("every file is in one job; long files exist, run alone and first, and are not short", () => {
   const files = testFilesUnder("./tests/");
   const jobs = testJobs([...files, ...files]);
   assert.deepEqual(jobs.flatMap(({ files }) => files).sort(), files.toSorted());
   assert.equal(LONG_FILES[jobs[0]?.name ?? ""], Math.max(...Object.values(LONG_FILES)));
-  for (const file of [...Object.keys(LONG_FILES), "tests/e2e/reads_test.ts"]) {
+  for (const file of [...Object.keys(LONG_FILES), "tests/e2e/lock_test.ts"]) {
     assert.deepEqual(jobs.find(({ name }) => name === file)?.files, [file]);
-    assert.ok(!isQuick(file));
+    assert.ok(!isShort(file));
+  }
+});
+
+Deno.test("the short tests include every folder of src, every protocol and a real cluster", () => {
+  const short = testFilesUnder("tests").filter(isShort);
+  // These folders have no tests of their own: simulator and test clusters use them, or they are types.
+  const indirect = ["autopilot", "memory", "wire"];
+  const protocols = ["rest", "etcd", "distkv", "deno_kv", "grpc"].map((name) => `api/${name}`);
+  const folders = LAYERS.map(({ folder }) => folder).filter((name) => !indirect.includes(name));
+  for (const folder of [...folders, ...protocols, "sim", "sim/replicas", "e2e"]) {
+    assert.ok(short.some((file) => file.startsWith(`tests/${folder}/`)), folder);
+  }
+});
+
+Deno.test("withOnly() runs exactly the named tests, whatever characters they have", async () => {
+  const name = String.raw`a (b) [c] $1 /v1/*, ö | \d.`;
+  const directory = await Deno.makeTempDir();
+  try {
+    const file = `${directory}/a_test.ts`;
+    const tests = [name, `${name} too`].map((one) =>
+      `Deno.test(${JSON.stringify(one)}, () => {});`
+    );
+    await Deno.writeTextFile(file, tests.join("\n"));
+    const job = { name: file, files: [file], args: ["test", "--no-check", file] };
+    const { passed, failed } = await runJob(withOnly(job, [name]));
+    assert.deepEqual({ passed, failed }, { passed: 1, failed: 0 });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
   }
 });
