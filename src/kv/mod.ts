@@ -8,7 +8,7 @@
  * that maintain them. May import: base.
  */
 
-export { actionBytes, eachOperation } from "./commands/action_codec.ts";
+export { actionBytes, eachStep } from "./commands/action_codec.ts";
 export {
   commandBytes,
   decodeCommand,

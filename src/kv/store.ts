@@ -21,7 +21,7 @@ import {
   type Result,
   utf8,
 } from "../base/mod.ts";
-import { isOperation } from "./commands/action_codec.ts";
+import { isStep } from "./commands/action_codec.ts";
 import {
   decodeCommand,
   decodeFirstOutcome,
@@ -36,7 +36,7 @@ import { type Cursor, History } from "./history/history.ts";
 import type { Image } from "./image.ts";
 import { leaseOf, type Leases } from "./items/leases.ts";
 import { ACTIONS_LEVEL, levelOf } from "./level.ts";
-import { planOperation } from "./commands/operation.ts";
+import { planActionStep } from "./commands/action.ts";
 import { type Past, Pasts } from "./history/past.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
@@ -52,6 +52,7 @@ import { planSteps } from "./commands/transaction.ts";
 import type {
   Action,
   ActionResult,
+  ActionStep,
   Check,
   Command,
   FirstOutcome,
@@ -60,7 +61,6 @@ import type {
   Lease,
   LeaseId,
   Mutation,
-  Operation,
   Outcome,
   RecordKind,
   Refusal,
@@ -335,7 +335,7 @@ export class KvState {
     if (!("action" in command)) return this.#transact(command);
     const result = this.#data.isCounting ? this.#act(command.action) : err("levelTooLow" as const);
     return result.ok
-      ? { kind: "done", revision: this.applied, result: result.value }
+      ? { kind: "actionApplied", revision: this.applied, result: result.value }
       : { kind: "refused", reason: result.error };
   }
 
@@ -353,7 +353,7 @@ export class KvState {
       this.#followQuota();
       this.#timeSetting = followTimeSetting(this.#data, this.#readTimeSetting());
     }
-    return { kind: "applied", revision: this.applied, existed };
+    return { kind: "writeApplied", revision: this.applied, existed };
   }
 
   /** Plans all steps before it changes anything (S3). */
@@ -368,7 +368,12 @@ export class KvState {
     const reason = this.#commit(draft);
     if (reason !== null) return { kind: "refused", reason };
     const failedCheck = isElse ? check : null;
-    return { kind: "transacted", revision: this.applied, failedCheck, results: results.value };
+    return {
+      kind: "transactionApplied",
+      revision: this.applied,
+      failedCheck,
+      results: results.value,
+    };
   }
 
   #countPlanning({ cost }: Draft): void {
@@ -388,7 +393,7 @@ export class KvState {
   }
 
   #act(action: Action): Result<ActionResult, Refusal> {
-    if (isOperation(action)) return this.#operate(action);
+    if (isStep(action)) return this.#applyStep(action);
     const { leases } = this.#data;
     this.#work += "ids" in action ? action.ids.length : 1;
     switch (action.kind) {
@@ -425,10 +430,10 @@ export class KvState {
     }
   }
 
-  #operate(operation: Operation): Result<ActionResult, Refusal> {
+  #applyStep(step: ActionStep): Result<ActionResult, Refusal> {
     this.#history.extend();
     const draft = new Draft(this, this.applied);
-    const result = planOperation(operation, draft);
+    const result = planActionStep(step, draft);
     this.#countPlanning(draft);
     const reason = result.ok ? this.#commit(draft) : null;
     return reason === null ? result : err(reason);

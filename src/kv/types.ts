@@ -1,5 +1,8 @@
 /**
  * The data types of the replicated state machine.
+ *
+ * There are three kinds of command: `Write` (HTTP API), `Transaction` (HTTP API and Deno KV) and
+ * `Action` (etcd's API and leases). Each has its own encoding and outcome, which are released.
  */
 
 /** The index of the log entry that wrote an item. 0 means that there is no item. */
@@ -152,8 +155,11 @@ export type Transaction = {
   readonly elseSteps: readonly Step[];
 };
 
-/** Holds if it does for each item in `keys`. Without items all numbers are 0, and there is no value. */
-export type Compare =
+/**
+ * A condition that each item in `keys` must meet; etcd calls it a compare. If there is no item, all
+ * numbers are 0, and there is no value.
+ */
+export type ActionCheck =
   & { readonly keys: Keys; readonly relation: "equal" | "greater" | "less" | "notEqual" }
   & (
     | { readonly target: "version" | "created" | "revision" | "lease"; readonly operand: bigint }
@@ -176,30 +182,30 @@ export type RangeQuery = {
 };
 
 /**
- * A part of a transaction as etcd has them. It sees the changes of the operations before it, but all
- * compares see the state before the whole transaction.
+ * One step of a transaction as etcd has them. It sees the changes of the steps before it, but all
+ * checks see the state before the whole transaction.
  */
-export type Operation =
+export type ActionStep =
   | { readonly kind: "range" } & RangeQuery
   | {
-    readonly kind: "set";
+    readonly kind: "put";
     readonly key: Uint8Array;
     /** Null, here and for the lease: that of the present item, which must exist. */
     readonly value: Uint8Array | null;
     readonly lease: LeaseId | null;
     readonly returnsPrevious: boolean;
   }
-  | { readonly kind: "remove"; readonly keys: Keys; readonly returnsPrevious: boolean }
+  | { readonly kind: "delete"; readonly keys: Keys; readonly returnsPrevious: boolean }
   | {
     readonly kind: "if";
-    readonly compares: readonly Compare[];
-    readonly success: readonly Operation[];
-    readonly failure: readonly Operation[];
+    readonly checks: readonly ActionCheck[];
+    readonly steps: readonly ActionStep[];
+    readonly elseSteps: readonly ActionStep[];
   };
 
 /** The commands of level 3. */
 export type Action =
-  | Operation
+  | ActionStep
   /** With the id 0, the state machine chooses one. */
   | { readonly kind: "grant"; readonly id: LeaseId; readonly ttlMs: number }
   | { readonly kind: "renew"; readonly ids: readonly LeaseId[] }
@@ -210,8 +216,8 @@ export type Action =
   /** Clients of etcd's API can no longer read or watch revisions before this one. */
   | { readonly kind: "compact"; readonly revision: Revision };
 
-export type OperationResult<Items = readonly Listed[]> =
-  /** For range; for set and remove, the previous items. `more`: the limit has left some out. */
+export type ActionStepResult<Items = readonly Listed[]> =
+  /** For range; for put and delete, the previous items. `more`: the limit has left some out. */
   | {
     readonly kind: "items";
     readonly items: Items;
@@ -221,11 +227,11 @@ export type OperationResult<Items = readonly Listed[]> =
   | {
     readonly kind: "branch";
     readonly succeeded: boolean;
-    readonly results: readonly OperationResult<Items>[];
+    readonly results: readonly ActionStepResult<Items>[];
   };
 
 export type ActionResult =
-  | OperationResult
+  | ActionStepResult
   /** The leases that were granted or renewed; none for the other actions. */
   | { readonly kind: "leases"; readonly leases: readonly Lease[] };
 
@@ -280,7 +286,7 @@ export type StepFailure =
 /** The outcome of a command, which is the same on all nodes. */
 export type Outcome =
   | {
-    readonly kind: "applied";
+    readonly kind: "writeApplied";
     readonly revision: Revision;
     /** For each mutation: whether the item or record existed before, or any item had expired. */
     readonly existed: readonly boolean[];
@@ -293,7 +299,7 @@ export type Outcome =
     readonly revision: Revision;
   }
   | {
-    readonly kind: "transacted";
+    readonly kind: "transactionApplied";
     readonly revision: Revision;
     /** The position of the first failed check; null when all held and `steps` were done. */
     readonly failedCheck: number | null;
@@ -307,7 +313,7 @@ export type Outcome =
     readonly step: number;
     readonly reason: StepFailure;
   }
-  | { readonly kind: "done"; readonly revision: Revision; readonly result: ActionResult }
+  | { readonly kind: "actionApplied"; readonly revision: Revision; readonly result: ActionResult }
   /** Nothing was changed by an action, or by a command that names a lease or exceeds the quota. */
   | { readonly kind: "refused"; readonly reason: Refusal }
   /** Nothing was changed, because there would be more than `limits.recordsMax` records. */

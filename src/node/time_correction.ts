@@ -108,7 +108,7 @@ export class TimeCorrection {
           deadlineAt,
         );
         if (!outcome.ok) return outcome;
-        if (outcome.value.kind !== "applied") return err(BUSY);
+        if (outcome.value.kind !== "writeApplied") return err(BUSY);
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
         // A follower gets the outcome before it has applied the command.

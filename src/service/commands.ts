@@ -139,7 +139,7 @@ export class Commands {
       const executed = await this.execute(sender, { action }, this.until(deadlineAt, options));
       if (executed.ok) {
         const { outcome, replayed } = executed.value;
-        assert(outcome.kind === "done", "an action is done or refused");
+        assert(outcome.kind === "actionApplied", "an action is applied or refused");
         this.#acknowledged = Math.max(this.#acknowledged, outcome.revision);
         return ok({ revision: outcome.revision, result: outcome.result, ...replayed });
       }

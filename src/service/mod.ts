@@ -11,8 +11,8 @@
 
 export type { Backup, ClusterStatus, NodeMetrics } from "../node/mod.ts";
 export type {
+  ActionCheck,
   Change,
-  Compare,
   Cursor,
   Item,
   Keys,

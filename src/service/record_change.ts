@@ -37,7 +37,7 @@ export function revisionOf(
 ): Result<Revision | null, ServiceError> {
   if (!outcome.ok) return err(writeFailure(outcome.error));
   const { value } = outcome;
-  if (value.kind === "applied") return ok(value.revision);
+  if (value.kind === "writeApplied") return ok(value.revision);
   if (value.kind === "checkFailed") return ok(null);
   assert(value.kind === "recordsFull", "a change of a record has no name and is no transaction");
   return err(refusal("recordsFull", `There are ${limits.recordsMax} records already.`));

@@ -296,8 +296,8 @@ export class Service {
       return ok({ state: "notSeen", forgottenMs: state.requestsForgottenMs });
     }
     const { outcome, timeMs: atMs } = found;
-    const isDone = outcome.kind === "applied" || outcome.kind === "transacted" ||
-      outcome.kind === "done";
+    const isDone = outcome.kind === "writeApplied" || outcome.kind === "transactionApplied" ||
+      outcome.kind === "actionApplied";
     return ok(
       isDone ? { state: "done", atMs, revision: outcome.revision } : { state: "refused", atMs },
     );
@@ -341,7 +341,7 @@ export class Service {
     const denied = isGuarded ? this.#refuseAfter(version, refuse) : null;
     if (denied !== null) return err({ ...denied, effect: "unknown" });
     const { outcome, replayed } = executed.value;
-    if (outcome.kind === "transacted") return ok({ ...outcome, ...replayed });
+    if (outcome.kind === "transactionApplied") return ok({ ...outcome, ...replayed });
     assert(outcome.kind === "stepFailed", "a transaction is done or cannot be");
     return err({ ...stepFailed(outcome, request, appendBytesMax), ...replayed });
   }
@@ -484,7 +484,7 @@ export class Service {
     const executed = await this.#commands.execute({ caller, refuse }, command, options);
     if (!executed.ok) return executed;
     const { outcome, replayed } = executed.value;
-    if (outcome.kind === "applied") {
+    if (outcome.kind === "writeApplied") {
       const { revision, existed } = outcome;
       return ok({ revision, existed: existed[0] === true, ...replayed });
     }

@@ -157,7 +157,7 @@ const stepResult: fc.Arbitrary<StepResult> = fc.oneof(
 
 const firstOutcome: fc.Arbitrary<FirstOutcome> = fc.oneof(
   plain({
-    kind: fc.constant("transacted" as const),
+    kind: fc.constant("transactionApplied" as const),
     revision,
     failedCheck: fc.option(fc.nat(127)),
     results: fc.array(stepResult, { maxLength: 5 }),
@@ -176,7 +176,7 @@ const firstOutcome: fc.Arbitrary<FirstOutcome> = fc.oneof(
     ),
   }),
   plain({
-    kind: fc.constant("applied" as const),
+    kind: fc.constant("writeApplied" as const),
     revision,
     existed: fc.array(fc.boolean(), { maxLength: 128 }),
   }),

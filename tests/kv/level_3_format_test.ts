@@ -5,6 +5,7 @@ import { concat, limits, ok, utf8 } from "../../src/base/mod.ts";
 import {
   type Action,
   actionBytes,
+  type ActionStep,
   checkImage,
   decodeCommand,
   decodeOutcome,
@@ -12,7 +13,6 @@ import {
   encodeCommand,
   ImageLoader,
   type Item,
-  type Operation,
   outcomeBytesMax,
 } from "../../src/kv/mod.ts";
 import { ReplicatedData } from "../../src/kv/data.ts";
@@ -48,11 +48,11 @@ Deno.test("actions and their outcomes are decoded as they were encoded, and only
 });
 
 Deno.test("decodeCommand() holds the bounds of actions at their limits, and refuses one more", () => {
-  const nested = (depth: number): Operation => ({
+  const nested = (depth: number): ActionStep => ({
     kind: "if",
-    compares: [],
-    success: depth === 0 ? [] : [nested(depth - 1)],
-    failure: [],
+    checks: [],
+    steps: depth === 0 ? [] : [nested(depth - 1)],
+    elseSteps: [],
   });
   const bounds: [max: number, (size: number) => Action][] = [
     [limits.operationsPerLargeCommandMax, nested],
@@ -148,6 +148,6 @@ Deno.test("below level 3, images have no new blocks, whatever the commands were"
   });
 });
 
-function remove(keys: Extract<Operation, { kind: "remove" }>["keys"]): Action {
-  return { kind: "remove", keys, returnsPrevious: false };
+function remove(keys: Extract<ActionStep, { kind: "delete" }>["keys"]): Action {
+  return { kind: "delete", keys, returnsPrevious: false };
 }

@@ -2,10 +2,10 @@
 
 import { utf8 } from "../../src/base/mod.ts";
 import {
+  type ActionStep,
   type Command,
   encodeCommand,
   KvState,
-  type Operation,
   type Outcome,
   raiseLevelCommand,
   stampCommand,
@@ -14,7 +14,7 @@ import { nativeHash } from "../../src/platform/mod.ts";
 
 const hash = nativeHash();
 const [a, b, value] = [utf8("a"), utf8("b"), utf8("secret")];
-const RANGE: Operation = {
+const RANGE: ActionStep = {
   kind: "range",
   keys: { start: a, end: null },
   limit: 1,
@@ -28,8 +28,8 @@ const RANGE: Operation = {
 export const LEVEL_3_COMMANDS: readonly Command[] = [
   { action: { kind: "grant", id: 7n, ttlMs: 60_000 } },
   { action: { kind: "grant", id: 0n, ttlMs: 5_000 } },
-  { action: { kind: "set", key: a, value, lease: 7n, returnsPrevious: false } },
-  { action: { kind: "set", key: a, value: null, lease: null, returnsPrevious: true } },
+  { action: { kind: "put", key: a, value, lease: 7n, returnsPrevious: false } },
+  { action: { kind: "put", key: a, value: null, lease: null, returnsPrevious: true } },
   {
     checks: [],
     mutations: [{ kind: "put", key: b, value, contentType: "t", lifetime: { lease: 7n } }],
@@ -37,12 +37,12 @@ export const LEVEL_3_COMMANDS: readonly Command[] = [
   {
     action: {
       kind: "if",
-      compares: [
+      checks: [
         { keys: a, relation: "equal", target: "value", operand: value },
         { keys: { start: a, end: b }, relation: "greater", target: "version", operand: 1n },
       ],
-      success: [RANGE, { kind: "if", compares: [], success: [], failure: [] }],
-      failure: [{ kind: "remove", keys: { start: a, end: b }, returnsPrevious: true }],
+      steps: [RANGE, { kind: "if", checks: [], steps: [], elseSteps: [] }],
+      elseSteps: [{ kind: "delete", keys: { start: a, end: b }, returnsPrevious: true }],
     },
   },
   { action: { kind: "renew", ids: [7n, -1n] }, request: "ci\nkey" },

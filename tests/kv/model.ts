@@ -47,7 +47,7 @@ export class Model {
       return { kind: "checkFailed", check, revision };
     }
     const existed = command.mutations.map((mutation) => this.#mutate(index, mutation));
-    return { kind: "applied", revision: index, existed };
+    return { kind: "writeApplied", revision: index, existed };
   }
 
   /** Does step after step, and restores the old state when one fails. */
@@ -64,7 +64,7 @@ export class Model {
       }
       results.push(result);
     }
-    return { kind: "transacted", revision, failedCheck: isElse ? check : null, results };
+    return { kind: "transactionApplied", revision, failedCheck: isElse ? check : null, results };
   }
 
   #step(revision: number, step: Step): StepResult | StepFailure {

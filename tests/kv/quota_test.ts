@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../src/base/mod.ts";
 import {
+  type ActionStep,
   type Command,
   encodeCommand,
   type KeyMutation,
   KvState,
-  type Operation,
   type Outcome,
   raiseLevelCommand,
   setQuotasCommand,
@@ -38,17 +38,17 @@ function put(key: string, bytes: number, contentType = ""): KeyMutation {
   return { kind: "put", key: utf8(key), value: new Uint8Array(bytes), contentType };
 }
 
-function operationOf(one: KeyMutation): Operation {
+function operationOf(one: KeyMutation): ActionStep {
   return one.kind === "put"
-    ? { kind: "set", key: one.key, value: one.value, lease: 0n, returnsPrevious: false }
-    : { kind: "remove", keys: one.key, returnsPrevious: false };
+    ? { kind: "put", key: one.key, value: one.value, lease: 0n, returnsPrevious: false }
+    : { kind: "delete", keys: one.key, returnsPrevious: false };
 }
 
 const FORMS = {
   write: (mutations: KeyMutation[]): Command => ({ checks: [], mutations }),
   transaction: (steps: KeyMutation[]): Command => ({ checks: [], steps, elseSteps: [] }),
   operation: (all: KeyMutation[]): Command => ({
-    action: { kind: "if", compares: [], success: all.map(operationOf), failure: [] },
+    action: { kind: "if", checks: [], steps: all.map(operationOf), elseSteps: [] },
   }),
 };
 
@@ -97,14 +97,17 @@ Deno.test("a command is refused exactly if it adds data and leaves more than the
 Deno.test("the quota can be reached exactly, and then leases and records still pass", () => {
   const state = stateOf(3, 100);
   assert.deepEqual(apply(state, FORMS.write([put("a", 36)])), REFUSED);
-  assert.equal(apply(state, FORMS.write([put("a", 35)])).kind, "applied");
-  assert.equal(apply(state, { action: { kind: "grant", id: 1n, ttlMs: 1_000 } }).kind, "done");
+  assert.equal(apply(state, FORMS.write([put("a", 35)])).kind, "writeApplied");
+  assert.equal(
+    apply(state, { action: { kind: "grant", id: 1n, ttlMs: 1_000 } }).kind,
+    "actionApplied",
+  );
   const token = { kind: "setRecord", of: "token", name: "t", body: utf8("x") } as const;
-  assert.equal(apply(state, { checks: [], mutations: [token] }).kind, "applied");
+  assert.equal(apply(state, { checks: [], mutations: [token] }).kind, "writeApplied");
 });
 
 Deno.test("below level 3 there is no quota", () => {
-  assert.equal(apply(stateOf(2, 100), FORMS.write([put("a", 500)])).kind, "applied");
+  assert.equal(apply(stateOf(2, 100), FORMS.write([put("a", 500)])).kind, "writeApplied");
 });
 
 for (const level of [3, 4]) {
@@ -135,6 +138,6 @@ Deno.test("at level 4, members that announce their quotas at once do not get in 
   const commands = ["0c", "0d"].map((one) =>
     setQuotasCommand(state, new Map([...state.quotas, [one, 50]])) as Command
   );
-  assert.deepEqual(commands.map((one) => apply(state, one).kind), ["applied", "applied"]);
+  assert.deepEqual(commands.map((one) => apply(state, one).kind), ["writeApplied", "writeApplied"]);
   assert.deepEqual([state.quotas.size, state.quotaBytes], [4, 50]);
 });

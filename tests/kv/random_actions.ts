@@ -6,12 +6,12 @@
 import { latin1Bytes, prefixEnd } from "../../src/base/mod.ts";
 import type {
   Action,
+  ActionCheck,
+  ActionStep,
   Bounds,
   Command,
-  Compare,
   KeyRange,
   Keys,
-  Operation,
   Step,
 } from "../../src/kv/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
@@ -115,7 +115,7 @@ export class RandomActions {
     return { kind: "compact", revision: this.revision() };
   }
 
-  leaseAction(): Exclude<Action, Operation | { kind: "compact" }> {
+  leaseAction(): Exclude<Action, ActionStep | { kind: "compact" }> {
     const ids = [this.lease(), ...this.#some(2, () => this.lease())];
     const id = this.pick([0n, 0n, ...CHOSEN_IDS, 2n ** 62n + BigInt(this.#model.applied + 2)]);
     const grant = { kind: "grant", id, ttlMs: this.#random.between(1, this.#ttlMsMax) } as const;
@@ -134,30 +134,30 @@ export class RandomActions {
    * Contains a write. It may put a key twice, or put and then delete it. But all puts have the same
    * value and none follows a delete, so that the last change of a key is known from any of its puts.
    */
-  write(): Operation {
+  write(): ActionStep {
     const value = this.value();
     let hasRemoved = false;
-    const write = (): Operation => {
+    const write = (): ActionStep => {
       const returnsPrevious = this.#flip();
       hasRemoved ||= this.#random.chance(1, 6);
-      if (hasRemoved) return { kind: "remove", keys: this.keys(), returnsPrevious };
+      if (hasRemoved) return { kind: "delete", keys: this.keys(), returnsPrevious };
       const lease = this.pick([0n, 0n, 0n, 0n, 0n, this.lease(), this.lease(), null]);
-      return { kind: "set", key: this.key(), value, lease, returnsPrevious };
+      return { kind: "put", key: this.key(), value, lease, returnsPrevious };
     };
     const first = write();
     if (this.#flip()) {
-      const keepsValue = first.kind === "set" && this.#random.chance(1, 8);
+      const keepsValue = first.kind === "put" && this.#random.chance(1, 8);
       return keepsValue ? { ...first, value: null } : first;
     }
     const branch = this.#branch(() => this.#random.chance(2, 3) ? write() : this.query(), 2);
-    return { ...branch, success: [first, ...branch.success] };
+    return { ...branch, steps: [first, ...branch.steps] };
   }
 
-  read(): Operation {
+  read(): ActionStep {
     return this.#flip() ? this.query() : this.#branch(() => this.query(), 2);
   }
 
-  query(): Extract<Operation, { kind: "range" }> {
+  query(): Extract<ActionStep, { kind: "range" }> {
     const bounds = () =>
       this.pick<Bounds>([ANY, ANY, ANY, ANY, [this.revision(), ANY[1]], [0, this.revision()]]);
     return {
@@ -172,14 +172,14 @@ export class RandomActions {
     };
   }
 
-  #branch(leaf: () => Operation, depth: number): Extract<Operation, { kind: "if" }> {
+  #branch(leaf: () => ActionStep, depth: number): Extract<ActionStep, { kind: "if" }> {
     const one = () =>
       depth > 0 && this.#random.chance(1, 4) ? this.#branch(leaf, depth - 1) : leaf();
-    const compares = this.#some(2, () => this.#compare());
-    return { kind: "if", compares, success: this.#some(4, one), failure: this.#some(3, one) };
+    const checks = this.#some(2, () => this.#compare());
+    return { kind: "if", checks, steps: this.#some(4, one), elseSteps: this.#some(3, one) };
   }
 
-  #compare(): Compare {
+  #compare(): ActionCheck {
     const keys = this.#random.chance(1, 4) ? this.range() : this.key();
     const relation = this.pick(["equal", "equal", "notEqual", "less", "greater"] as const);
     const [row] = this.#model.rowsAt(this.#model.applied, keys);

@@ -70,7 +70,7 @@ Deno.test("KvState.apply() forgets requests by the cluster's time, which no cloc
   world.timeMs += 1;
   world.apply(NO_CHANGE);
   world.timeMs = 0;
-  assert.equal(world.put("r1", "one").kind, "applied");
+  assert.equal(world.put("r1", "one").kind, "writeApplied");
   assert.equal(world.state.requestsForgottenMs, firstMs);
 });
 

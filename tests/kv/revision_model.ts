@@ -7,10 +7,11 @@ import assert from "node:assert/strict";
 import { latin1Text, limits } from "../../src/base/mod.ts";
 import type {
   Action,
+  ActionCheck,
   ActionResult,
+  ActionStep,
   Change,
   Command,
-  Compare,
   Item,
   KeyRange,
   Keys,
@@ -18,7 +19,6 @@ import type {
   Lease,
   Listed,
   Mutation,
-  Operation,
   Outcome,
   RangeQuery,
   Refusal,
@@ -97,7 +97,7 @@ export class RevisionModel {
   }
 
   /** The answer to an operation without writes. */
-  read(operation: Operation, revision: number): Answer {
+  read(operation: ActionStep, revision: number): Answer {
     const { rows } = this.#versionAt(revision);
     return this.#operate(operation, { before: rows, rows: new Map(rows), added: [] });
   }
@@ -137,7 +137,7 @@ export class RevisionModel {
     const scope = { before: this.#last.rows, rows: this.#draft, added };
     if ("action" in command) {
       if (this.level < 3) throw "levelTooLow";
-      if (command.action.kind === "set") this.#needLease(command.action.lease);
+      if (command.action.kind === "put") this.#needLease(command.action.lease);
       return this.#act(command.action, scope);
     }
     for (const one of "mutations" in command ? command.mutations : command.steps) {
@@ -235,12 +235,12 @@ export class RevisionModel {
     for (const { key, lease } of this.#draft.values()) if (lease === id) this.#draft.delete(key);
   }
 
-  #operate(operation: Operation, scope: Scope): Answer {
+  #operate(operation: ActionStep, scope: Scope): Answer {
     const { before, rows } = scope;
     switch (operation.kind) {
       case "range":
         return range(operation, select(rows, operation.keys));
-      case "set": {
+      case "put": {
         const key = latin1Text(operation.key);
         const old = rows.get(key);
         const value = operation.value === null ? old?.value : latin1Text(operation.value);
@@ -251,14 +251,14 @@ export class RevisionModel {
         const returned = old && operation.returnsPrevious ? [old] : [];
         return { rows: returned, count: returned.length, more: false };
       }
-      case "remove": {
+      case "delete": {
         const gone = select(rows, operation.keys);
         for (const { key } of gone) rows.delete(key);
         return { rows: operation.returnsPrevious ? gone : [], count: gone.length, more: false };
       }
       case "if": {
-        const succeeded = operation.compares.every((compare) => isTrue(compare, before));
-        const taken = succeeded ? operation.success : operation.failure;
+        const succeeded = operation.checks.every((compare) => isTrue(compare, before));
+        const taken = succeeded ? operation.steps : operation.elseSteps;
         return { succeeded, answers: taken.map((one) => this.#operate(one, scope)) };
       }
     }
@@ -286,7 +286,7 @@ function order<T extends string | number | bigint>(one: T, other: T): number {
   return one < other ? -1 : one > other ? 1 : 0;
 }
 
-function isTrue({ keys, target, relation, operand }: Compare, rows: Rows): boolean {
+function isTrue({ keys, target, relation, operand }: ActionCheck, rows: Rows): boolean {
   const found = select(rows, keys);
   if (found.length === 0 && target === "value") return false;
   const orders = target === "value"
@@ -330,7 +330,7 @@ export function answerOf(result: ActionResult): Answer {
 
 export function expectedOf(outcome: Outcome): Expected {
   if (outcome.kind === "refused") return outcome.reason;
-  return outcome.kind === "done" ? answerOf(outcome.result) : null;
+  return outcome.kind === "actionApplied" ? answerOf(outcome.result) : null;
 }
 
 export function eventOf(change: Change): Event {

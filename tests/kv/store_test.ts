@@ -176,7 +176,7 @@ Deno.test("KvState apply() takes the mutations of one command in their order", (
   const mutations = [remove, put("a", "1"), put("a", "2"), remove, put("a", "3")];
   const outcome = state.apply(1, stamped({ checks: [], mutations }));
   const existed = [false, false, true, true, false];
-  assert.deepEqual(outcome, { kind: "applied", revision: 1, existed });
+  assert.deepEqual(outcome, { kind: "writeApplied", revision: 1, existed });
   assert.deepEqual(state.get(utf8("a"))?.value, utf8("3"));
 });
 
@@ -254,8 +254,8 @@ Deno.test("KvState apply() checks the revision of a record, 0 for none", () => {
       state.applied + 1,
       stamped({ checks: [{ kind: "record", of: "token", name, revision }], mutations: [] }),
     );
-  assert.equal(check("a", 1).kind, "applied");
-  assert.equal(check("b", 0).kind, "applied");
+  assert.equal(check("a", 1).kind, "writeApplied");
+  assert.equal(check("b", 0).kind, "writeApplied");
   assert.deepEqual(check("a", 0), { kind: "checkFailed", check: 0, revision: 1 });
   assert.deepEqual(check("b", 1), { kind: "checkFailed", check: 0, revision: 0 });
 });
@@ -275,7 +275,7 @@ Deno.test("KvState apply() does nothing of a command that would bring too many r
     state.apply(state.applied + 1, stamped({ checks: [], mutations }));
   assert.deepEqual(run(put("a", "1"), setRecord("token", "0", "1")), { kind: "recordsFull" });
   assert.equal(state.size, 0);
-  assert.equal(run(setRecord("policy", "0", "2")).kind, "applied");
-  assert.equal(run({ kind: "deleteRecord", of: "policy", name: "0" }).kind, "applied");
-  assert.equal(run(setRecord("token", "0", "1")).kind, "applied");
+  assert.equal(run(setRecord("policy", "0", "2")).kind, "writeApplied");
+  assert.equal(run({ kind: "deleteRecord", of: "policy", name: "0" }).kind, "writeApplied");
+  assert.equal(run(setRecord("token", "0", "1")).kind, "writeApplied");
 });

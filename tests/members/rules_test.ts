@@ -103,7 +103,7 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
     entries,
     invitations: [],
   });
-  assert.equal(apply(founding), "applied");
+  assert.equal(apply(founding), "writeApplied");
   assert.equal(storedBook(state, "new")?.origin, "2");
   assert.equal(state.records("member").length, limits.nodesMax);
 });

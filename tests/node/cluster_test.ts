@@ -300,7 +300,7 @@ Deno.test("cluster: a reply to a frame from before a restart settles no later wr
   assert.equal((await cluster.start(origin)).ok, true);
   const after = cluster.offer(origin, "after", "2");
   const outcome = await cluster.wait(after);
-  assert.ok(outcome.ok && outcome.value.kind === "applied");
+  assert.ok(outcome.ok && outcome.value.kind === "writeApplied");
   await cluster.converged();
   const item = cluster.node(origin).state.get(utf8("after"));
   assert.equal(outcome.value.revision, item?.revision, "the answer is of the very write");

@@ -13,7 +13,7 @@ const LATE_MS_MAX = 250;
 async function act(cluster: SimCluster, action: Action): Promise<void> {
   const node = cluster.node(await cluster.leader());
   const outcome = await cluster.wait(node.execute({ action }, cluster.clock.now() + 5_000));
-  assert.equal(valueOf(outcome).kind, "done");
+  assert.equal(valueOf(outcome).kind, "actionApplied");
 }
 
 /** Returns the time at which the lease has ended on some node. */
@@ -162,7 +162,7 @@ Deno.test("leases: many that expire at once end in several entries, each with al
       await act(cluster, { kind: "grant", id: lease, ttlMs: 2_000 });
       for (let item = 0; item < count; item++) {
         const key = utf8(`${lease}.${item}`);
-        await act(cluster, { kind: "set", key, value: key, lease, returnsPrevious: false });
+        await act(cluster, { kind: "put", key, value: key, lease, returnsPrevious: false });
       }
     }
     await outage(cluster, 10_000);

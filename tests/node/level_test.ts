@@ -11,7 +11,7 @@ function levels(cluster: SimCluster): number[] {
 async function raise(cluster: SimCluster): Promise<void> {
   const node = cluster.node(await cluster.follower());
   const outcome = await cluster.wait(node.raiseLevel(2, cluster.clock.now() + 5_000));
-  assert.ok(outcome.ok && outcome.value.kind === "applied");
+  assert.ok(outcome.ok && outcome.value.kind === "writeApplied");
 }
 
 /** n3 has an older version, so the cluster was founded with level 1. `leads`: whether n3 leads. */

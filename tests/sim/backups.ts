@@ -187,7 +187,7 @@ export class Backups {
       assert.deepEqual(lastingItems(cluster.node(id).state), lastingItems(state), id);
     }
     const written = await cluster.put("n1", "new", "x");
-    assert.ok(written.ok && written.value.kind === "applied");
+    assert.ok(written.ok && written.value.kind === "writeApplied");
     const { revision } = written.value;
     assert.ok(revision > revisionMax, `revision ${revision} is used again after a restore`);
     for (const id of cluster.ids) await cluster.stop(id);

@@ -14,6 +14,6 @@ export function loseRecord(node: Node): void {
     if (!isRecord) return apply.call(state, index, payload);
     state.apply = apply;
     state.applyOther(index);
-    return { kind: "applied", revision: index, existed: [false] };
+    return { kind: "writeApplied", revision: index, existed: [false] };
   };
 }

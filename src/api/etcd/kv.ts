@@ -127,9 +127,9 @@ function branchResponse(
     switch (operation.kind) {
       case "range":
         return { response_range: rangeResponse(inner) };
-      case "set":
+      case "put":
         return { response_put: putResponse(inner) };
-      case "remove":
+      case "delete":
         return { response_delete_range: deleteResponse(inner) };
     }
   });
@@ -138,15 +138,15 @@ function branchResponse(
 
 function changes(operation: WantedOperation, result: ReadResult): boolean {
   if (result.kind === "items") {
-    return operation.kind === "set" || (operation.kind === "remove" && result.count > 0);
+    return operation.kind === "put" || (operation.kind === "delete" && result.count > 0);
   }
   const operations = taken(operation, result.succeeded);
   return result.results.some((one, at) => changes(operations[at] as WantedOperation, one));
 }
 
 function taken(operation: WantedOperation, succeeded: boolean): readonly WantedOperation[] {
-  const { success, failure } = operation as Extract<WantedOperation, { kind: "if" }>;
-  return succeeded ? success : failure;
+  const { steps, elseSteps } = operation as Extract<WantedOperation, { kind: "if" }>;
+  return succeeded ? steps : elseSteps;
 }
 
 function keyValuesOf(

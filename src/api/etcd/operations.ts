@@ -1,7 +1,7 @@
 /** etcd's requests about keys as operations of the service, with the checks that etcd makes. */
 
 import { EMPTY, err, latin1Text, limits, ok } from "../../base/mod.ts";
-import type { Compare, Keys, WantedOperation } from "../../service/mod.ts";
+import type { ActionCheck, Keys, WantedOperation } from "../../service/mod.ts";
 import type { Reply } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
@@ -55,7 +55,7 @@ export function putOperation(request: Decoded<typeof PUT_REQUEST>): Converted {
   if (ignore_value && value.length > 0) return err(errors.valueProvided);
   if (ignore_lease && lease !== 0n) return err(errors.leaseProvided);
   return ok({
-    kind: "set",
+    kind: "put",
     key,
     value: ignore_value ? null : value,
     lease: ignore_lease ? null : lease,
@@ -66,7 +66,7 @@ export function putOperation(request: Decoded<typeof PUT_REQUEST>): Converted {
 export function deleteOperation(request: Decoded<typeof DELETE_REQUEST>): Converted {
   const { key, range_end, prev_kv } = request;
   if (key.length === 0) return NO_KEY;
-  return ok({ kind: "remove", keys: keysOf(key, range_end), returnsPrevious: prev_kv });
+  return ok({ kind: "delete", keys: keysOf(key, range_end), returnsPrevious: prev_kv });
 }
 
 export function txnOperation(request: Decoded<typeof TXN_REQUEST>): Converted {
@@ -99,22 +99,22 @@ function nested(request: Decoded<typeof TXN_REQUEST>, countMax: number): Convert
     if (request_txn) return nested(request_txn as typeof request, countMax - count);
     return err(errors.noOperation);
   };
-  const compares = all(request.compare, compareOf);
-  if (!compares.ok) return compares;
+  const checks = all(request.compare, compareOf);
+  if (!checks.ok) return checks;
   const success = all(request.success, convert);
   if (!success.ok) return success;
   const failure = all(request.failure, convert);
   if (!failure.ok) return failure;
   return ok({
     kind: "if",
-    compares: compares.value,
-    success: success.value,
-    failure: failure.value,
+    checks: checks.value,
+    steps: success.value,
+    elseSteps: failure.value,
   });
 }
 
 /** An operand that is missing, or is for another target, counts as 0 or empty. */
-function compareOf(compare: Decoded<typeof COMPARE>): Reply<Compare> {
+function compareOf(compare: Decoded<typeof COMPARE>): Reply<ActionCheck> {
   if (compare.key.length === 0) return NO_KEY;
   const keys = keysOf(compare.key, compare.range_end);
   const [relation, target] = [RELATIONS[compare.result], TARGETS[compare.target]];
@@ -137,10 +137,10 @@ type Writes = {
 
 /** What the operation may write; null if one run of it may put a key twice, or put and delete it. */
 function writesOf(operation: WantedOperation): Writes | null {
-  if (operation.kind === "set") return { puts: [latin1Text(operation.key)], deletes: [] };
-  if (operation.kind === "remove") return { puts: [], deletes: [textsOf(operation.keys)] };
+  if (operation.kind === "put") return { puts: [latin1Text(operation.key)], deletes: [] };
+  if (operation.kind === "delete") return { puts: [], deletes: [textsOf(operation.keys)] };
   if (operation.kind === "range") return { puts: [], deletes: [] };
-  const [success, failure] = [writesOfAll(operation.success), writesOfAll(operation.failure)];
+  const [success, failure] = [writesOfAll(operation.steps), writesOfAll(operation.elseSteps)];
   return success && failure &&
     { puts: success.puts.concat(failure.puts), deletes: success.deletes.concat(failure.deletes) };
 }

@@ -6,15 +6,15 @@
  * action    kind u8 and
  *             1 range          keys, limit u64, sort by u8, descending u8, returns u8,
  *                              lowest and highest revision u64, the same of the creation
- *             2 set            key, has value u8, value, has lease u8, lease i64, previous u8
- *             3 remove         keys, previous u8
- *             4 if             compares, success and failure: each count u16, then its elements
+ *             2 put            key, has value u8, value, has lease u8, lease i64, previous u8
+ *             3 delete         keys, previous u8
+ *             4 if             checks, steps and else-steps: each count u16, then its elements
  *             16 grant         id i64, time to live u64 (ms)
  *             17 renew         count u16, then id i64
  *             18 revoke        id i64, as of u64
  *             19 expire leases count u16, then id i64
  *             20 compact       revision u64
- * compare   keys, relation u8, target u8, then a value or a number i64
+ * check     keys, relation u8, target u8, then a value or a number i64
  * keys      is range u8, then a key, or start, has end u8 and end
  * result    kind u8 and
  *             1 items          count u32, more u8, count u16, then key, revision u64, value, counts
@@ -42,26 +42,26 @@ import {
 import { LEASE_BYTES, readLease, readLeaseId, writeLease } from "../items/leases.ts";
 import type {
   Action,
+  ActionCheck,
   ActionResult,
-  Compare,
+  ActionStep,
+  ActionStepResult,
   Keys,
   LeaseId,
   Listed,
-  Operation,
-  OperationResult,
 } from "../types.ts";
 
 const RANGE = 1;
-const SET = 2;
-const REMOVE = 3;
+const PUT = 2;
+const DELETE = 3;
 const IF = 4;
 const GRANT = 16;
 const RENEW = 17;
 const REVOKE = 18;
 const EXPIRE = 19;
 const COMPACT = 20;
-const OPERATIONS = [RANGE, SET, REMOVE, IF];
-const ACTIONS = [...OPERATIONS, GRANT, RENEW, REVOKE, EXPIRE, COMPACT];
+const STEPS = [RANGE, PUT, DELETE, IF];
+const ACTIONS = [...STEPS, GRANT, RENEW, REVOKE, EXPIRE, COMPACT];
 const ITEMS = 1;
 const BRANCH = 2;
 const LEASES = 3;
@@ -71,40 +71,40 @@ const RETURNS = ["items", "keys", "count"] as const;
 const RELATIONS = ["equal", "greater", "less", "notEqual"] as const;
 const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 
-/** The most that an operation or its result takes besides keys and values. */
-const OPERATION_BYTES = 64;
+/** The most that a step or its result takes besides keys and values. */
+const STEP_BYTES = 64;
 /** The same for an item in a result. */
 export const LISTED_BYTES = 16 + COUNTS_BYTES_MAX;
 
-/** The operations and compares that a command may still have. This also bounds their depth. */
+/** The steps and checks that a command may still have. This also bounds their depth. */
 type Budget = { left: number };
 
 // --- Actions -------------------------------------------------------------------------------------
 
-/** Calls `visit` for `operation` and for those in both of its branches. */
-export function eachOperation(operation: Operation, visit: (one: Operation) => void): void {
-  visit(operation);
-  if (operation.kind !== "if") return;
-  for (const one of operation.success) eachOperation(one, visit);
-  for (const one of operation.failure) eachOperation(one, visit);
+/** Calls `visit` for `step` and for those in both of its branches. */
+export function eachStep(step: ActionStep, visit: (one: ActionStep) => void): void {
+  visit(step);
+  if (step.kind !== "if") return;
+  for (const one of step.steps) eachStep(one, visit);
+  for (const one of step.elseSteps) eachStep(one, visit);
 }
 
-export function isOperation(action: Action): action is Operation {
+export function isStep(action: Action): action is ActionStep {
   const { kind } = action;
-  return kind === "if" || kind === "set" || kind === "remove" || kind === "range";
+  return kind === "if" || kind === "put" || kind === "delete" || kind === "range";
 }
 
 /** At least the length of the encoded action. */
 export function actionBytes(action: Action): number {
-  if (!isOperation(action)) return OPERATION_BYTES + ("ids" in action ? 8 * action.ids.length : 0);
+  if (!isStep(action)) return STEP_BYTES + ("ids" in action ? 8 * action.ids.length : 0);
   let bytes = 0;
-  eachOperation(action, (one) => {
-    bytes += OPERATION_BYTES;
-    if (one.kind === "set") bytes += one.key.length + (one.value?.length ?? 0);
+  eachStep(action, (one) => {
+    bytes += STEP_BYTES;
+    if (one.kind === "put") bytes += one.key.length + (one.value?.length ?? 0);
     else if (one.kind !== "if") bytes += keysBytes(one.keys);
     else {
-      for (const { keys, target, operand } of one.compares) {
-        bytes += OPERATION_BYTES + keysBytes(keys) + (target === "value" ? operand.length : 0);
+      for (const { keys, target, operand } of one.checks) {
+        bytes += STEP_BYTES + keysBytes(keys) + (target === "value" ? operand.length : 0);
       }
     }
   });
@@ -113,10 +113,10 @@ export function actionBytes(action: Action): number {
 
 /** The largest possible result of `action`. */
 export function resultBytesMax(action: Action): number {
-  if (!isOperation(action)) return LEASE_BYTES * ("ids" in action ? action.ids.length : 1);
+  if (!isStep(action)) return LEASE_BYTES * ("ids" in action ? action.ids.length : 1);
   let [bytes, hasItems] = [0, false];
-  eachOperation(action, (one) => {
-    bytes += OPERATION_BYTES;
+  eachStep(action, (one) => {
+    bytes += STEP_BYTES;
     hasItems ||= one.kind === "range" || (one.kind !== "if" && one.returnsPrevious);
   });
   return bytes + (hasItems ? limits.transactionResultBytesMax : 0);
@@ -133,19 +133,19 @@ export function writeAction(writer: ByteWriter, action: Action): void {
       writeBoolean(writer.u64(action.limit).u8(SORTS.indexOf(action.sortBy)), action.descending);
       writer.u8(RETURNS.indexOf(action.returns)).u64(action.revisions[0]).u64(action.revisions[1]);
       return void writer.u64(action.created[0]).u64(action.created[1]);
-    case "set":
-      writeBoolean(writer.u8(SET).bytes(action.key), action.value !== null);
+    case "put":
+      writeBoolean(writer.u8(PUT).bytes(action.key), action.value !== null);
       if (action.value !== null) writer.bytes(action.value);
       writeBoolean(writer, action.lease !== null);
       if (action.lease !== null) writer.i64(action.lease);
       return writeBoolean(writer, action.returnsPrevious);
-    case "remove":
-      writeKeys(writer.u8(REMOVE), action.keys);
+    case "delete":
+      writeKeys(writer.u8(DELETE), action.keys);
       return writeBoolean(writer, action.returnsPrevious);
     case "if":
-      writeMany(writer.u8(IF), action.compares, writeCompare);
-      writeMany(writer, action.success, writeAction);
-      return void writeMany(writer, action.failure, writeAction);
+      writeMany(writer.u8(IF), action.checks, writeCheck);
+      writeMany(writer, action.steps, writeAction);
+      return void writeMany(writer, action.elseSteps, writeAction);
     case "grant":
       return void writer.u8(GRANT).i64(action.id).u64(action.ttlMs);
     case "renew":
@@ -179,25 +179,25 @@ export function readAction(reader: ByteReader): Action {
     case COMPACT:
       return { kind: "compact", revision: reader.u64() };
     default:
-      return readOperation(reader, kind, { left: limits.operationsPerLargeCommandMax });
+      return readStep(reader, kind, { left: limits.operationsPerLargeCommandMax });
   }
 }
 
-function readOperation(reader: ByteReader, kind: number, budget: Budget): Operation {
-  if (kind === SET) {
+function readStep(reader: ByteReader, kind: number, budget: Budget): ActionStep {
+  if (kind === PUT) {
     const key = readKey(reader);
     const value = readBoolean(reader) ? readValue(reader) : null;
     const lease = readBoolean(reader) ? reader.i64() : null;
-    return { kind: "set", key, value, lease, returnsPrevious: readBoolean(reader) };
+    return { kind: "put", key, value, lease, returnsPrevious: readBoolean(reader) };
   }
-  if (kind === REMOVE) {
-    return { kind: "remove", keys: readKeys(reader), returnsPrevious: readBoolean(reader) };
+  if (kind === DELETE) {
+    return { kind: "delete", keys: readKeys(reader), returnsPrevious: readBoolean(reader) };
   }
   if (kind === IF) {
-    const readNested = () => readOperation(reader, reader.tag(OPERATIONS, "operation"), budget);
-    const compares = readWithin(reader, budget, readCompare);
-    const success = readWithin(reader, budget, readNested);
-    return { kind: "if", compares, success, failure: readWithin(reader, budget, readNested) };
+    const readNested = () => readStep(reader, reader.tag(STEPS, "operation"), budget);
+    const checks = readWithin(reader, budget, readCheck);
+    const steps = readWithin(reader, budget, readNested);
+    return { kind: "if", checks, steps, elseSteps: readWithin(reader, budget, readNested) };
   }
   return {
     kind: "range",
@@ -218,14 +218,14 @@ function readWithin<T>(reader: ByteReader, budget: Budget, read: (reader: ByteRe
   }, budget.left);
 }
 
-function writeCompare(writer: ByteWriter, compare: Compare): void {
-  writeKeys(writer, compare.keys);
-  writer.u8(RELATIONS.indexOf(compare.relation)).u8(TARGETS.indexOf(compare.target));
-  if (compare.target === "value") writer.bytes(compare.operand);
-  else writer.i64(compare.operand);
+function writeCheck(writer: ByteWriter, check: ActionCheck): void {
+  writeKeys(writer, check.keys);
+  writer.u8(RELATIONS.indexOf(check.relation)).u8(TARGETS.indexOf(check.target));
+  if (check.target === "value") writer.bytes(check.operand);
+  else writer.i64(check.operand);
 }
 
-function readCompare(reader: ByteReader): Compare {
+function readCheck(reader: ByteReader): ActionCheck {
   const [keys, relation] = [readKeys(reader), readChoice(reader, RELATIONS)];
   const target = readChoice(reader, TARGETS);
   return target === "value"
@@ -276,7 +276,7 @@ export function readActionResult(reader: ByteReader): ActionResult {
   return readResult(reader, kind, { left: limits.operationsPerLargeCommandMax });
 }
 
-function readResult(reader: ByteReader, kind: number, budget: Budget): OperationResult {
+function readResult(reader: ByteReader, kind: number, budget: Budget): ActionStepResult {
   if (kind === ITEMS) {
     const [count, more] = [reader.u32(), readBoolean(reader)];
     const items = readMany(reader, readListed, limits.transactionItemsMax);

@@ -31,13 +31,13 @@
  *             8 append         key, most bytes u32, value
  *             9 combine        key, u8 (0 sum, 1 min, 2 max), content type, value (level 2)
  *             10 put stamped   a step of kind 1, 16 or 17 (level 2)
- * outcome   kind u8 (1 applied), revision u64, existed: count u16, u8 each
+ * outcome   kind u8 (1 write applied), revision u64, existed: count u16, u8 each
  *           kind u8 (2 check failed), check u16, revision u64
- *           kind u8 (3 transacted), revision u64, failed check u16 (ffff: none),
+ *           kind u8 (3 transaction applied), revision u64, failed check u16 (ffff: none),
  *             results: count u16, then results
  *           kind u8 (4 step failed), else u8 (0 or 1), step u16, reason u8 (position in
  *             STEP_FAILURES, from 1)
- *           kind u8 (5 done), revision u64, result of the action (level 3)
+ *           kind u8 (5 action applied), revision u64, result of the action (level 3)
  *           kind u8 (6 refused), reason u8 (position in REFUSALS, from 1) (level 3)
  *           kind u8 (16 repeated), outcome of the first request
  *           kind u8 (17 request reused)
@@ -306,18 +306,18 @@ function writeMutation(writer: ByteWriter, mutation: Mutation): void {
 
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): ByteWriter {
   switch (outcome.kind) {
-    case "applied":
+    case "writeApplied":
       writer.u8(1).u64(outcome.revision);
       return writeMany(writer, outcome.existed, writeBoolean);
     case "checkFailed":
       return writer.u8(2).u16(outcome.check).u64(outcome.revision);
-    case "transacted":
+    case "transactionApplied":
       writer.u8(3).u64(outcome.revision).u16(outcome.failedCheck ?? NO_CHECK);
       return writeMany(writer, outcome.results, writeResult);
     case "stepFailed":
       writeBoolean(writer.u8(4), outcome.isElse);
       return writer.u16(outcome.step).u8(STEP_FAILURES.indexOf(outcome.reason) + 1);
-    case "done":
+    case "actionApplied":
       writeActionResult(writer.u8(5).u64(outcome.revision), outcome.result);
       return writer;
     case "refused":
@@ -353,7 +353,7 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
   switch (kind) {
     case 1:
       return {
-        kind: "applied",
+        kind: "writeApplied",
         revision: reader.u64(),
         existed: readMany(reader, readBoolean),
       };
@@ -363,7 +363,12 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
       const revision = reader.u64();
       const check = reader.u16();
       const failedCheck = check === NO_CHECK ? null : check;
-      return { kind: "transacted", revision, failedCheck, results: readMany(reader, readResult) };
+      return {
+        kind: "transactionApplied",
+        revision,
+        failedCheck,
+        results: readMany(reader, readResult),
+      };
     }
     case 4: {
       const isElse = readBoolean(reader);
@@ -372,7 +377,7 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
       return { kind: "stepFailed", isElse, step, reason };
     }
     case 5:
-      return { kind: "done", revision: reader.u64(), result: readActionResult(reader) };
+      return { kind: "actionApplied", revision: reader.u64(), result: readActionResult(reader) };
     case 6:
       return {
         kind: "refused",

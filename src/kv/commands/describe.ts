@@ -86,21 +86,21 @@ function describeAction(action: Action): string {
   switch (action.kind) {
     case "range":
       return `get ${describeKeys(action.keys)}`;
-    case "set": {
+    case "put": {
       const { key, value, lease } = action;
       return `put ${printedKey(key)} (${value === null ? "same value" : `${value.length} bytes`})` +
         (lease ? describeLifetime({ lease }) : "");
     }
-    case "remove":
+    case "delete":
       return `delete ${describeKeys(action.keys)}`;
     case "if": {
       const list = (parts: readonly string[]) => `(${parts.join(", ")})`;
-      const compares = action.compares.map(({ keys, target, relation, operand }) =>
+      const checks = action.checks.map(({ keys, target, relation, operand }) =>
         `${target} of ${describeKeys(keys)} ${relation} ` +
         (target === "value" ? `${operand.length} bytes` : operand)
       );
-      return `if ${list(compares)} then ${list(action.success.map(describeAction))} ` +
-        `else ${list(action.failure.map(describeAction))}`;
+      return `if ${list(checks)} then ${list(action.steps.map(describeAction))} ` +
+        `else ${list(action.elseSteps.map(describeAction))}`;
     }
     case "grant":
       return `grant ${

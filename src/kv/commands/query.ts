@@ -1,24 +1,24 @@
-/** What compares and range queries mean. Reads and transactions use the same functions. */
+/** What the checks and range queries of actions mean. Reads and transactions use the same functions. */
 
 import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
-import type { Compare, Item, KeyRange, Keys, Listed, RangeQuery } from "../types.ts";
+import type { ActionCheck, Item, KeyRange, Keys, Listed, RangeQuery } from "../types.ts";
 
 export function rangeOfKeys(keys: Keys): KeyRange {
   return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
 }
 
-/** `item` is null if there is none in the keys of the compare. */
-export function holds(compare: Compare, item: Item | null): boolean {
+/** `item` is null if there is none in the keys of the check. */
+export function holds(check: ActionCheck, item: Item | null): boolean {
   let order: number;
-  if (compare.target === "value") {
+  if (check.target === "value") {
     if (item === null) return false;
-    order = compareBytes(item.value, compare.operand);
+    order = compareBytes(item.value, check.operand);
   } else {
-    const { target, operand } = compare;
+    const { target, operand } = check;
     const own = item === null ? 0 : target === "lease" ? item.lease ?? 0 : numberOf(item, target);
     order = own < operand ? -1 : own > operand ? 1 : 0;
   }
-  switch (compare.relation) {
+  switch (check.relation) {
     case "equal":
       return order === 0;
     case "notEqual":
@@ -31,7 +31,7 @@ export function holds(compare: Compare, item: Item | null): boolean {
 }
 
 /** What `item` adds to the bytes that a request compares. A single value is no more than the request. */
-export function comparedBytes(of: Compare | RangeQuery, { value }: Item): number {
+export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): number {
   if (of.keys instanceof Uint8Array) return 0;
   if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
   return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;

@@ -386,7 +386,7 @@ export class MemberChanges implements MemberOperations {
       const outcome = await execute(changeCommand(current.value, planned.value), deadlineAt);
       if (!outcome.ok) return outcome;
       if (outcome.value.kind === "checkFailed") continue;
-      if (outcome.value.kind !== "applied") {
+      if (outcome.value.kind !== "writeApplied") {
         return failed("recordsFull", `There are ${limits.recordsMax} records already`);
       }
       const { revision } = outcome.value;

@@ -110,7 +110,7 @@ export class FounderKeys {
     if (entries.length === 0) return;
     const deadlineAt = clock.now() + limits.requestTimeoutMs;
     const stored = await execute(changeCommand(applied, { entries }), deadlineAt);
-    if (!stored.ok || stored.value.kind !== "applied") return;
+    if (!stored.ok || stored.value.kind !== "writeApplied") return;
     for (const { id } of entries) log.info("key revoked for all members", { peer: id });
   }
 }

@@ -9,12 +9,12 @@
 import { type Clock, err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
   actionBytes,
+  type ActionCheck,
   ACTIONS_LEVEL,
-  type Compare,
-  eachOperation,
+  type ActionStep,
+  type ActionStepResult,
+  eachStep,
   type Keys,
-  type Operation,
-  type OperationResult,
   rangeOfKeys,
   type Revision,
 } from "../../kv/mod.ts";
@@ -40,7 +40,7 @@ export type OperationsOptions = {
 };
 
 /** A range may name the revision that it reads. */
-export type WantedOperation = Operation & { readonly revision?: Revision };
+export type WantedOperation = ActionStep & { readonly revision?: Revision };
 
 export type Operated = { readonly revision: Revision; readonly result: ReadResult };
 
@@ -65,8 +65,8 @@ export class OperationService {
   /** `options.consistency` applies if it only reads. */
   run(caller: Caller, operation: WantedOperation, options: ReadOptions): Answer<Operated> {
     const all: WantedOperation[] = [];
-    eachOperation(operation, (one) => all.push(one));
-    const writes = all.some(({ kind }) => kind === "set" || kind === "remove");
+    eachStep(operation, (one) => all.push(one));
+    const writes = all.some(({ kind }) => kind === "put" || kind === "delete");
     const refuse = () => firstOf(all, (one) => this.#refuseAccess(caller, one, writes));
     const refused = this.#refuseInput(all, writes) ?? refuse();
     if (refused !== null) return Promise.resolve(err(refused));
@@ -86,18 +86,18 @@ export class OperationService {
 
   #refuseInput(all: readonly WantedOperation[], writes: boolean): ServiceError | null {
     const { valueBytesMax } = this.#options;
-    const count = all.reduce((sum, one) => sum + (one.kind === "if" ? one.compares.length : 0), 0);
+    const count = all.reduce((sum, one) => sum + (one.kind === "if" ? one.checks.length : 0), 0);
     return checkOperationCount(count + all.length, limits.operationsPerLargeCommandMax) ??
       firstOf(all, (one) => {
         if (writes && one.revision) return REVISION_IN_WRITE;
-        if (one.kind === "if") return firstOf(one.compares, refuseCompare);
-        if (one.kind !== "set") return checkKeys(one.keys);
+        if (one.kind === "if") return firstOf(one.checks, refuseCompare);
+        if (one.kind !== "put") return checkKeys(one.keys);
         return checkKey(one.key) ?? (one.value && checkValue(one.value, valueBytesMax));
-      }) ?? (writes ? refuseSize(all[0] as Operation) : null);
+      }) ?? (writes ? refuseSize(all[0] as ActionStep) : null);
   }
 
   /** A range of a write is evaluated by the state machine, which knows no policy. */
-  #refuseAccess(caller: Caller, operation: Operation, writes: boolean): ServiceError | null {
+  #refuseAccess(caller: Caller, operation: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;
     if (!access.guarded) return null;
     const refuse = (action: "read" | "write", keys: Keys) =>
@@ -106,13 +106,13 @@ export class OperationService {
         : access.refuseRange(caller, action, keys);
     switch (operation.kind) {
       case "if":
-        return operation.compares.length === 0
+        return operation.checks.length === 0
           ? refuseUnknown(access, caller)
-          : firstOf(operation.compares, ({ keys }) => refuse("read", keys));
-      case "remove":
+          : firstOf(operation.checks, ({ keys }) => refuse("read", keys));
+      case "delete":
         return refuse("write", operation.keys) ??
           (operation.returnsPrevious ? refuse("read", operation.keys) : null);
-      case "set": {
+      case "put": {
         const { key, value, lease, returnsPrevious } = operation;
         const reveals = returnsPrevious || value === null || lease === null;
         return refuse("write", key) ?? (reveals ? refuse("read", key) : null) ??
@@ -140,7 +140,7 @@ export class OperationService {
     const done = await commands.act({ caller, refuse }, operation, options);
     if (!done.ok) return done;
     const { revision } = done.value;
-    const result = done.value.result as OperationResult;
+    const result = done.value.result as ActionStepResult;
     // Rules name callers, so no rule applies to a caller without a name.
     if (caller.name === null) return ok({ revision, result });
     // A node that was cut off would decide by old rules, and reveal what is denied by now.
@@ -154,17 +154,17 @@ export class OperationService {
 
   #withoutHiddenCounts(
     caller: Caller,
-    operation: Operation,
-    result: OperationResult,
-  ): OperationResult {
+    operation: ActionStep,
+    result: ActionStepResult,
+  ): ActionStepResult {
     if (operation.kind === "if" && result.kind === "branch") {
-      const taken = result.succeeded ? operation.success : operation.failure;
+      const taken = result.succeeded ? operation.steps : operation.elseSteps;
       const results = result.results.map((one, at) =>
-        this.#withoutHiddenCounts(caller, taken[at] as Operation, one)
+        this.#withoutHiddenCounts(caller, taken[at] as ActionStep, one)
       );
       return { ...result, results };
     }
-    if (operation.kind !== "remove") return result;
+    if (operation.kind !== "delete") return result;
     const refused = this.#options.access.refuseRange(caller, "read", rangeOfKeys(operation.keys));
     return refused === null ? result : { kind: "items", items: [], count: 0, more: false };
   }
@@ -192,15 +192,15 @@ export class OperationService {
 
   async #evaluate(operation: WantedOperation, reader: Reader): Answer<ReadResult> {
     if (operation.kind === "range") return await this.#range(operation, reader);
-    const { compares, success, failure } = operation as Extract<Operation, { kind: "if" }>;
+    const { checks, steps, elseSteps } = operation as Extract<ActionStep, { kind: "if" }>;
     let succeeded = true;
-    for (const compare of compares) {
+    for (const compare of checks) {
       const held = await readCompare(compare, { reading: reader.present, room: reader.room });
       if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
       if (!(succeeded = held.value)) break;
     }
     const results: ReadResult[] = [];
-    for (const one of succeeded ? success : failure) {
+    for (const one of succeeded ? steps : elseSteps) {
       const result = await this.#evaluate(one, reader);
       if (!result.ok) return result;
       results.push(result.value);
@@ -250,7 +250,7 @@ function firstOf<T>(
   return null;
 }
 
-function refuseCompare({ keys, target, operand }: Compare): ServiceError | null {
+function refuseCompare({ keys, target, operand }: ActionCheck): ServiceError | null {
   return checkKeys(keys) ??
     (target === "value" ? checkValue(operand, limits.valueBytesCeiling) : null);
 }
@@ -261,17 +261,17 @@ function refuseUnknown(access: Access, caller: Caller): ServiceError | null {
 }
 
 /** A write is one command in the log, whose size is limited. */
-function refuseSize(operation: Operation): ServiceError | null {
+function refuseSize(operation: ActionStep): ServiceError | null {
   const bytes = actionBytes(operation);
   if (bytes <= limits.commandBytesMax) return null;
   const detail = `The write needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
   return refusal("valueTooLarge", detail);
 }
 
-function revealsValues(operation: Operation, result: OperationResult): boolean {
+function revealsValues(operation: ActionStep, result: ActionStepResult): boolean {
   if (result.kind === "items") return result.items.length > 0;
-  const { compares, success, failure } = operation as Extract<Operation, { kind: "if" }>;
-  const taken = result.succeeded ? success : failure;
-  return compares.some(({ target }) => target === "value") ||
-    result.results.some((one, at) => revealsValues(taken[at] as Operation, one));
+  const { checks, steps, elseSteps } = operation as Extract<ActionStep, { kind: "if" }>;
+  const taken = result.succeeded ? steps : elseSteps;
+  return checks.some(({ target }) => target === "value") ||
+    result.results.some((one, at) => revealsValues(taken[at] as ActionStep, one));
 }

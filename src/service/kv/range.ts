@@ -2,13 +2,13 @@
 
 import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
-  type Compare,
+  type ActionCheck,
+  type ActionStepResult,
   comparedBytes,
   holds,
   type KeyRange,
   type Listed,
   matches,
-  type OperationResult,
   type RangeQuery,
   sort,
   withoutValue,
@@ -22,7 +22,7 @@ import type { Reading } from "./reading.ts";
  */
 export type ManyItems = () => AsyncGenerator<readonly Listed[] | null, void>;
 
-export type ReadResult = OperationResult<readonly Listed[] | ManyItems>;
+export type ReadResult = ActionStepResult<readonly Listed[] | ManyItems>;
 
 type Read = Result<Extract<ReadResult, { kind: "items" }>, ServiceError>;
 
@@ -80,7 +80,7 @@ export async function readRange(query: RangeQuery, source: Source): Promise<Read
 }
 
 export async function readCompare(
-  compare: Compare,
+  compare: ActionCheck,
   { reading, room }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
   const { keys } = compare;

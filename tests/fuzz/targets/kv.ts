@@ -143,12 +143,12 @@ export const outcomes: Target = {
   smokeCases: 15_000,
   seeds: () => [
     ...level3Run().outcomes.map(encodeOutcome),
-    encodeOutcome({ kind: "applied", revision: 9, existed: [true, false] }),
+    encodeOutcome({ kind: "writeApplied", revision: 9, existed: [true, false] }),
     encodeOutcome({ kind: "checkFailed", check: 1, revision: 2 ** 40 }),
     encodeOutcome({ kind: "recordsFull" }),
     encodeOutcome({ kind: "stepFailed", isElse: true, step: 3, reason: "overflow" }),
     encodeOutcome({
-      kind: "transacted",
+      kind: "transactionApplied",
       revision: 7,
       failedCheck: 0,
       results: [
@@ -172,7 +172,7 @@ export const outcomes: Target = {
 
 const REPLIES: readonly Reply[] = [
   "notLeader",
-  { ok: true, value: { kind: "applied", revision: 9, existed: [true] } },
+  { ok: true, value: { kind: "writeApplied", revision: 9, existed: [true] } },
   { ok: true, value: { kind: "checkFailed", check: 1, revision: 3 } },
   ...(["noLeader", "overloaded", "timeout", "leaderChanged", "diskFull", "stopping"] as const)
     .map((code): Reply => ({

@@ -4,18 +4,18 @@ import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 import {
   type Action,
+  type ActionStep,
   type Command,
   encodeCommand,
   type KvState,
-  type Operation,
 } from "../../../src/kv/mod.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { forTwins, reloaded, Twins } from "../twins.ts";
 
 const ALL = { start: utf8(""), end: null };
 
-function set(key: string, { value = "1", lease = 0n } = {}): Operation {
-  return { kind: "set", key: utf8(key), value: utf8(value), lease, returnsPrevious: false };
+function set(key: string, { value = "1", lease = 0n } = {}): ActionStep {
+  return { kind: "put", key: utf8(key), value: utf8(value), lease, returnsPrevious: false };
 }
 
 function put(key: string): Command {
@@ -23,8 +23,8 @@ function put(key: string): Command {
   return { checks: [], mutations: [mutation] };
 }
 
-function all(...success: Operation[]): Operation {
-  return { kind: "if", compares: [], success, failure: [] };
+function all(...steps: ActionStep[]): ActionStep {
+  return { kind: "if", checks: [], steps, elseSteps: [] };
 }
 
 Deno.test("KvState answers every action as the model does", async () => {
@@ -39,8 +39,15 @@ Deno.test("KvState answers every action as the model does", async () => {
       }
     }));
   assert.deepEqual([...seen].sort(), [
-    ...["applied", "compacted", "done", "futureRevision", "itemMissing", "leaseChanged"],
-    ...["leaseExists", "leaseFull", "leaseMissing", "leasesFull", "transacted"],
+    ...["actionApplied", "compacted", "futureRevision", "itemMissing", "leaseChanged"],
+    ...[
+      "leaseExists",
+      "leaseFull",
+      "leaseMissing",
+      "leasesFull",
+      "transactionApplied",
+      "writeApplied",
+    ],
   ]);
 });
 
@@ -108,11 +115,11 @@ Deno.test("KvState ends a lease at its time, with the items that it has then", (
 
 Deno.test("KvState refuses an operation above a limit, and changes nothing", async () => {
   const small = { transactionItemsMax: 6, transactionBytesMax: 10, transactionResultBytesMax: 150 };
-  const remove = { kind: "remove", keys: ALL, returnsPrevious: false } as const;
+  const remove = { kind: "delete", keys: ALL, returnsPrevious: false } as const;
   const compare = { keys: ALL, relation: "greater", target: "version", operand: 0n } as const;
-  const cases: [reason: string, Operation][] = [
+  const cases: [reason: string, ActionStep][] = [
     ["tooManyItems", all(set("f"), remove)],
-    ["tooManyItems", { kind: "if", compares: [compare], success: [set("f")], failure: [] }],
+    ["tooManyItems", { kind: "if", checks: [compare], steps: [set("f")], elseSteps: [] }],
     ["tooManyBytes", all(set("f", { value: "123456" }), set("g", { value: "12345" }))],
     ["resultsTooLong", { ...remove, returnsPrevious: true }],
   ];

@@ -340,13 +340,13 @@ Deno.test("decodeCommand() counts both branches of a transaction, and bounds wha
 });
 
 const OUTCOMES: Outcome[] = [
-  { kind: "applied", revision: 2 ** 40 + 7, existed: [true, false] },
+  { kind: "writeApplied", revision: 2 ** 40 + 7, existed: [true, false] },
   { kind: "checkFailed", check: 1, revision: 3 },
   { kind: "recordsFull" },
   { kind: "repeated", first: { kind: "checkFailed", check: 0, revision: 9 } },
   { kind: "requestReused" },
   {
-    kind: "transacted",
+    kind: "transactionApplied",
     revision: 12,
     failedCheck: null,
     results: [
@@ -358,10 +358,10 @@ const OUTCOMES: Outcome[] = [
       { kind: "appended", bytes: 6 },
     ],
   },
-  { kind: "transacted", revision: 13, failedCheck: 1, results: [] },
+  { kind: "transactionApplied", revision: 13, failedCheck: 1, results: [] },
   { kind: "stepFailed", isElse: true, step: 2, reason: "notANumber" },
   {
-    kind: "transacted",
+    kind: "transactionApplied",
     revision: 14,
     failedCheck: null,
     results: [

@@ -62,7 +62,7 @@ Deno.test("a transaction's steps see each other, and those who watch each of its
     ],
   });
   assert.deepEqual(outcome, {
-    kind: "transacted",
+    kind: "transactionApplied",
     revision: 2,
     failedCheck: null,
     results: [
@@ -98,7 +98,7 @@ Deno.test("a transaction takes the other branch at the first check that does not
   const steps = [number("sum", 1n, "then")];
   const elseSteps = [number("sum", 1n, "else")];
   const outcome = world.apply({ checks, steps, elseSteps });
-  assert.equal(outcome.kind === "transacted" && outcome.failedCheck, 1);
+  assert.equal(outcome.kind === "transactionApplied" && outcome.failedCheck, 1);
   assert.deepEqual([world.text("then"), world.text("else")], [null, "1"]);
   world.apply({ checks: checks.slice(0, 1), steps, elseSteps });
   assert.deepEqual([world.text("then"), world.text("else")], ["1", "1"]);
@@ -134,12 +134,12 @@ Deno.test("a transaction has a bound on what it changes, writes and reads", () =
   const clear: Step = { kind: "deleteRange", range: ALL };
   assert.equal(reasonOf(world.apply({ steps: [number("sum", 1n), clear] })), "1 tooManyItems");
   assert.equal(world.state.size, transactionItemsMax);
-  assert.equal(reasonOf(world.apply({ steps: [clear] })), "transacted");
+  assert.equal(reasonOf(world.apply({ steps: [clear] })), "transactionApplied");
 
   const part = transactionBytesMax / 4;
   world.put("a", new Uint8Array(part));
   const grow = append("a", 0);
-  assert.equal(reasonOf(world.apply({ steps: [grow, grow, grow, grow] })), "transacted");
+  assert.equal(reasonOf(world.apply({ steps: [grow, grow, grow, grow] })), "transactionApplied");
   assert.equal(
     reasonOf(world.apply({ steps: [grow, grow, grow, grow, append("b", 1)] })),
     "4 tooManyBytes",
@@ -148,7 +148,7 @@ Deno.test("a transaction has a bound on what it changes, writes and reads", () =
   const get = (key: string): Step => ({ kind: "get", key: utf8(key) });
   world.put("r", new Uint8Array(transactionResultBytesMax / 2));
   world.put("one", "1");
-  assert.equal(reasonOf(world.apply({ steps: [get("r"), get("r")] })), "transacted");
+  assert.equal(reasonOf(world.apply({ steps: [get("r"), get("r")] })), "transactionApplied");
   assert.equal(
     reasonOf(world.apply({ steps: [get("r"), get("r"), get("one")] })),
     "2 resultsTooLong",

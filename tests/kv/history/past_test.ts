@@ -121,9 +121,9 @@ Deno.test("History frees memory after a compaction, but keeps the compacted revi
     const twins = new Twins().raise();
     const { state, model, actions: { all } } = twins;
     const key = utf8("a");
-    const put = { kind: "set", key, value: key, lease: 0n, returnsPrevious: false } as const;
+    const put = { kind: "put", key, value: key, lease: 0n, returnsPrevious: false } as const;
     for (let count = 0; count < 9; count++) twins.apply({ action: put });
-    twins.apply({ action: { kind: "remove", keys: key, returnsPrevious: false } });
+    twins.apply({ action: { kind: "delete", keys: key, returnsPrevious: false } });
     const deletion = state.applied;
     for (let count = 0; count < 9; count++) twins.apply({ action: put });
     assert.equal(state.history.floor, 0);

@@ -30,7 +30,7 @@ class World {
 
   expire(countMax = 100): boolean {
     const outcome = this.apply({ checks: [], mutations: [{ kind: "expire", countMax }] });
-    return outcome.kind === "applied" && outcome.existed[0] === true;
+    return outcome.kind === "writeApplied" && outcome.existed[0] === true;
   }
 
   get keys(): string {

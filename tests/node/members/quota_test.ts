@@ -97,10 +97,10 @@ Deno.test("nodes agree on every write while they crash and change their quotas",
     assert.equal(new Set(cluster.ids.map((id) => cluster.node(id).state.usedBytes)).size, 1);
     for (const [key, kind] of answers) {
       seen.add(kind);
-      assert.equal(cluster.peek("n1", key) !== undefined, kind === "applied");
+      assert.equal(cluster.peek("n1", key) !== undefined, kind === "writeApplied");
     }
   }
-  assert.deepEqual([...seen].sort(), ["applied", "refused"]);
+  assert.deepEqual([...seen].sort(), ["refused", "writeApplied"]);
 });
 
 Deno.test("a restored cluster does not keep the quota of the old members", async () => {
@@ -196,7 +196,7 @@ Deno.test("remembered requests lower the quota, and the history fits into a smal
 
   await setMemory(256 * MIB);
   for (let count = 0; count < 24; count++) {
-    await run({ action: { kind: "set", key, value, lease: 0n, returnsPrevious: false } });
+    await run({ action: { kind: "put", key, value, lease: 0n, returnsPrevious: false } });
   }
   assert.ok(node.state.history.sizeBytes <= 16 * MIB, `${node.state.history.sizeBytes}`);
 });

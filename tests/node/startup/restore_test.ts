@@ -93,7 +93,7 @@ Deno.test("a restored cluster has the policy and requests of the old one, and re
   const named = { checks: [], mutations: [rule, put], request: "order-7" };
   const deadlineAt = cluster.clock.now() + 5_000;
   const first = await cluster.wait(cluster.node("n1").execute(named, deadlineAt));
-  assert.ok(first.ok && first.value.kind === "applied");
+  assert.ok(first.ok && first.value.kind === "writeApplied");
   const cursor = cluster.node("n1").state.now;
   const backup = StoredBackup.of(cluster, "n1");
   crashAll(cluster);

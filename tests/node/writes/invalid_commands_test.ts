@@ -39,7 +39,7 @@ Deno.test("leader and followers refuse their own commands beyond the limits, and
         what,
       );
     }
-    assert.equal(valueOf(await cluster.put(id, "k", "v")).kind, "applied");
+    assert.equal(valueOf(await cluster.put(id, "k", "v")).kind, "writeApplied");
   }
   await cluster.converged();
 });

@@ -21,7 +21,7 @@ Deno.test("decodeReply() reads every failure, with each code and effect", () => 
 Deno.test("decodeReply() reads outcomes, and 'not the leader'", () => {
   const replies: Reply[] = [
     "notLeader",
-    ok({ kind: "applied", revision: 2 ** 40, existed: [true, false] }),
+    ok({ kind: "writeApplied", revision: 2 ** 40, existed: [true, false] }),
     ok({ kind: "checkFailed", check: 3, revision: 0 }),
   ];
   const bytes = encodeReplies(replies);

@@ -45,7 +45,7 @@ class World {
   put(name: string): void {
     const key = utf8(name);
     this.twins.apply({
-      action: { kind: "set", key, value: key, lease: 0n, returnsPrevious: false },
+      action: { kind: "put", key, value: key, lease: 0n, returnsPrevious: false },
     });
     this.announce();
   }

@@ -13,7 +13,7 @@ import { ok, type Result, sleep } from "../../../src/base/mod.ts";
 import {
   ACTIONS_LEVEL,
   type Command,
-  eachOperation,
+  eachStep,
   type Lease,
   type Listed,
 } from "../../../src/kv/mod.ts";
@@ -226,8 +226,8 @@ function isUnique(command: Command): boolean {
   if (!("action" in command)) return true;
   const { action } = command;
   let hasValue = false;
-  if (action.kind === "if" || action.kind === "set") {
-    eachOperation(action, (one) => hasValue ||= one.kind === "set" && one.value !== null);
+  if (action.kind === "if" || action.kind === "put") {
+    eachStep(action, (one) => hasValue ||= one.kind === "put" && one.value !== null);
   }
   return hasValue;
 }

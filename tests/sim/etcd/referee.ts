@@ -83,7 +83,7 @@ export class Referee {
   #compare(state: KvState, payload: Uint8Array, outcome: Outcome): void {
     const { model } = this;
     const command = valueOf(decodeCommand(payload));
-    const raises = outcome.kind === "applied" && levelSetBy(payload) > model.level;
+    const raises = outcome.kind === "writeApplied" && levelSetBy(payload) > model.level;
     if (!raises && !concernsModel(command)) return void model.apply(null, command.timeMs);
     assert.ok(
       model.level >= ACTIONS_LEVEL || !isOfLevel3(command),

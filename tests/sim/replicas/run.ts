@@ -251,7 +251,7 @@ class Run {
     const put = { kind: "put", key: utf8(key), value: utf8("x"), contentType: "" } as const;
     void node?.execute({ checks: [], mutations: [put] }, this.#fleet.clock.now() + 2_000)
       .then((outcome) => {
-        if (!outcome.ok || outcome.value.kind !== "applied") return;
+        if (!outcome.ok || outcome.value.kind !== "writeApplied") return;
         this.#acknowledged.push(key);
         if (node.membership.voters.length === 1) {
           this.#fleet.failures.push("one voter took a write");

@@ -1,53 +1,53 @@
-/** Plans an operation, which is a transaction as etcd has them, before anything is changed. */
+/** Plans the steps of an action, which is a transaction as etcd has them, before anything is changed. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
 import { LISTED_BYTES } from "./action_codec.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
 import { comparedBytes, holds, matches, sort, withoutValue } from "./query.ts";
 import type {
-  Compare,
+  ActionCheck,
+  ActionStep,
+  ActionStepResult,
   Item,
   Listed,
-  Operation,
-  OperationResult,
   RangeQuery,
   Refusal,
 } from "../types.ts";
 
-type Put = Extract<Operation, { kind: "set" }>;
-type Planned = Result<OperationResult, Refusal>;
+type Put = Extract<ActionStep, { kind: "put" }>;
+type Planned = Result<ActionStepResult, Refusal>;
 
 /** The mutations are in `draft` afterwards. */
-export function planOperation(operation: Operation, draft: Draft): Planned {
+export function planActionStep(step: ActionStep, draft: Draft): Planned {
   // If item and lease are both missing, etcd names the lease for a put, but the item in a transaction.
-  if (operation.kind === "set" && lacksLease(operation, draft)) return err("leaseMissing");
-  return planWithinLimits(operation, draft);
+  if (step.kind === "put" && lacksLease(step, draft)) return err("leaseMissing");
+  return planWithinLimits(step, draft);
 }
 
-function planWithinLimits(operation: Operation, draft: Draft): Planned {
-  const planned = plan(operation, draft);
+function planWithinLimits(step: ActionStep, draft: Draft): Planned {
+  const planned = plan(step, draft);
   const excess = planned.ok ? draft.excess : null;
   return excess === null ? planned : err(excess);
 }
 
-function plan(operation: Operation, draft: Draft): Planned {
-  switch (operation.kind) {
+function plan(step: ActionStep, draft: Draft): Planned {
+  switch (step.kind) {
     case "range":
-      return ok(range(operation, draft));
-    case "set":
-      return set(operation, draft);
-    case "remove": {
-      const { keys } = operation;
+      return ok(range(step, draft));
+    case "put":
+      return put(step, draft);
+    case "delete": {
+      const { keys } = step;
       const deleted = keys instanceof Uint8Array
         ? listed(keys, draft.delete(keys))
         : draft.deleteRange(keys);
-      const items = operation.returnsPrevious ? returned(deleted, draft) : [];
+      const items = step.returnsPrevious ? returned(deleted, draft) : [];
       return ok({ kind: "items", items, count: deleted.length, more: false });
     }
     case "if": {
-      const succeeded = operation.compares.every((compare) => heldBefore(compare, draft));
-      const results: OperationResult[] = [];
-      for (const one of succeeded ? operation.success : operation.failure) {
+      const succeeded = step.checks.every((check) => heldBefore(check, draft));
+      const results: ActionStepResult[] = [];
+      for (const one of succeeded ? step.steps : step.elseSteps) {
         const planned = planWithinLimits(one, draft);
         if (!planned.ok) return planned;
         results.push(planned.value);
@@ -57,21 +57,21 @@ function plan(operation: Operation, draft: Draft): Planned {
   }
 }
 
-function heldBefore(compare: Compare, draft: Draft): boolean {
-  const { keys } = compare;
+function heldBefore(check: ActionCheck, draft: Draft): boolean {
+  const { keys } = check;
   draft.examined();
-  if (keys instanceof Uint8Array) return holds(compare, draft.before.get(keys) ?? null);
+  if (keys instanceof Uint8Array) return holds(check, draft.before.get(keys) ?? null);
   let isEmpty = true;
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
     draft.examined();
-    draft.compared(comparedBytes(compare, item));
-    if (draft.excess !== null || !holds(compare, item)) return false;
+    draft.compared(comparedBytes(check, item));
+    if (draft.excess !== null || !holds(check, item)) return false;
   }
-  return !isEmpty || holds(compare, null);
+  return !isEmpty || holds(check, null);
 }
 
-function range(query: RangeQuery, draft: Draft): OperationResult {
+function range(query: RangeQuery, draft: Draft): ActionStepResult {
   const { keys } = query;
   const all = keys instanceof Uint8Array ? listed(keys, draft.get(keys)) : draft.range(keys);
   const { length: count } = all;
@@ -82,12 +82,12 @@ function range(query: RangeQuery, draft: Draft): OperationResult {
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
 
-function set(operation: Put, draft: Draft): Planned {
-  const { key, value, lease } = operation;
+function put(step: Put, draft: Draft): Planned {
+  const { key, value, lease } = step;
   const present = value === null || lease === null ? draft.get(key) : undefined;
   if (present === null) return err("itemMissing");
-  if (lacksLease(operation, draft)) return err("leaseMissing");
-  const put = {
+  if (lacksLease(step, draft)) return err("leaseMissing");
+  const mutation = {
     kind: "put",
     key,
     value: value ?? (present as Item).value,
@@ -96,8 +96,8 @@ function set(operation: Put, draft: Draft): Planned {
   const lifetime = lease === null
     ? sameLifetime(present as Item)
     : lease && { lifetime: { lease } };
-  const previous = draft.put(lifetime ? { ...put, ...lifetime } : put);
-  const isReturned = previous !== null && operation.returnsPrevious;
+  const previous = draft.put(lifetime ? { ...mutation, ...lifetime } : mutation);
+  const isReturned = previous !== null && step.returnsPrevious;
   const items = isReturned ? returned([{ key, item: previous }], draft) : [];
   return ok({ kind: "items", items, count: items.length, more: false });
 }
