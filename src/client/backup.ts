@@ -50,11 +50,11 @@ async function* chunksOf(
   const reader = body.getReader();
   // One timer for all chunks, because there are thousands per second.
   let waitingSince = Infinity;
-  const look = (): void => {
+  const checkSilence = (): void => {
     if (performance.now() - waitingSince > SILENCE_MS_MAX) end();
-    else timer = setTimeout(look, 1_000);
+    else timer = setTimeout(checkSilence, 1_000);
   };
-  let timer = setTimeout(look, SILENCE_MS_MAX);
+  let timer = setTimeout(checkSilence, SILENCE_MS_MAX);
   try {
     while (true) {
       waitingSince = performance.now();

@@ -11,8 +11,7 @@ import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesParameter, keyTarget } from "./key_target.ts";
 import { currentRevision, list, readParameters, type RequestPage } from "./list.ts";
 import { acquire, holder, watchHolder } from "./lock.ts";
-import { watchMembers } from "./members.ts";
-import { Nodes } from "./nodes.ts";
+import { NodeOrder } from "./node_order.ts";
 import { type Answer, type Fetch, type Request, Stamp, Transport } from "./transport.ts";
 import type {
   AuthorityView,
@@ -72,7 +71,7 @@ import type {
   WriteOptions,
 } from "./types.ts";
 import { transactionAnswer, transactionText, TXN_ROUTE } from "./txn.ts";
-import { watch } from "./watch.ts";
+import { watch, watchMembers } from "./watch.ts";
 
 export type { Fetch };
 
@@ -124,7 +123,7 @@ export class KevaClient {
     });
     const [first, ...others] = endpoints;
     if (first === undefined) throw badEndpoint("no endpoint was given");
-    const nodes = new Nodes([first, ...others]);
+    const nodes = new NodeOrder([first, ...others]);
     this.#transport = new Transport(nodes, { fetch: options.fetch ?? fetch, token: options.token });
     if (options.discover !== false) this.#discovery = new Discovery(this.#transport, nodes);
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
@@ -227,7 +226,7 @@ export class KevaClient {
     const body = utf8(transactionText(transaction));
     const headers = { "content-type": JSON_TYPE };
     const about = { target: TXN_ROUTE, headers, body, sendsTimeout: true, idempotencyKey };
-    return transactionAnswer(json(await this.#send({ method: "POST", ...about }, options)));
+    return transactionAnswer(await this.#json({ method: "POST", ...about }, options));
   }
 
   /**
@@ -254,7 +253,7 @@ export class KevaClient {
     const chosen: Record<string, string> = id === undefined ? {} : { id: encodeURIComponent(id) };
     const target = withParameters(LEASES, { ttl: seconds(ttlMs), ...chosen });
     const request = { method: "POST", target, sendsTimeout: true, idempotencyKey } as const;
-    return leaseIn(json(await this.#send(request, options)));
+    return leaseIn(await this.#json(request, options));
   }
 
   /** Starts the time to live of a lease again. Fails with `leaseMissing` if it has ended. */
@@ -285,7 +284,7 @@ export class KevaClient {
   async lease(id: string, options: LeaseOptions = {}): Promise<LeaseView | null> {
     const target = withParameters(leaseTarget(id), options.keys === true ? { keys: "true" } : {});
     try {
-      const fields = json(await this.#send({ method: "GET", target, sendsTimeout: true }, options));
+      const fields = await this.#json({ method: "GET", target, sendsTimeout: true }, options);
       const items = fields["items"] as readonly Record<string, unknown>[] | undefined;
       const keys = items?.map((item) => jsonBytes(item, "key") as Uint8Array);
       return {
@@ -339,20 +338,16 @@ export class KevaClient {
   }
 
   /** The state of all members, as known to the node that answers. */
-  async status(options: CallOptions = {}): Promise<ClusterStatus> {
-    const answer = await this.#send({ method: "GET", target: "/v1/cluster/status" }, options);
-    return json(answer) as unknown as ClusterStatus;
+  status(options: CallOptions = {}): Promise<ClusterStatus> {
+    return this.#json({ method: "GET", target: "/v1/cluster/status" }, options);
   }
 
   /**
    * Lets the cluster use what a new version adds, once all nodes have it. They cannot return to the
    * old version afterwards. Safe to repeat.
    */
-  async finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
-    const target = "/v1/upgrade/finish";
-    return json(
-      await this.#send({ method: "POST", target }, options),
-    ) as unknown as FinishedUpgrade;
+  finishUpgrade(options: CallOptions = {}): Promise<FinishedUpgrade> {
+    return this.#json({ method: "POST", target: "/v1/upgrade/finish" }, options);
   }
 
   /**
@@ -360,7 +355,7 @@ export class KevaClient {
    * Safe to repeat.
    */
   async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
-    const { byMs } = json(await this.#send({ method: "POST", target: "/v1/clock/sync" }, options));
+    const { byMs } = await this.#json({ method: "POST", target: "/v1/clock/sync" }, options);
     return { byMs: Number(byMs) };
   }
 
@@ -379,14 +374,13 @@ export class KevaClient {
   }
 
   /** The members and their roles, as known to the node that answers. */
-  async members(options: CallOptions = {}): Promise<MemberList> {
-    return json(await this.#send({ method: "GET", target: MEMBERS }, options)) as MemberList;
+  members(options: CallOptions = {}): Promise<MemberList> {
+    return this.#json({ method: "GET", target: MEMBERS }, options);
   }
 
   /** Where the members serve clients. Unlike {@link members}, it needs no permission. */
-  async endpoints(options: CallOptions = {}): Promise<EndpointList> {
-    const target = `${MEMBERS}/endpoints`;
-    return json(await this.#send({ method: "GET", target }, options)) as EndpointList;
+  endpoints(options: CallOptions = {}): Promise<EndpointList> {
+    return this.#json({ method: "GET", target: `${MEMBERS}/endpoints` }, options);
   }
 
   /** The members now and after each change. It reconnects and ends like {@link watch}. */
@@ -429,15 +423,13 @@ export class KevaClient {
   }
 
   /** The authorised keys of the nodes and the state of the links, as known to one node. */
-  async keys(options: CallOptions = {}): Promise<KeysView> {
-    const answer = await this.#send({ method: "GET", target: "/v1/cluster/keys" }, options);
-    return json(answer) as unknown as KeysView;
+  keys(options: CallOptions = {}): Promise<KeysView> {
+    return this.#json({ method: "GET", target: "/v1/cluster/keys" }, options);
   }
 
   /** Makes one node reload the authorised keys from its files. Safe to repeat. */
-  async reloadKeys(options: CallOptions = {}): Promise<KeysView> {
-    const answer = await this.#send({ method: "POST", target: "/v1/cluster/keys/reload" }, options);
-    return json(answer) as unknown as KeysView;
+  reloadKeys(options: CallOptions = {}): Promise<KeysView> {
+    return this.#json({ method: "POST", target: "/v1/cluster/keys/reload" }, options);
   }
 
   /** All tokens, without their secrets. */
@@ -457,14 +449,14 @@ export class KevaClient {
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
     const sent = jsonRequest({ name, roles, ...access });
     const request = { method: "POST", target: "/v1/tokens", ...sent, asOf: new Stamp() } as const;
-    return json(await this.#send(request, options)) as unknown as NewToken;
+    return await this.#json(request, options);
   }
 
   /** Makes a secret with which {@link logIn} gets a token, once. Earlier ones for the name end. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
     const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
     const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new Stamp() };
-    return json(await this.#send({ method: "POST", ...about }, options)) as UserInvitation;
+    return await this.#json({ method: "POST", ...about }, options);
   }
 
   /** The invitations for users that can still be used, without their secrets. */
@@ -477,43 +469,33 @@ export class KevaClient {
   async logIn({ name, secret, nonce }: Login, options: CallOptions = {}): Promise<NewToken> {
     const sent = jsonRequest({ name, secret, nonce });
     const request = { method: "POST", target: "/v1/login", ...sent, isRepeatable: true } as const;
-    return json(await this.#send(request, options)) as unknown as NewToken;
+    return await this.#json(request, options);
   }
 
   /** Revokes a token, or the invitation for one. */
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
     const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
-    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
-    return json(await this.#send(request, options)) as unknown as TokenChange;
+    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
   }
 
   /** All rules that apply on the node that answers. */
-  async policy(options: CallOptions = {}): Promise<PolicyView> {
-    const answer = await this.#send({ method: "GET", target: "/v1/policy" }, options);
-    return json(answer) as unknown as PolicyView;
+  policy(options: CallOptions = {}): Promise<PolicyView> {
+    return this.#json({ method: "GET", target: "/v1/policy" }, options);
   }
 
   /** Adds a rule in the form that {@link policy} returns, such as `p, ci, app/, write`. */
   async addPolicy(rule: string, options: PolicyAddOptions = {}): Promise<PolicyChange> {
-    const sent = jsonRequest({ rule });
-    const headers = {
-      ...sent.headers,
-      ...options.keepAdmin === true && { "keva-keep-admin": "true" },
-    };
-    const request = {
-      method: "POST",
-      target: "/v1/policy",
-      ...sent,
-      headers,
-      asOf: new Stamp(),
-    } as const;
-    return json(await this.#send(request, options)) as unknown as PolicyChange;
+    const sent = jsonRequest(
+      { rule },
+      options.keepAdmin === true ? { "keva-keep-admin": "true" } : {},
+    );
+    const request = { method: "POST", target: "/v1/policy", ...sent, asOf: new Stamp() } as const;
+    return await this.#json(request, options);
   }
 
   async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
-    return json(await this.#send(request, options)) as unknown as PolicyChange;
+    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
   }
 
   /** Whether the policy allows an action, and which rule decides. */
@@ -524,12 +506,12 @@ export class KevaClient {
     const keyBase64 = key && base64(bytesOf(key));
     const sent = jsonRequest({ ...question, keyBase64 });
     const request = { method: "POST", target: "/v1/policy/test", ...sent } as const;
-    return json(await this.#send(request, options)) as unknown as PolicyVerdict;
+    return await this.#json(request, options);
   }
 
   /** The certificate authorities of the cluster that clients should trust. Needs no permission. */
-  async authority(options: CallOptions = {}): Promise<AuthorityView> {
-    return json(await this.#send({ method: "GET", target: AUTHORITY }, options)) as AuthorityView;
+  authority(options: CallOptions = {}): Promise<AuthorityView> {
+    return this.#json({ method: "GET", target: AUTHORITY }, options);
   }
 
   /** Makes a new authority, unless a rotation is under way. The former one still counts. */
@@ -544,9 +526,8 @@ export class KevaClient {
   }
 
   /** The client certificates that the authority has issued and that are not revoked. */
-  async certificates(options: CallOptions = {}): Promise<CertificateList> {
-    const answer = await this.#send({ method: "GET", target: CERTIFICATES }, options);
-    return json(answer) as CertificateList;
+  certificates(options: CallOptions = {}): Promise<CertificateList> {
+    return this.#json({ method: "GET", target: CERTIFICATES }, options);
   }
 
   /** Issues a client certificate. `publicKey` is ECDSA on the curve P-256, as PEM. */
@@ -562,8 +543,7 @@ export class KevaClient {
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
   async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
     const target = `${CERTIFICATES}?name=${encodeURIComponent(nameOrId)}`;
-    const request = { method: "DELETE", target, asOf: new Stamp() } as const;
-    return json(await this.#send(request, options)) as Revocation;
+    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
   }
 
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
@@ -578,22 +558,16 @@ export class KevaClient {
     const named = name === undefined
       ? target
       : withParameters(target, { name: encodeURIComponent(name) });
-    const request = {
-      method,
-      target: named,
-      sendsTimeout: true,
-      isRepeatable: true,
-      asOf: new Stamp(),
-    };
-    return json(await this.#send(request, options)) as T;
+    const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
+    return await this.#json({ ...request, asOf: new Stamp() }, options);
   }
 
-  async #changeAuthority<T>(
+  #changeAuthority<T>(
     change: Pick<Request, "target" | "headers" | "body">,
     options: CallOptions,
   ): Promise<T> {
     const request = { method: "POST", ...change, isRepeatable: true, asOf: new Stamp() } as const;
-    return json(await this.#send(request, options)) as T;
+    return this.#json(request, options);
   }
 
   #changeLease(method: "POST" | "DELETE", id: string, options: CallOptions): Promise<Answer> {
@@ -602,8 +576,7 @@ export class KevaClient {
   }
 
   #pageRequests(options: CallOptions): RequestPage {
-    return async (target) =>
-      json(await this.#send({ method: "GET", target, sendsTimeout: true }, options));
+    return (target) => this.#json({ method: "GET", target, sendsTimeout: true }, options);
   }
 
   #requestDrain(method: "POST" | "DELETE", node: string, options: CallOptions): Promise<Answer> {
@@ -618,15 +591,19 @@ export class KevaClient {
     return this.#send({ method, target, sendsTimeout: true, idempotencyKey, ...more }, options);
   }
 
-  #send(
-    request: Omit<Request, "timeoutMs" | "signal">,
-    options: CallOptions,
-  ): Promise<Answer> {
+  /** Sends a request whose answer is a JSON object. The node is trusted to send a `T`. */
+  async #json<T = Record<string, unknown>>(request: Call, options: CallOptions): Promise<T> {
+    return json(await this.#send(request, options)) as T;
+  }
+
+  #send(request: Call, options: CallOptions): Promise<Answer> {
     this.#discovery?.begin();
     const timeoutMs = options.timeoutMs ?? this.#timeoutMs;
     return this.#transport.send({ ...request, timeoutMs, signal: options.signal });
   }
 }
+
+type Call = Omit<Request, "timeoutMs" | "signal">;
 
 type KeyWrite = Pick<Request, "headers" | "body"> & {
   readonly parameters?: Record<string, string>;
@@ -639,8 +616,8 @@ function randomKey(): string {
   return hex(crypto.getRandomValues(new Uint8Array(RANDOM_KEY_BYTES)));
 }
 
-function jsonRequest(value: unknown): Pick<Request, "headers" | "body"> {
-  return { headers: { "content-type": JSON_TYPE }, body: utf8(JSON.stringify(value)) };
+function jsonRequest(value: unknown, headers = {}): Pick<Request, "headers" | "body"> {
+  return { headers: { "content-type": JSON_TYPE, ...headers }, body: utf8(JSON.stringify(value)) };
 }
 
 function bytesOf(data: Bytes): Uint8Array {

@@ -8,13 +8,13 @@
 import { leaderAmong, servesClients } from "../base/mod.ts";
 import { type Endpoint, parseEndpoint, type Scheme } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
-import type { Member, Nodes } from "./nodes.ts";
+import type { KnownMember, NodeOrder } from "./node_order.ts";
 import type { Transport } from "./transport.ts";
 import type { ClusterStatus, MemberStatus } from "./types.ts";
 
 /** The members are looked up again after this time. */
 const INTERVAL_MS = 30_000;
-/** The same after a failure or a change of leader. */
+/** After a failure or a change of leader, they are looked up this soon. */
 const INTERVAL_MS_MIN = 500;
 const STATUS_TIMEOUT_MS = 3_000;
 /** A member that does not answer in this time, for example behind a firewall, is not used. */
@@ -22,12 +22,12 @@ const PROBE_TIMEOUT_MS = 1_000;
 
 export class Discovery {
   readonly #transport: Transport;
-  readonly #nodes: Nodes;
+  readonly #nodes: NodeOrder;
   readonly #ending = new AbortController();
   #running: Promise<void> | null = null;
   #begunAtMs = -Infinity;
 
-  constructor(transport: Transport, nodes: Nodes) {
+  constructor(transport: Transport, nodes: NodeOrder) {
     this.#transport = transport;
     this.#nodes = nodes;
     transport.onNodeStopping = () => this.begin();
@@ -58,7 +58,7 @@ export class Discovery {
       const { endpoint, body } = await this.#transport.send(request);
       const { answeredBy, members } = JSON.parse(new TextDecoder().decode(body)) as ClusterStatus;
       const leader = leaderAmong(members);
-      const found = await Promise.all(members.map(async (member): Promise<Member[]> => {
+      const found = await Promise.all(members.map(async (member): Promise<KnownMember[]> => {
         const { id } = member;
         const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
         // The node that answered may be the one that is cut off, so silence says little then.

@@ -9,16 +9,16 @@ import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
 
-/** The clocks of two machines run at slightly different speeds. */
+/** The part of the time to live that is relied on, because clocks run at slightly different speeds. */
 const SAFE_SHARE = 0.99;
-/** So that three renewals in a row may fail, or one may wait for an election. */
+/** With so many, three renewals in a row may fail, or one may wait for an election. */
 const RENEWALS_PER_LIFETIME = 4;
 const RETRY_MS = 100;
 /** Timers stand still while a machine sleeps, so none is longer than this. */
 const TIMER_MS_MAX = 1_000;
 const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
-/** The monotonic clock stops while a machine sleeps, and the other can be set back, so both count. */
+/** Uses both clocks: the monotonic one stops while a machine sleeps, and the other can be set back. */
 export class Stopwatch {
   readonly #monotonicMs = performance.now();
   readonly #wallMs = Date.now();
@@ -45,7 +45,7 @@ export class LeaseKeeper implements KeptLease {
   readonly #ending = new AbortController();
   readonly #work: Promise<unknown>;
   #sinceSent: Stopwatch;
-  /** Of the renewals since the last one that succeeded. */
+  /** Why the last renewal failed. Undefined if it succeeded. */
   #failure: KevaError | undefined;
 
   constructor(client: Renewing, { lease, sinceSent, noticeMs, onRenewed }: KeeperOptions) {

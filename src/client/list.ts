@@ -22,7 +22,7 @@ export async function* list(
     const { items, next64, revision } = await pageOf(requestPage, { ...parameters, limit });
     for (const item of items as readonly Record<string, unknown>[]) {
       left--;
-      yield listed(item);
+      yield itemOf(item);
     }
     if (next64 === undefined) return;
     const { after: _, after64: __, ...rest } = parameters;
@@ -51,7 +51,7 @@ export async function currentRevision(requestPage: RequestPage): Promise<number>
   return Number((await pageOf(requestPage, { keys_only: "true", limit: "1" }))["revision"]);
 }
 
-/** Those that `get` has too. None is sent unless it is set, because older nodes refuse some. */
+/** The parameters that `get` has too. Only those that are set are sent, because older nodes refuse some. */
 export function readParameters(
   { consistency, revision, versions }: Pick<ListOptions, "consistency" | "revision" | "versions">,
 ): Record<string, string> {
@@ -75,7 +75,7 @@ function parametersOf(options: ListOptions): Record<string, string> {
   };
 }
 
-function listed(item: Record<string, unknown>): Listed {
+function itemOf(item: Record<string, unknown>): Listed {
   const { revision, contentType, createdRevision, version, bytes } = item;
   const about = {
     revision: Number(revision),

@@ -25,7 +25,7 @@ import type {
   PutAnswer,
   PutOptions,
 } from "./types.ts";
-import { ifAvailable, isPassing, wakeUps, type Watching } from "./wake_ups.ts";
+import { ifAvailable, isTransient, wakeUps, type Watching } from "./wake_ups.ts";
 
 /** The methods of `KevaClient` that locks use. */
 type Client = Renewing & Watching & {
@@ -41,11 +41,11 @@ const TTL_MS = 15_000;
 const USABLE_MS_MIN = 100;
 const RETRY_MS = 250;
 /** How often a key is read if no watch reports a change. */
-const LOOK_INTERVAL_MS_MAX = 5_000;
+const READ_INTERVAL_MS_MAX = 5_000;
 /** The longest delay of a timer. */
 const WAIT_MS_MAX = 2 ** 31 - 1;
 
-/** A waiter whose lease or key is lost goes to the end of the queue. */
+/** Waits for the lock. A waiter whose lease or key is lost goes to the end of the queue. */
 export async function acquire(client: Client, name: Uint8Array, given: LockOptions): Promise<Lock> {
   const options = { ...given, ttlMs: given.ttlMs ?? TTL_MS };
   const prefix = prefixOf(name);
@@ -54,10 +54,10 @@ export async function acquire(client: Client, name: Uint8Array, given: LockOptio
     throw new KevaError({ code: "parameterInvalid", effect: "none", message, next: "Raise it." });
   }
   const { signal, waitMs = Infinity } = options;
-  const patience = new Deadline(Math.min(waitMs, WAIT_MS_MAX), signal);
-  if (waitMs > WAIT_MS_MAX) patience.lift();
+  const deadline = new Deadline(Math.min(waitMs, WAIT_MS_MAX), signal);
+  if (waitMs > WAIT_MS_MAX) deadline.lift();
   try {
-    for (let hasJoined = false;; await pause(RETRY_MS, patience.signal)) {
+    for (let hasJoined = false;; await pause(RETRY_MS, deadline.signal)) {
       let place: Place | undefined;
       try {
         const sinceSent = new Stopwatch();
@@ -69,17 +69,17 @@ export async function acquire(client: Client, name: Uint8Array, given: LockOptio
         );
         await place.join(options);
         hasJoined = true;
-        await place.untilFirst(options, patience);
+        await place.untilFirst(options, deadline);
         return place;
       } catch (error) {
         await place?.release().catch(() => {}); // otherwise its lease expires
         if (!(error instanceof KevaError)) throw error;
         const isLost = error.code === "leaseLost" || error.code === "leaseMissing";
-        if (patience.signal.aborted || !(isLost || hasJoined && isPassing(error))) throw error;
+        if (deadline.signal.aborted || !(isLost || hasJoined && isTransient(error))) throw error;
       }
     }
   } finally {
-    patience.clear();
+    deadline.clear();
   }
 }
 
@@ -133,21 +133,21 @@ class Place implements Lock {
     this.fencingToken = (await this.#client.put(this.key, options.value ?? "", put)).revision;
   }
 
-  async untilFirst(options: LockOptions, patience: Deadline): Promise<void> {
+  async untilFirst(options: LockOptions, deadline: Deadline): Promise<void> {
     const waiting = new AbortController();
     const end = (): void => waiting.abort();
-    const signals = [patience.signal, this.signal];
+    const signals = [deadline.signal, this.signal];
     for (const signal of signals) signal.addEventListener("abort", end);
     try {
       while (true) {
-        const isLastLook = patience.signal.aborted || options.waitMs === 0;
-        const look = this.#ahead(callOptions(options));
-        const ahead = await (isLastLook ? look : ifAvailable(look));
+        const isLastRead = deadline.signal.aborted || options.waitMs === 0;
+        const read = this.#ahead(callOptions(options));
+        const ahead = await (isLastRead ? read : ifAvailable(read));
         if (!this.isHeld()) throw this.signal.reason;
         if (ahead === null) break;
         if (ahead === undefined) await pause(RETRY_MS, waiting.signal);
-        else if (isLastLook) throw lockBusy(ahead.key);
-        else if (!patience.signal.aborted) {
+        else if (isLastRead) throw lockBusy(ahead.key);
+        else if (!deadline.signal.aborted) {
           options.onWait?.(ahead);
           const isThere = (item: Item | null) => item?.createdRevision === ahead.createdRevision;
           await this.#readWhile(isThere, { key: ahead.key, signal: waiting.signal });
@@ -174,7 +174,7 @@ class Place implements Lock {
       }
     }
     if (!isListed) {
-      // A list leaves out what the caller may not read, but this is refused then.
+      // A list silently leaves out what the caller may not read. This read then throws the reason.
       await this.#client.get(this.key, options);
       this.#keyLost();
     }
@@ -185,7 +185,7 @@ class Place implements Lock {
     holds: (item: Item | null) => boolean,
     { key, signal }: { readonly key: Uint8Array; readonly signal: AbortSignal },
   ): Promise<void> {
-    const intervalMs = Math.min(this.#keeper.intervalMs, LOOK_INTERVAL_MS_MAX);
+    const intervalMs = Math.min(this.#keeper.intervalMs, READ_INTERVAL_MS_MAX);
     for await (const _ of wakeUps(this.#client, { prefix: key, intervalMs, signal })) {
       const item = await ifAvailable(this.#client.get(key, { versions: true, signal }));
       if (item !== undefined && !holds(item)) return;
@@ -224,7 +224,7 @@ export async function* watchHolder(
   let last = await holder(client, name, options);
   yield last;
   const { signal } = options;
-  const queue = { prefix: prefixOf(name), intervalMs: LOOK_INTERVAL_MS_MAX, signal };
+  const queue = { prefix: prefixOf(name), intervalMs: READ_INTERVAL_MS_MAX, signal };
   for await (const _ of wakeUps(client, queue)) {
     const now = await ifAvailable(holder(client, name, options));
     if (now !== undefined && !isSame(now, last)) yield last = now;

@@ -11,7 +11,7 @@ import { Deadline, pause } from "./deadline.ts";
 import { type Endpoint, textOf, urlOf } from "./endpoint.ts";
 import { errorOf, FIND_OUT, KevaError } from "./error.ts";
 import { mayBeKept, noteAnswer, noteRefusal } from "./kept_connections.ts";
-import type { Nodes } from "./nodes.ts";
+import type { NodeOrder } from "./node_order.ts";
 import { checkSendable } from "./sendable.ts";
 import { reportOf, tlsFailure, tlsHint } from "./tls_failure.ts";
 
@@ -42,6 +42,7 @@ export type Request = {
   readonly signal?: AbortSignal | undefined;
 };
 
+/** The value of `Keva-As-Of`, which all attempts of one request share. */
 export class Stamp {
   /** Nodes of earlier versions ignore it, and make the change at once. */
   text = "now";
@@ -67,14 +68,17 @@ const ATTEMPT_MS_MIN = 250;
 const NODE_SHARE = 0.9;
 
 export class Transport {
-  /** A node that is being removed answers for a moment longer, and may be the only one known. */
+  /**
+   * Called when a node answers that it is stopping. It may be the only one that the client knows, so
+   * this is the last chance to ask it for the others.
+   */
   onNodeStopping = (): void => {};
-  readonly #nodes: Nodes;
+  readonly #nodes: NodeOrder;
   readonly #fetch: Fetch;
   readonly #credentials: Readonly<Record<string, string>>;
 
   constructor(
-    nodes: Nodes,
+    nodes: NodeOrder,
     options: { readonly fetch: Fetch; readonly token: string | undefined },
   ) {
     const { token } = options;
@@ -298,13 +302,11 @@ async function wholeAnswer(
 }
 
 function begin(request: Request): Deadline {
-  if (request.signal?.aborted) throw abortedBeforeSending();
+  if (request.signal?.aborted) {
+    const message = "the request was aborted before it was sent";
+    throw new KevaError({ code: "aborted", effect: "none", message, next: "Try again." });
+  }
   return new Deadline(request.timeoutMs, request.signal);
-}
-
-function abortedBeforeSending(): KevaError {
-  const message = "the request was aborted before it was sent";
-  return new KevaError({ code: "aborted", effect: "none", message, next: "Try again." });
 }
 
 type Attempt = {

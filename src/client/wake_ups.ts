@@ -1,4 +1,4 @@
-/** For code that waits until a linearizable read shows something: when to read again. */
+/** Tells code that waits for a linearizable read to show a change when it should read again. */
 
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
@@ -49,7 +49,7 @@ async function watchFor(
         if (id !== undefined && kind !== "progress") wake(); // initial items have no id
       }
     } catch (error) {
-      if (!isPassing(error)) return;
+      if (!isTransient(error)) return;
       await pause(intervalMs, signal);
     }
   }
@@ -60,7 +60,7 @@ export async function ifAvailable<T>(read: Promise<T>): Promise<T | undefined> {
   try {
     return await read;
   } catch (error) {
-    if (isPassing(error)) return;
+    if (isTransient(error)) return;
     throw error;
   }
 }
@@ -69,7 +69,7 @@ export async function ifAvailable<T>(read: Promise<T>): Promise<T | undefined> {
  * Whether a request that has worked before may work again. A node that dies can also break a TLS
  * handshake, so only a refusal of the request itself is final.
  */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   if (!(error instanceof KevaError)) return false;
   const { status, code } = error;
   return status === undefined || status >= 500 || status === 429 || code === "revisionCompacted";

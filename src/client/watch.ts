@@ -1,7 +1,7 @@
 /**
- * A watch that reconnects when its connection breaks.
+ * Watches of keys and of the members, which reconnect when their connection breaks.
  *
- * Invariant: the caller gets every change under the prefix, in order and each exactly once, or a
+ * Invariant: a watch of keys gets every change under the prefix, in order and each exactly once, or a
  * `reset`. So each connection continues after the last event, or, if there was none, at the
  * position where the connection before it began.
  */
@@ -9,9 +9,9 @@
 import { abortableBody } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
 import { KevaError, notKeva } from "./error.ts";
-import { type Decode, eventOf, eventsOf } from "./event_stream.ts";
+import { type Decode, eventOf, eventsOf, fieldsOf } from "./event_stream.ts";
 import type { Transport } from "./transport.ts";
-import type { WatchEvent } from "./types.ts";
+import type { MemberUpdate, WatchEvent } from "./types.ts";
 
 export type WatchRequest = {
   readonly target: string;
@@ -24,13 +24,14 @@ export type WatchRequest = {
   readonly signal: AbortSignal | undefined;
 };
 
-export type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
+type StreamRequest = Pick<WatchRequest, "target" | "timeoutMs" | "signal">;
 
 /** Nodes send an event at least every ten seconds, so after this time the connection is dead. */
 const SILENCE_MS_MAX = 30_000;
 /** The pause before a new connection. It doubles after each failure, up to the maximum. */
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 2_000;
+const MEMBERS_PAUSE_MS = 250;
 /**
  * With the second type, a node that cannot serve the watch answers at once, so another is tried.
  */
@@ -59,12 +60,35 @@ export async function* watch(
     } catch (error) {
       position.startAt(connection.startId);
       if (request.signal?.aborted) return;
-      if (error instanceof KevaError && (isFirst || !mayRecover(error))) throw error;
+      if (error instanceof KevaError && (isFirst || !isRetryable(error))) throw error;
     } finally {
       connection.end();
     }
     await pause(pauseMs, request.signal);
     pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX);
+  }
+}
+
+/** Every event has all members, so a new connection needs no position to continue from. */
+export async function* watchMembers(
+  transport: Transport,
+  options: Omit<StreamRequest, "target">,
+): AsyncGenerator<MemberUpdate, void, void> {
+  const { signal } = options;
+  for (let isFirst = true; signal?.aborted !== true; isFirst = false) {
+    const connection = new WatchConnection(transport, { ...options, target: "/v1/members/watch" });
+    try {
+      yield* connection.events(
+        {},
+        ({ event, data }) => event === "members" ? fieldsOf(data) as MemberUpdate : null,
+      );
+    } catch (error) {
+      if (signal?.aborted) return;
+      if (error instanceof KevaError && (isFirst || !isRetryable(error))) throw error;
+    } finally {
+      connection.end();
+    }
+    await pause(MEMBERS_PAUSE_MS, signal);
   }
 }
 
@@ -120,7 +144,7 @@ class Position {
   }
 }
 
-export class WatchConnection {
+class WatchConnection {
   /** The id after which its events begin, if the node sent one. */
   startId: string | undefined;
   readonly #transport: Transport;
@@ -167,7 +191,7 @@ export class WatchConnection {
 }
 
 /** Whether another attempt may succeed. It cannot if the node refuses the request itself. */
-export function mayRecover({ status, code }: KevaError): boolean {
+function isRetryable({ status, code }: KevaError): boolean {
   if (status !== undefined) return status >= 500 || status === 429;
   return code === "unreachable" || code === "connectionLost" || code === "timeout";
 }

@@ -1,7 +1,6 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
 import { lackLink, listText, parseAddress, shellWord } from "../base/mod.ts";
-import { forkFindings } from "./forks.ts";
 import { onDataDirectory } from "./resources.ts";
 import { withAddresses } from "./text.ts";
 import { connects, type Topology } from "./topology.ts";
@@ -9,6 +8,8 @@ import type { Finding, Member, Severity } from "./types.ts";
 
 const WRONG_DATA = '"A node has wrong data" in docs/runbooks.md';
 const CHECK_LINKS = 'check the network, and "keva keys list" if the nodes have keys';
+const FORK_RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
+const FORK_CAUSE = "Data directories were restored from copies of different ages, or were lost";
 
 export function availabilityFindings(cluster: Topology): Finding[] {
   const down = cluster.having("unreachable");
@@ -65,6 +66,49 @@ function consequence({ leader, margin, majority, voters }: Topology): string {
     : `; writes need ${needed}, and fewer work`;
 }
 
+/** Nodes whose histories contradict each other. They may have stopped since they reported it. */
+function forkFindings({ members, leader }: Topology): Finding[] {
+  // Each side reports the other one. The side with the leader is the one that goes on.
+  const witnesses = members.filter(({ status }) => !leader || status?.leader === leader.id);
+  const reported = witnesses.flatMap(({ status }) => status?.forks ?? []);
+  const forks = [...new Map(reported.map((fork) => [fork.id, fork])).values()];
+  if (leader === undefined) {
+    return forks.length === 0 ? [] : [undecidedFork(forks.map(({ id }) => id))];
+  }
+  return forks.map(({ id, index, commit }) => {
+    const problem = `${id} has another history than the leader ${leader.id}`;
+    const writes = commit >= index
+      ? `Its entries from ${index} to ${commit} were committed, and the other nodes lack them.`
+      : `The other nodes lack its entries from ${index} on.`;
+    return {
+      kind: "fork",
+      severity: "critical",
+      nodes: [id],
+      problem,
+      cause: `${FORK_CAUSE}. ${writes} It serves no clients, and keeps its files.`,
+      fix: `Save its writes before you replace it; see ${FORK_RUNBOOK}. While it is stopped:`,
+      command: "keva recover DATA_DIRECTORY --to saved.snap",
+      runOn: id,
+      brief: `${problem}, and may have writes that the others lack; see ${FORK_RUNBOOK}`,
+    };
+  });
+}
+
+function undecidedFork(nodes: string[]): Finding {
+  const problem = `the history of ${listText(nodes.sort())} contradicts that of another node`;
+  return {
+    kind: "fork",
+    severity: "critical",
+    nodes,
+    problem,
+    cause: `${FORK_CAUSE}. No history has a majority, and all nodes keep their files.`,
+    fix:
+      "Start any missing nodes, so that a majority can decide. If all run, stop those of the side " +
+      `that you give up. "keva recover" saves the writes of a stopped node; see ${FORK_RUNBOOK}.`,
+    brief: `${problem}; see ${FORK_RUNBOOK}`,
+  };
+}
+
 function noLeader(cluster: Topology, down: readonly Member[]): Finding {
   const { members, majority, voters, answeredBy } = cluster;
   const problem = "there is no leader, so neither writes nor linearizable reads work";
@@ -77,8 +121,8 @@ function noLeader(cluster: Topology, down: readonly Member[]): Finding {
     fix: `${fix} See "No node leads" in docs/runbooks.md.`,
     brief: `${problem}: ${reason}`,
   });
-  const trouble = members.find(({ status }) => status?.trouble !== undefined)?.status?.trouble;
-  if (trouble !== undefined) return found(trouble, "Read the logs of the nodes.");
+  const reported = members.find(({ status }) => status?.trouble !== undefined)?.status?.trouble;
+  if (reported !== undefined) return found(reported, "Read the logs of the nodes.");
   if (down.length === 0) {
     return {
       ...found(
@@ -212,13 +256,13 @@ function unreachable(cluster: Topology, down: readonly Member[]): Finding {
   };
 }
 
-/** Without a leader, the finding about that names them. */
+/** Without a leader there is no brief text, because that of `noLeader` already names these members. */
 function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "brief"> {
   if (cluster.leader === undefined) return {};
   return { brief: `${withAddresses(down)} cannot be reached${consequence(cluster)}` };
 }
 
-/** It connects to other members, but none of them can connect to it. */
+/** Whether the member connects to others, while none of them can connect to it. */
 function isMisplaced({ members }: Topology, member: Member): boolean {
   const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
   // A single node that cannot connect may be at fault itself.
@@ -227,7 +271,7 @@ function isMisplaced({ members }: Topology, member: Member): boolean {
     others.some((other) => connects(member, other));
 }
 
-/** The addresses in its configuration, if the cluster has others. */
+/** The addresses in the member's configuration, if they differ from those that the cluster has. */
 function newLocation({ status, peerAddress }: Member): string | undefined {
   return status?.location?.startsWith(`${peerAddress},`) ? undefined : status?.location;
 }
@@ -256,7 +300,7 @@ function wrongAddress(cluster: Topology, member: Member): Finding {
   };
 }
 
-/** Links between nodes that are up. Those with the leader count as the problem of the follower. */
+/** Broken links between nodes that are up. A follower without a link to the leader is `cutOff` instead. */
 function brokenLinks(cluster: Topology): Finding[] {
   const up = cluster.members.filter((member) =>
     !["unreachable", "cutOff"].includes(cluster.stateOf(member))

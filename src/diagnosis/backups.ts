@@ -13,7 +13,7 @@ export function backupState(members: readonly Member[]): BackupState | undefined
   if (newest?.backup === undefined) return undefined;
   const { last, everyMs } = newest.backup;
   const problem = known.find(({ role }) => role === "leader")?.backup?.problem;
-  // The first one is due when the nodes start.
+  // The first backup is due when the nodes start.
   const ageMs = last === undefined
     ? Math.min(...known.map(({ uptimeMs }) => uptimeMs ?? 0))
     : Math.max(0, (newest.clusterTimeMs ?? newest.wallTimeMs ?? last.atMs) - last.atMs);

@@ -5,8 +5,7 @@ import { availabilityFindings } from "./availability.ts";
 import { backupFindings, backupState } from "./backups.ts";
 import { clockFindings } from "./clocks.ts";
 import { memberFindings } from "./members.ts";
-import { quotaFindings } from "./quota.ts";
-import { resourceFindings } from "./resources.ts";
+import { quotaFindings, resourceFindings } from "./resources.ts";
 import { Topology } from "./topology.ts";
 import type { Cluster, Diagnosis, Finding, Severity } from "./types.ts";
 import { upgradeFindings } from "./upgrade.ts";
@@ -29,7 +28,7 @@ export function diagnose(status: Cluster): Diagnosis {
     ...memberFindings(cluster),
   ];
   return {
-    findings: findings.map(printable).sort((a, b) => RANKS[a.severity] - RANKS[b.severity]),
+    findings: findings.map(printableFinding).sort((a, b) => RANKS[a.severity] - RANKS[b.severity]),
     leader: leader?.id ?? null,
     members: members.map((member) => ({ id: member.id, state: cluster.stateOf(member) })),
     links: cluster.links,
@@ -40,7 +39,7 @@ export function diagnose(status: Cluster): Diagnosis {
   };
 }
 
-function printable({ kind, severity, nodes, ...texts }: Finding): Finding {
+function printableFinding({ kind, severity, nodes, ...texts }: Finding): Finding {
   const safe = Object.entries(texts).map(([name, text]) => [name, printableText(text)]);
   return { kind, severity, nodes, ...Object.fromEntries(safe) as typeof texts };
 }

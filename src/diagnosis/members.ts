@@ -1,10 +1,9 @@
-/** Rules about members that work, and about their number. */
+/** Rules about members that are up, and about the number of voters. */
 
 import { shellWord } from "../base/mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
-import { spanText } from "./text.ts";
+import { spanText, toleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
-import { toleranceText } from "./tolerance.ts";
 import type { Topology } from "./topology.ts";
 import type { Finding, Member } from "./types.ts";
 

@@ -2,7 +2,7 @@
  * Layer 1: what the status of a cluster means for its operator.
  *
  * Duty: the one set of rules by which `keva status`, `keva doctor` and the web page judge a cluster.
- * What nodes decide by is in `base/health.ts`, on which these rules build.
+ * They build on `base/health.ts`, which has the rules that the nodes themselves use.
  * Invariants: pure. Every field that an older version does not report may be missing. Texts are
  * printable, also where they quote a node.
  * May import: base, and the types of wire.
@@ -10,9 +10,8 @@
 
 export * from "./diagnose.ts";
 export { expiredCertificates } from "./resources.ts";
-export { spanText } from "./text.ts";
+export { spanText, toleranceText } from "./text.ts";
 export * from "./thresholds.ts";
-export * from "./tolerance.ts";
 export * from "./traffic.ts";
 export type * from "./types.ts";
 export { upgradeState, versionOf } from "./upgrade.ts";

@@ -1,6 +1,6 @@
-/** Rules about what a node is about to run out of: space, memory, files, time and its certificate. */
+/** Rules about what is about to run out: quota, space, memory, files, time and certificates. */
 
-import { bytesText, printableText, shellWord } from "../base/mod.ts";
+import { bytesText, listText, printableText, shellWord } from "../base/mod.ts";
 import { spanText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
@@ -9,7 +9,7 @@ type Status = NonNullable<Member["status"]>;
 type Found = Omit<Finding, "nodes" | "severity"> & Partial<Pick<Finding, "severity">>;
 type Rule = (id: string, status: Status) => Found | undefined;
 
-/** Before this, one long turn of the start is the 99th percentile. */
+/** In the first minute, one long pause during the start decides the 99th percentile. */
 const WARM_UP_MS = 60_000;
 const REPLACE_CERTIFICATE = {
   fix: "Replace the files of the certificate and its key, and send the node SIGHUP; with systemd:",
@@ -31,7 +31,26 @@ export function resourceFindings({ id, status }: Member): Finding[] {
     .map((found) => ({ severity: "warning", nodes: [id], ...found }));
 }
 
-/** Older versions do not say where their data is. */
+/** The quota is the same on all nodes, so it is one finding for the cluster. */
+export function quotaFindings(members: readonly Member[], leader: Member | undefined): Finding[] {
+  const { usedBytes: used, quotaBytes: quota } = leader?.status ?? {};
+  if (used === undefined || quota === undefined || used < quota * thresholds.quotaShare) return [];
+  const isFull = used >= quota * thresholds.quotaFullShare;
+  const nodes = members.filter(({ status }) => status?.ownQuotaBytes === quota).map(({ id }) => id);
+  const smallest = nodes.length === 0 ? "a member that does not answer" : listText(nodes);
+  return [{
+    kind: "quota",
+    severity: isFull ? "critical" : "warning",
+    nodes,
+    problem: `the data takes ${bytesText(used)} of its quota of ${bytesText(quota)}` +
+      (isFull ? ", and writes that add more are refused" : ""),
+    cause: `Every node keeps all items in memory. The quota is that of ${smallest}.`,
+    fix: "Delete items, or give these nodes more memory or a higher storage.quota_bytes and " +
+      "restart them. Writes resume by themselves.",
+  }];
+}
+
+/** A command on the data directory. It has no path for older versions, which do not report it. */
 export function onDataDirectory(
   program: string,
   { id, status }: Pick<Member, "id" | "status">,
@@ -56,7 +75,7 @@ function certificate(id: string, { certificate, wallTimeMs }: Status): Found | u
   };
 }
 
-/** For nodes that cannot report it themselves, because the reader refuses their certificates. */
+/** The finding for nodes that cannot be asked, because the caller refuses their certificates. */
 export function expiredCertificates(failures: readonly string[]): Finding {
   return {
     kind: "certificate",

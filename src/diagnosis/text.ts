@@ -1,4 +1,4 @@
-/** Times and names in the texts of findings. */
+/** Times, names and numbers in the texts of findings. */
 
 import type { Member } from "./types.ts";
 
@@ -14,4 +14,18 @@ export function spanText(ms: number): string {
 
 export function withAddresses(members: readonly Member[]): string {
   return members.map(({ id, peerAddress }) => `${id} (${peerAddress})`).join(", ");
+}
+
+/** How many failures a cluster of so many voters survives. */
+export function toleranceText(voters: number): string {
+  if (voters === 1) return "1 voter tolerates no failure; 3 would tolerate one.";
+  const failures = Math.floor((voters - 1) / 2);
+  const count = failures === 0
+    ? "no failure"
+    : failures === 1
+    ? "1 failure"
+    : `${failures} failures`;
+  return voters % 2 === 1
+    ? `${voters} voters tolerate ${count}.`
+    : `${voters} voters tolerate ${count}; one more would raise that to ${failures + 1}.`;
 }

@@ -58,10 +58,10 @@ export class Topology {
     return { from, to, state: isDown || lackLink(one, other) ? "broken" : "working" };
   }
 
-  /** It has not answered, but other nodes have links with it. */
+  /** Whether the member has not answered, although other nodes have links with it. */
   #isUpForOthers({ id, reachable }: Member): boolean {
     const linked = this.members.filter(({ status }) => status?.linked?.includes(id));
-    // The links of a frozen node last for some seconds, also that with the node that answered.
+    // If the node that asked has a link with it too, the member is frozen: its links last some seconds.
     return !reachable && linked.length > 0 && !linked.some(({ id }) => id === this.answeredBy);
   }
 }

@@ -6,10 +6,10 @@ import type { NodeStatus, RequestCounts } from "../wire/mod.ts";
 type Sample = Partial<Pick<NodeStatus, "uptimeMs" | "reads" | "writes">>;
 
 export type Rates = {
-  /** With those that failed. */
+  /** Includes the requests that failed. */
   readonly perSecond: number;
   readonly errorsPerSecond: number;
-  /** Undefined without requests. */
+  /** The latencies are undefined if there were no requests. */
   readonly p50Ms: number | undefined;
   readonly p99Ms: number | undefined;
 };

@@ -11,7 +11,7 @@ export type Member = Omit<MemberView, "status"> & {
     & Pick<NodeStatus, AlwaysReported>
     & Partial<Omit<NodeStatus, "role">>
     & { readonly role: string };
-  /** Only if the reader has asked it at its `clientAddress`: who answered there, or why nobody did. */
+  /** Who answered at its `clientAddress`, or why nobody did. Absent if it was not asked there. */
   readonly direct?: { readonly answeredBy: string } | { readonly failure: string };
 };
 
@@ -73,18 +73,18 @@ export type Finding = {
   /** Whole sentences, like `fix`. */
   readonly cause: string;
   readonly fix: string;
-  /** For a shell: the command of which `fix` speaks. */
+  /** The shell command that `fix` refers to. */
   readonly command?: string;
   /** The node on whose machine `command` must run. Absent: any machine that reaches the cluster. */
   readonly runOn?: string;
-  /** All of it in one line, for the findings that `keva status` explains itself. */
+  /** The finding in one line. Only those that `keva status` explains itself have it. */
   readonly brief?: string;
 };
 
 /** `planned`: it is drained, joins or leaves. */
 export type MemberState = "healthy" | HealthProblem["kind"];
 
-/** One for each pair of members. */
+/** The link between two members. */
 export type Link = {
   /** `oneWay`: `from` can connect to `to`, but not the reverse. Otherwise the order means nothing. */
   readonly from: string;

@@ -12,6 +12,8 @@ export type UpgradeState = {
   readonly older: readonly Member[];
 };
 
+/** The level of versions that do not report one. */
+const LEVEL_MIN = 1;
 const FINISH = '"keva upgrade finish"';
 
 export function upgradeState(members: readonly Member[]): UpgradeState {
@@ -43,14 +45,11 @@ export function upgradeFindings(members: readonly Member[]): Finding[] {
   }];
 }
 
-/** Undefined for a member that has not answered. Two releases call themselves 0.1.0. */
+/** The member's version, if it has answered. Two releases are 0.1.0, so their level is added. */
 export function versionOf({ status }: Member): string | undefined {
   if (status?.version !== "0.1.0") return status?.version;
   return `0.1.0+level${status.levelMax ?? LEVEL_MIN}`;
 }
-
-/** Of versions that do not report their level. */
-const LEVEL_MIN = 1;
 
 function names(members: readonly Member[]): string {
   return members.map(({ id }) => printableText(id)).join(" and ");

@@ -22,7 +22,7 @@ const TOKEN_REFUSED = "The token is refused. It may have been revoked.";
 const CODE_REFUSED = "This link was already used, or has expired.";
 const PROXY_REFUSED = "The cluster refuses the credentials of keva ui. Start it again with others.";
 
-type Asking = {
+type LoginPrompt = {
   readonly problem?: string;
   readonly isOptional?: boolean;
   /** `keva ui` accepts its own links, and no token of the cluster. */
@@ -33,31 +33,31 @@ type Props = { readonly first: Session; readonly isCodeRefused: boolean };
 
 export function App({ first, isCodeRefused }: Props): VNode {
   const [session, setSession] = useState(first);
-  const [asking, ask] = useState<Asking | null>(
+  const [prompt, setPrompt] = useState<LoginPrompt | null>(
     isCodeRefused && first.token === undefined ? { problem: CODE_REFUSED, needsLink: true } : null,
   );
   const change = (next: Session): void => {
     storeSession(next);
     setSession(next);
-    ask(null);
+    setPrompt(null);
   };
   const client = useMemo(() =>
     clientOf(session, (by) => {
       storeSession({});
-      if (by === "proxy") ask({ needsLink: true });
-      else if (session.isProxied) ask({ problem: PROXY_REFUSED, needsLink: true });
-      else ask(session.token === undefined ? {} : { problem: TOKEN_REFUSED });
+      if (by === "proxy") setPrompt({ needsLink: true });
+      else if (session.isProxied) setPrompt({ problem: PROXY_REFUSED, needsLink: true });
+      else setPrompt(session.token === undefined ? {} : { problem: TOKEN_REFUSED });
     }), [session]);
 
-  if (asking !== null) {
-    const cancel = asking.isOptional ? () => ask(null) : undefined;
+  if (prompt !== null) {
+    const cancel = prompt.isOptional ? () => setPrompt(null) : undefined;
     return (
       <>
         <Bar />
         <main>
-          {asking.needsLink ? <LinkNeeded problem={asking.problem} /> : (
+          {prompt.needsLink ? <LinkNeeded problem={prompt.problem} /> : (
             <Login
-              problem={asking.problem}
+              problem={prompt.problem}
               onToken={(token) => change({ token })}
               onCancel={cancel}
             />
@@ -67,7 +67,7 @@ export function App({ first, isCodeRefused }: Props): VNode {
     );
   }
   const button = session.token === undefined
-    ? <button type="button" onClick={() => ask({ isOptional: true })}>Log in</button>
+    ? <button type="button" onClick={() => setPrompt({ isOptional: true })}>Log in</button>
     : <button type="button" onClick={() => change({})}>Log out</button>;
   return <Views key={session.token} client={client} session={session} button={button} />;
 }
@@ -81,19 +81,19 @@ type ViewsProps = {
 function Views({ client, session, button }: ViewsProps): VNode {
   const route = useRoute();
   const contact = useContact(client, route.view === "cluster");
-  const { trouble } = contact;
+  const { problem } = contact;
   const [wantsStale, setWantsStale] = useState(false);
-  const isStale = wantsStale && trouble !== null && route.view === "keys";
+  const isStale = wantsStale && problem !== null && route.view === "keys";
   useEffect(() => {
-    if (trouble === null) setWantsStale(false);
-  }, [trouble === null]);
+    if (problem === null) setWantsStale(false);
+  }, [problem === null]);
   const reader: Reader = {
     client,
     consistency: isStale ? "stale" : "linearizable",
-    isPaused: trouble !== null && !(isStale && trouble.isAnswering),
+    isPaused: problem !== null && !(isStale && problem.isAnswering),
   };
   const status = contact.status.value;
-  const title = [trouble?.title, TITLES[route.view], status?.cluster, "Keva"];
+  const title = [problem?.title, TITLES[route.view], status?.cluster, "Keva"];
   useEffect(() => void (document.title = title.filter(Boolean).join(" · ")));
   return (
     <>
@@ -110,9 +110,9 @@ function Views({ client, session, button }: ViewsProps): VNode {
           {button}
         </div>
       </Bar>
-      {trouble !== null && (
+      {problem !== null && (
         <Banner
-          trouble={trouble}
+          problem={problem}
           status={status}
           isProxied={session.isProxied === true}
           isStale={isStale}

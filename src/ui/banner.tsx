@@ -4,11 +4,11 @@ import type { VNode } from "preact";
 import { type ClusterStatus, parseEndpoint, urlOf } from "../client/mod.ts";
 import { durationText } from "./common/format.ts";
 import { Sign } from "./common/parts.tsx";
-import type { Trouble } from "./contact.ts";
+import type { NodeProblem } from "./contact.ts";
 
 type Props = {
-  readonly trouble: Trouble;
-  /** The last that is known. */
+  readonly problem: NodeProblem;
+  /** The last status that is known. */
   readonly status: ClusterStatus | null | undefined;
   readonly isProxied: boolean;
   readonly isStale: boolean;
@@ -16,8 +16,8 @@ type Props = {
   readonly onStale: (() => void) | undefined;
 };
 
-export function Banner({ trouble, status, isProxied, isStale, onStale }: Props): VNode {
-  const { title, detail, ageMs, isAnswering } = trouble;
+export function Banner({ problem, status, isProxied, isStale, onStale }: Props): VNode {
+  const { title, detail, ageMs, isAnswering } = problem;
   // The proxy does not tell whether the nodes use TLS, and its token is valid nowhere else.
   const others = status && !isProxied ? otherNodes(status) : [];
   return (
@@ -45,7 +45,7 @@ export function Banner({ trouble, status, isProxied, isStale, onStale }: Props):
   );
 }
 
-/** Also those that this node cannot reach, since the visitor may. */
+/** Includes the nodes that this one cannot reach, because the visitor may reach them. */
 function otherNodes({ members, answeredBy }: ClusterStatus): { id: string; url: string }[] {
   return members.flatMap(({ id, clientAddress }) => {
     const endpoint = parseEndpoint(

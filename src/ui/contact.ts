@@ -10,19 +10,19 @@ import { sentence } from "./common/format.ts";
 import { asKevaError, POLL_MS, type Polled, usePoll } from "./common/poll.ts";
 import { type Sample, Samples } from "./overview/samples.ts";
 
-/** The other views have requests of their own, and should cost a node no more. */
+/** The pause in views that do not show the status. It is longer, because they send requests too. */
 const UNSHOWN_POLL_MS = 3_000;
-/** A rule may give the permission at any time. */
+/** After this time the status is asked for again, because the visitor may have got the permission. */
 const FORBIDDEN_MS = 30_000;
 /** Short, because without a quorum the read keeps one of the browser's few connections. */
 const READ_TIMEOUT_MS = 1_000;
 
-export type Trouble = {
+export type NodeProblem = {
   readonly title: string;
   readonly detail: string;
   /** Whether stale reads are possible. */
   readonly isAnswering: boolean;
-  /** Since the node last served current data. Absent: it never has. */
+  /** The time since the node last served current data. Absent: it never has. */
   readonly ageMs: number | undefined;
 };
 
@@ -30,7 +30,7 @@ export type Contact = {
   /** Null: the visitor may not see it. */
   readonly status: Polled<ClusterStatus | null>;
   readonly samples: readonly Sample[];
-  readonly trouble: Trouble | null;
+  readonly problem: NodeProblem | null;
 };
 
 type Seen = { readonly samples: Samples; forbiddenAtMs?: number; servedAtMs?: number };
@@ -44,14 +44,14 @@ export function useContact(client: KevaClient, isStatusShown: boolean): Contact 
       const status = await statusOrNull(client, seen, signal);
       if (status === null) await readAnything(client, signal);
       else seen.samples.add(status, Date.now());
-      if (status === null || troubleIn(status) === null) seen.servedAtMs = Date.now();
+      if (status === null || problemInStatus(status) === null) seen.servedAtMs = Date.now();
       return status;
     },
   });
   const { value, error } = status;
-  const found = error ? troubleOf(error, value) : value ? troubleIn(value) : null;
+  const found = error ? problemFromError(error, value) : value ? problemInStatus(value) : null;
   const ageMs = seen.servedAtMs && Date.now() - seen.servedAtMs;
-  return { status, samples: seen.samples.all, trouble: found && { ...found, ageMs } };
+  return { status, samples: seen.samples.all, problem: found && { ...found, ageMs } };
 }
 
 async function statusOrNull(
@@ -81,10 +81,10 @@ async function readAnything(client: KevaClient, signal: AbortSignal): Promise<vo
   }
 }
 
-function troubleOf(
+function problemFromError(
   error: KevaError,
   last: ClusterStatus | null | undefined,
-): Omit<Trouble, "ageMs"> {
+): Omit<NodeProblem, "ageMs"> {
   const name = last?.answeredBy ?? "The node of this page";
   if (error.status === undefined || error.code === "notKeva") {
     return { title: `${name} does not answer`, detail: "", isAnswering: false };
@@ -93,7 +93,9 @@ function troubleOf(
   return { title: `${name} cannot serve current data`, detail, isAnswering: true };
 }
 
-function troubleIn({ members, answeredBy }: ClusterStatus): Omit<Trouble, "ageMs"> | null {
+function problemInStatus(
+  { members, answeredBy }: ClusterStatus,
+): Omit<NodeProblem, "ageMs"> | null {
   const leader = leaderAmong(members);
   const own = members.find(({ id }) => id === answeredBy);
   if (leader === undefined) {

@@ -14,7 +14,7 @@ export function shortCountText(count: number): string {
 }
 
 /** Such as "1 key" and "2 keys". */
-export function counted(count: number, noun: string): string {
+export function pluralText(count: number, noun: string): string {
   return `${countText(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 

@@ -51,7 +51,7 @@ function partAt(key: Uint8Array, at: number): Part | null {
   return code === FALSE || code === TRUE ? [String(code === TRUE), at + 1] : null;
 }
 
-/** It ends with a zero. A zero within it is followed by 0xff. */
+/** A string or byte array ends with a zero. A zero within it is followed by 0xff. */
 function terminatedAt(key: Uint8Array, start: number): Part | null {
   const bytes: number[] = [];
   let at = start + 1;

@@ -93,7 +93,7 @@ export function Facts({ facts }: { readonly facts: Record<string, ComponentChild
   );
 }
 
-/** For an element that takes the place of the one that had the focus. */
+/** Gives the focus to an element that takes the place of the one that had the focus. */
 export function useFocus<T extends HTMLElement>(): { current: T | null } {
   const element = useRef<T | null>(null);
   useEffect(() => element.current?.focus(), []);

@@ -18,7 +18,7 @@ const OVERDUE_MS = 3_000;
 export type Polled<T> = {
   /** The last result, also if later attempts have failed. */
   readonly value: T | undefined;
-  /** Of the latest attempt. */
+  /** Why the latest attempt failed. */
   readonly error: KevaError | undefined;
   readonly ageMs: number;
   readonly isCurrent: boolean;
@@ -29,7 +29,7 @@ export type Polled<T> = {
 export type PollOptions<T> = {
   /** Names what is read. When it changes, the last result is dropped. */
   readonly subject: string;
-  /** Reads nothing, so that the last result is old. */
+  /** While this is set, nothing is read, and the last result counts as old. */
   readonly isPaused?: boolean;
   /** The pause after a result. Default: {@link POLL_MS}. */
   readonly pauseMs?: (value: T) => number;

@@ -2,17 +2,17 @@
 
 import type { Consistency, KevaClient, Listed, ListOptions } from "../../client/mod.ts";
 
-/** Between two reads of keys. A watch reports changes sooner, in the windows that have one. */
+/** The pause between two reads of keys. A watch reports changes sooner, in the windows that have one. */
 export const READ_PAUSE_MS = 5_000;
 
 export type Reader = {
   readonly client: KevaClient;
   readonly consistency: Consistency;
-  /** Reads would only wait for their timeout, and hold connections that other tabs need. */
+  /** The node cannot serve reads. They would wait for their timeout, and hold connections meanwhile. */
   readonly isPaused: boolean;
 };
 
-export async function listed(reader: Reader, options: ListOptions): Promise<Listed[]> {
+export async function listAll(reader: Reader, options: ListOptions): Promise<Listed[]> {
   const items: Listed[] = [];
   const { client, consistency } = reader;
   for await (const item of client.list({ consistency, ...options })) items.push(item);
@@ -20,12 +20,12 @@ export async function listed(reader: Reader, options: ListOptions): Promise<List
 }
 
 /** Everything about an item but its value, which may be large. Null if there is no such item. */
-export async function described(
+export async function readMetadata(
   reader: Reader,
   options: ListOptions & { readonly key: Uint8Array },
 ): Promise<Listed | null> {
   const { key, ...rest } = options;
   // Of all keys with this prefix, the key itself is the first.
-  const [first] = await listed(reader, { ...rest, prefix: key, limit: 1, versions: true });
+  const [first] = await listAll(reader, { ...rest, prefix: key, limit: 1, versions: true });
   return first?.key.length === key.length ? first : null;
 }

@@ -194,7 +194,7 @@ function isTemporary(item: Lifetime | null): boolean {
   return (item?.lease ?? item?.expiresMs) !== undefined;
 }
 
-/** A put without it would make the item permanent. */
+/** A put must repeat the item's lifetime, or it would make the item permanent. */
 function lifetimeOf(item: Lifetime | null): Lifetime {
   if (item?.lease !== undefined) return { lease: item.lease };
   return item?.expiresMs === undefined ? {} : { expiresMs: item.expiresMs };

@@ -10,7 +10,7 @@ import { asKevaError, POLL_MS } from "../common/poll.ts";
 
 const ENTRIES_MAX = 50;
 const PREVIEW_BYTES = 80;
-/** More within {@link POLL_MS} ends the watch. */
+/** More events or bytes than these within {@link POLL_MS} end the watch. */
 const EVENTS_MAX = 200;
 const BYTES_MAX = 2 ** 20;
 /** Changes are passed on together, at most this often. */

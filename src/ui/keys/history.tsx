@@ -7,9 +7,9 @@ import type { KevaError, Listed } from "../../client/mod.ts";
 import { Failure } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
-import { described, type Reader } from "../common/reader.ts";
+import { type Reader, readMetadata } from "../common/reader.ts";
 
-/** Each version takes a request. */
+/** So many versions are read per click, because each takes a request. */
 const STEP = 10;
 const VERSIONS_MAX = 200;
 
@@ -82,7 +82,7 @@ async function earlier(
       const { key, revision, createdRevision } = versions.at(-1) as Listed;
       const before = revision === createdRevision
         ? null
-        : await described(reader, { key, revision: revision - 1, signal });
+        : await readMetadata(reader, { key, revision: revision - 1, signal });
       if (before === null) return { versions, end: `The key was created at revision ${revision}.` };
       versions.push(before);
     }

@@ -3,16 +3,15 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { bytesText, EMPTY, printedKey } from "../../base/mod.ts";
-import type { Listed } from "../../client/mod.ts";
+import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { countText } from "../common/format.ts";
 import { keyText, typedKey } from "../common/key_text.ts";
 import { Card, Facts, Failure, Notice, useFocus } from "../common/parts.tsx";
-import { usePoll } from "../common/poll.ts";
+import { asKevaError, usePoll } from "../common/poll.ts";
 import { goInPlace, linkTo, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
-import { described, READ_PAUSE_MS, type Reader } from "../common/reader.ts";
-import { Removal } from "./removal.tsx";
+import { READ_PAUSE_MS, type Reader, readMetadata } from "../common/reader.ts";
 import { Value } from "./value.tsx";
 
 /** Long enough to fetch the largest value over a slow link. */
@@ -137,7 +136,47 @@ function About({ item }: { readonly item: Listed }): VNode {
   );
 }
 
-type Reading = {
+type RemovalProps = {
+  readonly client: KevaClient;
+  readonly item: Listed;
+  readonly onEnd: () => void;
+};
+
+/** Asks before it deletes an item, and deletes only the revision that it has asked about. */
+function Removal({ client, item, onEnd }: RemovalProps): VNode {
+  const [{ key, revision }] = useState(item);
+  const [error, setError] = useState<KevaError>();
+  const [isSent, setIsSent] = useState(false);
+  const remove = (): void => {
+    if (isSent) return;
+    setIsSent(true);
+    client.delete(key, { ifRevision: revision }).then(onEnd, (thrown) => {
+      setError(asKevaError(thrown));
+      setIsSent(false);
+    });
+  };
+  const isOvertaken = error?.code === "conditionFailed";
+  return (
+    <div class="editor">
+      {isOvertaken && (
+        <Notice tone="bad">
+          {error.revision === 0
+            ? "This key is gone already."
+            : "Not deleted: this key has changed meanwhile."}
+        </Notice>
+      )}
+      {error && !isOvertaken && <Failure error={error} />}
+      <div class="actions">
+        <button type="button" class="danger" aria-disabled={isSent} onClick={remove}>
+          Delete revision {revision}
+        </button>
+        <button type="button" ref={useFocus<HTMLButtonElement>()} onClick={onEnd}>Cancel</button>
+      </div>
+    </div>
+  );
+}
+
+type ReadRequest = {
   readonly key: Uint8Array;
   readonly signal: AbortSignal;
   readonly revision?: number;
@@ -145,8 +184,11 @@ type Reading = {
 };
 
 /** Fetches the value only if it is not that of `last`. */
-async function read(reader: Reader, { last, key, ...options }: Reading): Promise<Stored | null> {
-  if (last && (await described(reader, { key, ...options }))?.revision === last.revision) {
+async function read(
+  reader: Reader,
+  { last, key, ...options }: ReadRequest,
+): Promise<Stored | null> {
+  if (last && (await readMetadata(reader, { key, ...options }))?.revision === last.revision) {
     return last;
   }
   const { client, consistency } = reader;
@@ -155,7 +197,7 @@ async function read(reader: Reader, { last, key, ...options }: Reading): Promise
   if (item === null) return null;
   // A get reports this type also for an item that has none, and an edit would store it.
   const about = item.contentType === "application/octet-stream"
-    ? await described(reader, { key, ...options })
+    ? await readMetadata(reader, { key, ...options })
     : null;
   const { contentType } = about?.revision === item.revision ? about : item;
   return { ...item, key, contentType, bytes: item.value.length };

@@ -9,10 +9,10 @@ import { Card, Failure } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
 import { go, goInPlace, linkTo, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { listed, READ_PAUSE_MS, type Reader } from "../common/reader.ts";
+import { listAll, READ_PAUSE_MS, type Reader } from "../common/reader.ts";
 
 const PAGE_ITEMS = 50;
-/** More does not fit into a row. */
+/** A longer key is cut, because it does not fit into a row. */
 const KEY_CHARACTERS_MAX = 200;
 
 type Props = {
@@ -30,7 +30,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
     subject: JSON.stringify([prefix, after, reader.consistency]),
     isPaused: reader.isPaused,
     pauseMs: () => READ_PAUSE_MS,
-    read: (signal) => listed(reader, { ...range, ...after && { after: typedKey(after) }, signal }),
+    read: (signal) => listAll(reader, { ...range, ...after && { after: typedKey(after) }, signal }),
   });
   useEffect(page.refresh, [changes]);
 
@@ -39,7 +39,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   const back = async (): Promise<void> => {
     const end = items?.[0]?.key;
     // After a failure, the first page shows what is wrong.
-    const before = await listed(reader, { ...range, ...end && { end }, reverse: true })
+    const before = await listAll(reader, { ...range, ...end && { end }, reverse: true })
       .catch(() => []);
     const key = before[PAGE_ITEMS]?.key;
     go({ ...route, after: key && printedKey(key) });

@@ -86,7 +86,7 @@ function partText(
   return hexDump(bytes.subarray(offset, end), { offset, columns });
 }
 
-/** As bytes whatever its type, so that the browser never shows it as a page of this origin. */
+/** The type is always that of plain bytes, so that the browser never shows it as a page of this origin. */
 function download(name: string, value: Uint8Array): void {
   const link = document.createElement("a");
   const blob = new Blob([value as BlobPart], { type: "application/octet-stream" });

@@ -4,14 +4,14 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
 import type { LeaseView } from "../../client/mod.ts";
-import { counted, countText, durationText } from "../common/format.ts";
+import { countText, durationText, pluralText } from "../common/format.ts";
 import { keyText } from "../common/key_text.ts";
 import { Card, Failure } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
 import { READ_PAUSE_MS, type Reader } from "../common/reader.ts";
 import { goInPlace, linkTo, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { type Lock, PAGE_LEASES, type Survey, survey } from "./survey.ts";
+import { type LockQueue, PAGE_LEASES, type Survey, survey } from "./survey.ts";
 
 const KEYS_SHOWN = 5;
 /** The pause grows with the cost of a survey, so that the load on the node stays the same. */
@@ -35,7 +35,7 @@ export function Leases(
     <div class="leases">
       <h1 class="unseen">Leases and locks</h1>
       <Card
-        title={value === undefined ? "Leases" : counted(value.count, "lease")}
+        title={value === undefined ? "Leases" : pluralText(value.count, "lease")}
         source={found}
         actions={
           <>
@@ -138,7 +138,7 @@ function LeaseRow({ lease }: { readonly lease: LeaseView }): VNode {
   );
 }
 
-function LockRow({ lock: { prefix, queue } }: { readonly lock: Lock }): VNode {
+function LockRow({ lock: { prefix, queue } }: { readonly lock: LockQueue }): VNode {
   const holder = queue?.[0];
   const keys = { view: "keys", prefix: printedKey(prefix) } as const;
   return (

@@ -5,30 +5,30 @@
 
 import { latin1Text, parseLeaseText } from "../../base/mod.ts";
 import type { LeaseView, Listed } from "../../client/mod.ts";
-import { listed, type Reader } from "../common/reader.ts";
+import { listAll, type Reader } from "../common/reader.ts";
 
 export const PAGE_LEASES = 20;
-/** Locks beyond these are not shown. */
+/** At most this many locks are shown. */
 const LOCKS_MAX = 20;
-/** The holder of a lock with a longer queue is not determined. */
+/** Finding the holder means reading the whole queue, so it is not done for a longer one. */
 const QUEUE_MAX = 1_000;
 /** A list of so many leases costs a node about as much as a request. */
 const LEASES_PER_REQUEST = 500;
 const SLASH = 0x2f;
 
-export type Lock = {
-  /** With the slash at its end. */
+export type LockQueue = {
+  /** The name of the lock, with a slash at its end. */
   readonly prefix: Uint8Array;
-  /** The holder first. Null if it is too long. */
+  /** The holder, and then the waiters. Null if there are more than `QUEUE_MAX`. */
   readonly queue: readonly Listed[] | null;
 };
 
 export type Survey = {
-  /** Of all leases that match the search. */
+  /** The number of leases that match the search, on all pages. */
   readonly count: number;
   readonly page: number;
   readonly leases: readonly LeaseView[];
-  readonly locks: readonly Lock[];
+  readonly locks: readonly LockQueue[];
   /** What it has cost the node, in requests. */
   readonly cost: number;
 };
@@ -54,11 +54,11 @@ export async function survey(
       if (prefix !== null && prefixes.size < LOCKS_MAX) prefixes.set(latin1Text(prefix), prefix);
     }
   }
-  const locks: Lock[] = [];
+  const locks: LockQueue[] = [];
   for (const name of [...prefixes.keys()].sort()) {
     const prefix = prefixes.get(name) as Uint8Array;
     const options = { prefix, versions: true, revision: "now", limit: QUEUE_MAX + 1 } as const;
-    const queue = await listed(reader, { ...options, signal });
+    const queue = await listAll(reader, { ...options, signal });
     queue.sort((a, b) => Number(a.createdRevision) - Number(b.createdRevision));
     if (queue.length > 0) locks.push({ prefix, queue: queue.length > QUEUE_MAX ? null : queue });
   }

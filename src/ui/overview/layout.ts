@@ -3,11 +3,11 @@
 export type Point = { readonly x: number; readonly y: number };
 
 export type Layout = {
-  /** Of the whole picture. */
+  /** The size of the whole picture. */
   readonly width: number;
   readonly height: number;
   readonly box: { readonly width: number; readonly height: number };
-  /** Of the ring. */
+  /** The centre of the ring. */
   readonly middle: Point;
   /** The centres of the boxes, clockwise from the top. */
   readonly centres: readonly Point[];

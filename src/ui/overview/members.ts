@@ -14,7 +14,7 @@ const PROBLEMS: Readonly<Record<Exclude<MemberState, "healthy" | "planned">, str
   diskFull: "disk full",
 };
 
-export type Shown = MemberStatus & {
+export type ShownMember = MemberStatus & {
   /** Its problem, or else its role. */
   readonly state: string;
   /** How far it is behind. May be empty. */
@@ -24,15 +24,15 @@ export type Shown = MemberStatus & {
   readonly isDown: boolean;
 };
 
-export type Link = {
-  readonly from: Shown;
-  readonly to: Shown;
+export type ShownLink = {
+  readonly from: ShownMember;
+  readonly to: ShownMember;
   /** `silent`: an end is down, or nothing is known about the link. */
   readonly state: "leading" | "working" | "oneWay" | "broken" | "silent";
 };
 
-export function membersOf({ members }: ClusterStatus, diagnosis: Diagnosis): Shown[] {
-  const shown = members.map((member, at): Shown => {
+export function membersOf({ members }: ClusterStatus, diagnosis: Diagnosis): ShownMember[] {
+  const shown = members.map((member, at): ShownMember => {
     const state = diagnosis.members[at]?.state ?? "healthy";
     const isLeader = member.id === diagnosis.leader;
     const isFit = state === "healthy" || state === "planned";
@@ -48,10 +48,10 @@ export function membersOf({ members }: ClusterStatus, diagnosis: Diagnosis): Sho
   return shown.sort((a, b) => a.id.localeCompare(b.id, "en", { numeric: true }));
 }
 
-export function linksOf(members: readonly Shown[], { links }: Diagnosis): Link[] {
+export function linksOf(members: readonly ShownMember[], { links }: Diagnosis): ShownLink[] {
   const byId = new Map(members.map((member) => [member.id, member]));
   return links.map(({ state, ...ends }) => {
-    const [from, to] = [byId.get(ends.from), byId.get(ends.to)] as [Shown, Shown];
+    const [from, to] = [byId.get(ends.from), byId.get(ends.to)] as [ShownMember, ShownMember];
     if (state === "oneWay") return { from, to, state };
     if (state === "unknown" || from.isDown || to.isDown) return { from, to, state: "silent" };
     const isLeading = state === "working" && (from.isLeader || to.isLeader);

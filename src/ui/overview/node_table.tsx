@@ -4,10 +4,10 @@ import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
 import { countText, durationText, roundedText } from "../common/format.ts";
 import { Sign } from "../common/parts.tsx";
-import type { Shown } from "./members.ts";
+import type { ShownMember } from "./members.ts";
 
-/** Nodes that are down or older report nothing for some of them. */
-const COLUMNS: Readonly<Record<string, (member: Shown) => ComponentChildren>> = {
+/** Nodes that are down or older report nothing for some columns. */
+const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildren>> = {
   State: ({ tone, state }) => (
     <span class="state">
       <Sign tone={tone} />
@@ -24,7 +24,7 @@ const COLUMNS: Readonly<Record<string, (member: Shown) => ComponentChildren>> = 
   Uptime: ({ status }) => shown(status?.uptimeMs, durationText),
 };
 
-export function NodeTable({ members }: { readonly members: readonly Shown[] }): VNode {
+export function NodeTable({ members }: { readonly members: readonly ShownMember[] }): VNode {
   return (
     <table>
       <thead>

@@ -3,16 +3,26 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type { ClusterStatus } from "../../client/mod.ts";
-import { diagnose, type Rates } from "../../diagnosis/mod.ts";
-import { Card, Notice } from "../common/parts.tsx";
+import { diagnose, type Finding, type Rates, type Severity } from "../../diagnosis/mod.ts";
+import { Card, Notice, Sign, type Tone } from "../common/parts.tsx";
 import type { Polled } from "../common/poll.ts";
-import { Findings } from "./findings.tsx";
 import { linksOf, membersOf } from "./members.ts";
 import { NodeTable } from "./node_table.tsx";
 import { Picture } from "./picture.tsx";
 import { Plot } from "./plot.tsx";
 import type { Sample } from "./samples.ts";
 import { Summary } from "./summary.tsx";
+
+const TONES: Readonly<Record<Severity, Tone>> = {
+  critical: "bad",
+  warning: "warning",
+  hint: "neutral",
+};
+const NAMES: Readonly<Record<Severity, string>> = {
+  critical: "Critical",
+  warning: "Warning",
+  hint: "Hint",
+};
 
 type Props = {
   readonly status: Polled<ClusterStatus | null>;
@@ -42,11 +52,7 @@ export function Overview({ status: source, samples }: Props): VNode {
   return (
     <div class="stack">
       <Summary source={source} members={members} diagnosis={diagnosis} />
-      <Findings
-        source={source}
-        findings={problems}
-        title="Problems"
-      />
+      <Findings source={source} findings={problems} title="Problems" />
       <div class="instruments">
         <Card title="Cluster" source={source}>
           <Picture members={members} links={linksOf(members, diagnosis)} />
@@ -59,12 +65,40 @@ export function Overview({ status: source, samples }: Props): VNode {
       <Card title="Nodes" source={source}>
         <NodeTable members={members} />
       </Card>
-      <Findings
-        source={source}
-        findings={hints}
-        title="Hints"
-      />
+      <Findings source={source} findings={hints} title="Hints" />
     </div>
+  );
+}
+
+type FindingsProps = {
+  readonly title: string;
+  readonly source: Polled<unknown>;
+  readonly findings: readonly Finding[];
+};
+
+/** What `keva doctor` would say. */
+function Findings({ title, source, findings }: FindingsProps): VNode | null {
+  if (findings.length === 0) return null;
+  return (
+    <Card title={title} class="findings" source={source}>
+      <ol>
+        {findings.map(({ kind, severity, nodes, problem, cause, fix, command, runOn }, at) => (
+          <li key={`${kind} ${nodes}`} class={`notice ${TONES[severity]}`}>
+            <Sign tone={TONES[severity]} />
+            <details open={at === 0 && severity !== "hint"}>
+              <summary>{NAMES[severity]}: {problem}</summary>
+              <p>{cause} {fix}</p>
+              {command && (
+                <p>
+                  <code>{command}</code>{" "}
+                  {runOn && <span class="quiet">on the machine of {runOn}</span>}
+                </p>
+              )}
+            </details>
+          </li>
+        ))}
+      </ol>
+    </Card>
   );
 }
 

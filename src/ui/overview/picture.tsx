@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Curve, curveOf, type Layout, layoutOf, middleOf, type Point } from "./layout.ts";
-import type { Link, Shown } from "./members.ts";
+import type { ShownLink, ShownMember } from "./members.ts";
 
 /** The average width of a character of a name, for cutting those that do not fit. */
 const CHARACTER_WIDTH = 9.6;
@@ -11,7 +11,7 @@ const ARROW = "M-4.5 0h9M1-3.5 4.5 0 1 3.5";
 
 const SAMPLE: Curve = { from: { x: 0, y: 10 }, control: { x: 18, y: 10 }, to: { x: 36, y: 10 } };
 
-const LEGEND: Readonly<Record<Link["state"], string>> = {
+const LEGEND: Readonly<Record<ShownLink["state"], string>> = {
   leading: "link with the leader",
   working: "other link",
   oneWay: "one direction only",
@@ -19,7 +19,7 @@ const LEGEND: Readonly<Record<Link["state"], string>> = {
   silent: "no contact",
 };
 
-type Props = { readonly members: readonly Shown[]; readonly links: readonly Link[] };
+type Props = { readonly members: readonly ShownMember[]; readonly links: readonly ShownLink[] };
 
 export function Picture({ members, links }: Props): VNode {
   const layout = layoutOf(members.length);
@@ -27,14 +27,14 @@ export function Picture({ members, links }: Props): VNode {
     const curve = curveOf(layout, [members.indexOf(from), members.indexOf(to)]);
     return { id: `${from.id} ${to.id}`, curve, state };
   });
-  const states = (Object.keys(LEGEND) as Link["state"][])
+  const states = (Object.keys(LEGEND) as ShownLink["state"][])
     .filter((state) => links.some((link) => link.state === state));
   return (
     <figure class="picture">
       <svg
         viewBox={`0 0 ${layout.width} ${layout.height}`}
         role="img"
-        aria-label={described(members, links)}
+        aria-label={descriptionOf(members, links)}
       >
         {drawn.map(({ id, ...link }) => <Line key={id} {...link} />)}
         {members.map((member, at) => (
@@ -62,7 +62,7 @@ export function Picture({ members, links }: Props): VNode {
   );
 }
 
-type LineProps = { readonly curve: Curve; readonly state: Link["state"] };
+type LineProps = { readonly curve: Curve; readonly state: ShownLink["state"] };
 
 function Line({ curve: { from, control, to }, state }: LineProps): VNode {
   const path = `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}`;
@@ -83,7 +83,11 @@ function Mark({ curve, state }: LineProps): VNode | null {
   );
 }
 
-type BoxProps = { readonly member: Shown; readonly centre: Point; readonly box: Layout["box"] };
+type BoxProps = {
+  readonly member: ShownMember;
+  readonly centre: Point;
+  readonly box: Layout["box"];
+};
 
 function Box({ member, centre, box: { width, height } }: BoxProps): VNode {
   const { id, state, note, tone, isLeader, isDown } = member;
@@ -101,12 +105,12 @@ function Box({ member, centre, box: { width, height } }: BoxProps): VNode {
   );
 }
 
-/** Names of nodes usually differ at their end. */
+/** Keeps the end of a name, because that is where the names of nodes usually differ. */
 function shortened(name: string, lengthMax: number): string {
   return name.length <= lengthMax ? name : `${name.slice(0, lengthMax - 4)}…${name.slice(-3)}`;
 }
 
-function described(members: readonly Shown[], links: readonly Link[]): string {
+function descriptionOf(members: readonly ShownMember[], links: readonly ShownLink[]): string {
   const nodes = members.map(({ id, state, note }) => `${id}: ${state}${note && `, ${note}`}.`);
   const faults = links.flatMap(({ from, to, state }) => {
     if (state === "broken") return [`The link between ${from.id} and ${to.id} is broken.`];

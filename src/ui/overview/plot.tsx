@@ -18,7 +18,7 @@ type Props = {
   readonly title: string;
   readonly source: Polled<unknown>;
   readonly timesMs: readonly number[];
-  /** Two, of which the second is dashed. */
+  /** There are two series, and the second is dashed. */
   readonly series: readonly Series[];
 };
 
@@ -72,7 +72,7 @@ function optionsOf(point: (index: number | null) => void): uPlot.Options {
   ];
   const points = { show: false, filter: lonePoints, size: 4, fill: colour("--accent") };
   return {
-    width: 300, // Both until the element is measured.
+    width: 300, // This size applies until the element is measured.
     height: 150,
     padding: [8, 14, 0, 0],
     legend: { show: false },
@@ -109,7 +109,7 @@ function timeRange(times: ArrayLike<number>): [number, number] {
   return [last - Math.min(Math.max(last - (times[0] ?? 0), SPAN_MS_MIN), SAMPLES_MS), last];
 }
 
-/** Counted back from the newest sample. */
+/** The ticks of the time axis, counted back from the newest sample. */
 function timeMarks(fromMs: number, toMs: number): number[] {
   const stepMs = toMs - fromMs < 100_000 ? 20_000 : 60_000;
   const length = Math.floor((toMs - fromMs) / stepMs) + 1;

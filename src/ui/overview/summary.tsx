@@ -2,14 +2,14 @@
 
 import type { VNode } from "preact";
 import type { BackupState, Diagnosis } from "../../diagnosis/mod.ts";
-import { counted, countText, durationText } from "../common/format.ts";
+import { countText, durationText, pluralText } from "../common/format.ts";
 import { Facts, Sign, type Tone } from "../common/parts.tsx";
 import type { Polled } from "../common/poll.ts";
-import type { Shown } from "./members.ts";
+import type { ShownMember } from "./members.ts";
 
 type Props = {
   readonly source: Polled<unknown>;
-  readonly members: readonly Shown[];
+  readonly members: readonly ShownMember[];
   readonly diagnosis: Diagnosis;
 };
 
@@ -46,14 +46,16 @@ function outdated(ageMs: number): Verdict {
 }
 
 function verdictOf({ findings, leader, voters, failed, tolerates }: Diagnosis): Verdict {
-  const working = `${voters - failed.length} of ${counted(voters, "voter")} working.`;
+  const working = `${voters - failed.length} of ${pluralText(voters, "voter")} working.`;
   if (leader === null) return { tone: "bad", title: "No leader", detail: working };
-  const tolerance = tolerates === 0 ? "no failure" : `the failure of ${counted(tolerates, "node")}`;
+  const tolerance = tolerates === 0
+    ? "no failure"
+    : `the failure of ${pluralText(tolerates, "node")}`;
   const detail = `${working} Tolerates ${tolerance}.`;
   const problems = findings.filter(({ severity }) => severity !== "hint");
   if (problems.length === 0) return { tone: "good", title: "Healthy", detail };
   const tone = problems[0]?.severity === "critical" ? "bad" : "warning";
-  return { tone, title: counted(problems.length, "problem"), detail };
+  return { tone, title: pluralText(problems.length, "problem"), detail };
 }
 
 function backupText(backup: BackupState | undefined): string {

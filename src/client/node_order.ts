@@ -8,7 +8,7 @@
 import { type Endpoint, textOf } from "./endpoint.ts";
 
 /** A member of the cluster, and the endpoint at which it answered. */
-export type Member = {
+export type KnownMember = {
   readonly id: string;
   readonly endpoint: Endpoint;
   /** False: it is tried after the others, because it is drained, cut off or otherwise unfit. */
@@ -18,12 +18,12 @@ export type Member = {
 /** For this time after a failure, a node is tried after all others. */
 const AVOIDED_MS = 3_000;
 
-export class Nodes {
+export class NodeOrder {
   /**
    * The endpoints that the user gave. They are used until the members are known, and after them.
    */
   readonly given: readonly Endpoint[];
-  #members: readonly Member[] = [];
+  #members: readonly KnownMember[] = [];
   #leader: string | null = null;
   /** The endpoint that answered last. */
   #preferred: Endpoint;
@@ -65,7 +65,7 @@ export class Nodes {
     if (id === null || !this.#members.some((member) => member.id === id)) this.#isOutdated = true;
   }
 
-  setMembers(members: readonly Member[], leader: string | null): void {
+  setMembers(members: readonly KnownMember[], leader: string | null): void {
     this.#members = members;
     this.#leader = leader;
     this.#isOutdated = leader === null;
@@ -82,7 +82,7 @@ export class Nodes {
     const leaders = serving.filter(({ id }) => id === this.#leader);
     const others = serving.filter(({ id }) => id !== this.#leader);
     const first = kind === "read" ? this.#turn++ : 0;
-    const turned = others.map((_, i) => others[(first + i) % others.length] as Member);
+    const turned = others.map((_, i) => others[(first + i) % others.length] as KnownMember);
     const all = kind === "write" ? [...leaders, ...turned] : [...turned, ...leaders];
     return [...all, ...unfit].map(({ endpoint }) => endpoint);
   }
