@@ -18,7 +18,7 @@ export type Caller = {
   readonly roles: readonly string[];
   /** The id of the token. */
   readonly token?: string;
-  /** Of the client certificate that names it, if the cluster has issued that. */
+  /** The fingerprint of its client certificate, if the cluster has issued that. */
   readonly fingerprint?: string;
 };
 
@@ -34,7 +34,7 @@ export const OPERATOR_ROLE = "keva:operator";
 export type Credentials = {
   /** The common name of the verified client certificate of the connection. */
   readonly certified?: string | undefined;
-  /** Of that certificate, if the cluster has issued it. */
+  /** The fingerprint of that certificate, if the cluster has issued it. */
   readonly fingerprint?: string | undefined;
   /** The header `Authorization`. */
   readonly authorization: string | null;
@@ -75,6 +75,32 @@ export interface Access {
   /** Increases when `readable` may return something else for any caller; `changes` then notifies its listeners. */
   readonly version: number;
   readonly changes: ChangeNotifier;
+}
+
+/**
+ * Whether a caller may make one request. A node that was cut off has old rules, and would reveal what
+ * is denied by now. So a request that waits for the cluster is checked before and after:
+ *
+ *     permission.check() ?? await linearize(replica, deadlineAt) ?? permission.recheck()
+ */
+export class PermissionCheck {
+  readonly caller: Caller;
+  /** Returns the reason why the request is not allowed, or null. */
+  readonly check: () => ServiceError | null;
+  readonly #access: Access;
+  readonly #version: number;
+
+  constructor(access: Access, caller: Caller, check: () => ServiceError | null) {
+    this.caller = caller;
+    this.check = check;
+    this.#access = access;
+    this.#version = access.version;
+  }
+
+  /** Checks again if tokens or rules have changed since the request began. */
+  recheck(): ServiceError | null {
+    return this.#access.version === this.#version ? null : this.check();
+  }
 }
 
 export const EVERY_KEY: VisibleKeys = {

@@ -10,7 +10,7 @@ import {
   type Revision,
 } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import type { Caller } from "./access.ts";
+import type { Caller, PermissionCheck } from "./access.ts";
 import {
   type Answer,
   refusal,
@@ -29,9 +29,6 @@ export type CommandsOptions = {
   /** For requests without a timeout of their own. */
   readonly requestTimeoutMs?: number;
 };
-
-/** A caller that is allowed to send a command, and how that is asked again. */
-export type Sender = { readonly caller: Caller; readonly refuse: () => ServiceError | null };
 
 export type Executed = {
   readonly outcome: Exclude<FirstOutcome, { kind: "refused" }>;
@@ -67,7 +64,7 @@ export class Commands {
     return Math.max(this.#acknowledged, this.#replica.state.applied);
   }
 
-  /** On the scale of Clock.now(). */
+  /** When a request that begins now times out, on the scale of `Clock.now()`. */
   deadline(options: RequestOptions = {}): number {
     return this.#clock.now() + Math.min(options.timeoutMs ?? this.#timeoutMs, this.timeoutMsMax);
   }
@@ -81,7 +78,8 @@ export class Commands {
     return this.#replica.state.level >= level;
   }
 
-  refuseLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
+  /** Linearizes, and refuses if the cluster lacks `level` then. */
+  checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
     return refuseLevel({ replica: this.#replica, clock: this.#clock }, level, deadlineAt);
   }
 
@@ -92,7 +90,7 @@ export class Commands {
    * permissions. So the first commands of known callers wait until this node has caught up.
    */
   async execute(
-    { caller, refuse }: Sender,
+    { caller, check }: PermissionCheck,
     command: Command,
     options: CommandOptions,
   ): Answer<Executed> {
@@ -107,7 +105,7 @@ export class Commands {
     if (!this.#hasCaughtUp && caller.name !== null) {
       const failed = await linearize(this.#replica, deadlineAt);
       if (failed === null) this.#hasCaughtUp = true;
-      const refused = failed ?? refuse();
+      const refused = failed ?? check();
       if (refused !== null) return err(refused);
     }
     const executed = await this.#replica.execute(named, deadlineAt);
@@ -124,19 +122,19 @@ export class Commands {
 
   /** Sends the action again after an election, if that is safe, because clients of etcd do not. */
   async act(
-    sender: Sender,
+    permission: PermissionCheck,
     action: Action,
     options: CommandOptions,
   ): Answer<Written & { readonly result: ActionResult }> {
     const deadlineAt = this.deadline(options);
     const refused = this.hasLevel(ACTIONS_LEVEL)
       ? null
-      : await this.refuseLevel(ACTIONS_LEVEL, deadlineAt) ?? sender.refuse();
+      : await this.checkLevel(ACTIONS_LEVEL, deadlineAt) ?? permission.check();
     if (refused !== null) return err(refused);
     let mayHaveHappened = false;
     let fullSince: number | undefined;
     while (true) {
-      const executed = await this.execute(sender, { action }, this.until(deadlineAt, options));
+      const executed = await this.execute(permission, { action }, this.until(deadlineAt, options));
       if (executed.ok) {
         const { outcome, replayed } = executed.value;
         assert(outcome.kind === "actionApplied", "an action is applied or refused");
@@ -145,11 +143,11 @@ export class Commands {
       }
       const { code, effect } = executed.error;
       const now = this.#clock.now();
-      const isSafe = code === "diskFull"
+      const mayRetry = code === "diskFull"
         ? effect === "none" && now < (fullSince ??= now) + HAND_OVER_MS
         : code === "leaderChanged" && (effect === "none" || action.kind === "renew");
       mayHaveHappened ||= effect === "unknown";
-      if (!isSafe || now + RETRY_MS >= deadlineAt) {
+      if (!mayRetry || now + RETRY_MS >= deadlineAt) {
         return mayHaveHappened ? err({ ...executed.error, effect: "unknown" }) : executed;
       }
       await sleep(this.#clock, RETRY_MS);

@@ -15,38 +15,37 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import { ACTIONS_LEVEL, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
-import { type Access, type Caller, type Credentials, nobody, openAccess } from "./access.ts";
+import { ACTIONS_LEVEL, type Check, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
+import {
+  type Access,
+  type Caller,
+  type Credentials,
+  nobody,
+  openAccess,
+  PermissionCheck,
+} from "./access.ts";
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import { Administration, type AdministrationOptions } from "./admin/administration.ts";
 import { AuthorityService, type AuthorityServiceOptions } from "./auth/authority.ts";
 import { sharedClusterView } from "./admin/cluster_view.ts";
 import { Commands, requestName } from "./commands.ts";
-import { checksOf, conditionFailed } from "./kv/conditions.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
 import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
 import { linearize } from "./linearize.ts";
-import {
-  itemsIn,
-  type ListAnswer,
-  type ListRequest,
-  overlaps,
-  pageAt,
-  pageOf,
-  rangeOf,
-} from "./kv/list.ts";
+import { overlaps } from "./kv/key_ranges.ts";
+import { type ListAnswer, type ListRequest, rangeOf, readPage } from "./kv/list.ts";
 import { MemberService } from "./admin/members.ts";
 import { OperationService } from "./kv/operations.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
-import { Reading } from "./kv/reading.ts";
+import { RangeReader } from "./kv/range_reader.ts";
 import {
   appendLimits,
+  checkTransaction,
   levelFor,
-  refuseTransaction,
+  revealsValues,
   stepFailed,
-  tellsValues,
   type TransactAnswer,
   transactionOf,
   type TransactRequest,
@@ -58,8 +57,10 @@ import type {
   PutAnswer,
   PutRequest,
   ReadAnswer,
+  ReadOptions,
   RequestOptions,
   RequestView,
+  WriteConditions,
   WriteOptions,
 } from "./types.ts";
 import { Waker } from "./watch/waker.ts";
@@ -70,6 +71,7 @@ import {
   checkKey,
   checkLifetime,
   checkValue,
+  firstError,
 } from "./validation.ts";
 
 type KeyMutation = Extract<Mutation, { key: Uint8Array }>;
@@ -81,7 +83,7 @@ export type ServiceOptions =
   & {
     readonly clock: Clock;
     readonly valueBytesMax?: number;
-    /** For requests without a timeout of their own. */
+    /** The timeout of requests that have none of their own. */
     readonly requestTimeoutMs?: number;
     /** Absent: everybody may do everything. */
     readonly access?: Access | undefined;
@@ -187,45 +189,36 @@ export class Service {
   }
 
   async read(caller: Caller, key: Uint8Array, options: PastOptions): Answer<ReadAnswer> {
-    const refuse = () => this.#access.refuse(caller, "read", key);
-    const refused = checkKey(key) ?? refuse() ?? this.#outage();
+    const access = this.#access;
+    const permission = new PermissionCheck(
+      access,
+      caller,
+      () => access.refuse(caller, "read", key),
+    );
+    const refused = checkKey(key) ?? permission.check() ?? await this.#catchUp(options) ??
+      permission.recheck();
     if (refused !== null) return err(refused);
-    if (options.consistency === "linearizable") {
-      const { version } = this.#access;
-      const failed = await linearize(this.#replica, this.#commands.deadline(options)) ??
-        this.#refuseAfter(version, refuse);
-      if (failed !== null) return err(failed);
-    }
     const { consistency, revision } = options;
     if (revision === undefined) {
       return ok({ item: this.#replica.state.get(key) ?? null, consistency });
     }
-    const reading = this.#readingAt(revision);
-    if (!reading.ok) return reading;
-    const item = await reading.value.get(key);
+    const reader = this.#readerAt(revision);
+    if (!reader.ok) return reader;
+    const item = await reader.value.get(key);
     return item === null ? err(REFUSALS.compacted) : ok({ item: item ?? null, consistency });
   }
 
   /** A page of items, without those that the caller may not read. */
   async list(caller: Caller, request: ListRequest, options: PastOptions): Answer<ListAnswer> {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
-    const { consistency, revision } = options;
-    const outage = this.#outage();
-    if (outage !== null) return err(outage);
-    if (consistency === "linearizable") {
-      const failed = await linearize(this.#replica, this.#commands.deadline(options));
-      if (failed !== null) return err(failed);
-    }
+    const failed = await this.#catchUp(options);
+    if (failed !== null) return err(failed);
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
-    const { state } = this.#replica;
-    const ranges = readable.value.ranges();
-    if (revision === undefined) {
-      return ok({ ...pageOf(state, request, ranges), revision: state.applied, consistency });
-    }
-    const reading = this.#readingAt(revision);
-    if (!reading.ok) return reading;
-    const page = await pageAt(reading.value, request, ranges);
+    const { consistency, revision = this.#replica.state.applied } = options;
+    const reader = this.#readerAt(revision);
+    if (!reader.ok) return reader;
+    const page = await readPage(reader.value, request, { visible: readable.value.ranges() });
     return page === null ? err(REFUSALS.compacted) : ok({ ...page, revision, consistency });
   }
 
@@ -242,12 +235,15 @@ export class Service {
     const hidden = requests.map(rangeOf).find((range) => !overlaps(range, visible));
     const refused = hidden && this.#access.refuseRange(caller, "read", hidden);
     if (refused) return err(refused);
-    return ok(
-      requests.map((request) =>
-        itemsIn(this.#replica.state, request, visible).take(request.limit)
-          .map(([key, item]) => ({ key, item })).toArray()
-      ),
+    const { state } = this.#replica;
+    const reader = new RangeReader(state, state.applied, this.#clock);
+    const pages = await Promise.all(
+      requests.map((request) => readPage(reader, request, { visible, bytesMax: Infinity })),
     );
+    return ok(pages.map((page) => {
+      assert(page !== null, "the newest revision is read at once");
+      return page.items;
+    }));
   }
 
   async put(
@@ -260,8 +256,8 @@ export class Service {
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
       checkLifetime(lifetime) ??
       (lifetime && "lease" in lifetime
-        ? await this.#refuseLease(caller, lifetime.lease, options) ??
-          this.#refuseWrite(caller, request)
+        ? await this.#checkLease(caller, lifetime.lease, options) ??
+          this.#checkWrite(caller, request)
         : null);
     if (refused !== null) return err(refused);
     const put = { kind: "put", key, value, valueRoomBytes, contentType } as const;
@@ -310,27 +306,23 @@ export class Service {
     options: CommandOptions = {},
   ): Answer<TransactAnswer> {
     const { valueBytesMax } = this;
-    const judge = { caller, access: this.#access, leases: this.leases, valueBytesMax };
-    const refuse = () => refuseTransaction(request, judge);
-    const deadlineMs = this.#commands.deadline(options);
-    // Rules name callers, so no rule applies to a caller without a name.
-    const isGuarded = caller.name !== null && tellsValues(request);
-    const { version } = this.#access;
-    const level = levelFor(request);
-    const refused = refuse() ??
-      (level > this.level
-        ? await this.#commands.refuseLevel(level, deadlineMs) ?? refuse()
-        : null) ??
-      (isGuarded
-        ? await linearize(this.#replica, deadlineMs) ?? this.#refuseAfter(version, refuse)
-        : null);
-    if (refused !== null) return err(refused);
+    const context = { caller, access: this.#access, leases: this.leases, valueBytesMax };
+    const check = () => checkTransaction(request, context);
+    const permission = new PermissionCheck(this.#access, caller, check);
     const commands = this.#commands;
+    const deadlineAt = commands.deadline(options);
+    // Rules name callers, so no rule applies to a caller without a name.
+    const isGuarded = caller.name !== null && revealsValues(request);
+    const level = levelFor(request);
+    const refused = check() ??
+      (level > this.level ? await commands.checkLevel(level, deadlineAt) ?? check() : null) ??
+      (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
+    if (refused !== null) return err(refused);
     const execute = (bytesMax: number) =>
       commands.execute(
-        { caller, refuse },
+        permission,
         transactionOf(request, bytesMax),
-        commands.until(deadlineMs, options),
+        commands.until(deadlineAt, options),
       );
     const [appendBytesMax, otherBytesMax] = appendLimits(request, valueBytesMax, this.level);
     let executed = await execute(appendBytesMax);
@@ -338,7 +330,7 @@ export class Service {
       executed = await execute(otherBytesMax);
     }
     if (!executed.ok) return executed;
-    const denied = isGuarded ? this.#refuseAfter(version, refuse) : null;
+    const denied = isGuarded ? permission.recheck() : null;
     if (denied !== null) return err({ ...denied, effect: "unknown" });
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "transactionApplied") return ok({ ...outcome, ...replayed });
@@ -351,9 +343,9 @@ export class Service {
    * the call.
    */
   async watch(caller: Caller, request: WatchRequest, options: RequestOptions = {}): Answer<Watch> {
-    const isStale = request.consistency === "stale";
-    const refused = (request.prefix.length === 0 ? null : checkKey(request.prefix)) ??
-      (isStale ? this.#outage() : await linearize(this.#replica, this.#commands.deadline(options)));
+    const { prefix, consistency = "linearizable" } = request;
+    const refused = (prefix.length === 0 ? null : checkKey(prefix)) ??
+      await this.#catchUp({ ...options, consistency });
     if (refused !== null) return err(refused);
     const { revision } = this.#replica.state.now;
     const { after, resumes = false } = request;
@@ -375,18 +367,21 @@ export class Service {
   async watchKeys(caller: Caller, keys: readonly Uint8Array[]): Answer<KeyWatch> {
     const [replica, access] = [this.#replica, this.#access];
     const confirm = () => linearize(replica, this.#commands.deadline());
-    const refuse = () =>
-      keys.map((key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key))
-        .find((refused) => refused !== null);
-    const refused = refuse() ?? await confirm() ?? refuse();
-    if (refused !== undefined) return err(refused);
+    const check = () =>
+      firstError(
+        keys,
+        (key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key),
+      );
+    const permission = new PermissionCheck(access, caller, check);
+    const refused = permission.check() ?? await confirm() ?? permission.recheck();
+    if (refused !== null) return err(refused);
     return ok(
       new KeyWatch({
         replica,
         clock: this.#clock,
         waker: this.#waker,
         keys,
-        isAllowed: () => refuse() === undefined,
+        isAllowed: () => permission.check() === null,
         isCurrent: async () => await confirm() === null,
       }),
     );
@@ -414,36 +409,43 @@ export class Service {
     return this.#readiness;
   }
 
-  /** For requests that ask no other node. The replica refuses all others by itself. */
+  /** Why this node serves no clients at present, or null. */
   #outage(): ServiceError | null {
     const { outage } = this.#replica;
     return outage && readFailure(outage);
   }
 
-  #readingAt(revision: Revision): Result<Reading, ServiceError> {
-    const { state } = this.#replica;
-    if (revision > state.applied) return err(REFUSALS.futureRevision);
-    return ok(new Reading(state, revision, this.#clock));
+  /** Waits until the state is as current as a read needs it. Returns why that failed, or null. */
+  #catchUp(options: ReadOptions): ServiceError | null | Promise<ServiceError | null> {
+    const outage = this.#outage();
+    if (outage !== null || options.consistency === "stale") return outage;
+    return linearize(this.#replica, this.#commands.deadline(options));
   }
 
-  async #refuseLease(
+  #readerAt(revision: Revision): Result<RangeReader, ServiceError> {
+    const { state } = this.#replica;
+    if (revision > state.applied) return err(REFUSALS.futureRevision);
+    return ok(new RangeReader(state, revision, this.#clock));
+  }
+
+  async #checkLease(
     caller: Caller,
     lease: bigint,
     options: RequestOptions,
   ): Promise<ServiceError | null> {
     const commands = this.#commands;
-    return this.leases.refuseItem(caller, lease) ??
+    return this.leases.checkItems(caller, lease) ??
       (commands.hasLevel(ACTIONS_LEVEL)
         ? null
-        : await commands.refuseLevel(ACTIONS_LEVEL, commands.deadline(options)));
+        : await commands.checkLevel(ACTIONS_LEVEL, commands.deadline(options)));
   }
 
-  #refuseWrite(
+  #checkWrite(
     caller: Caller,
     { key, lifetime }: Pick<PutRequest, "key" | "lifetime">,
   ): ServiceError | null {
     return this.#access.refuse(caller, "write", key) ??
-      (lifetime && "lease" in lifetime ? this.leases.refuseItem(caller, lifetime.lease) : null);
+      (lifetime && "lease" in lifetime ? this.leases.checkItems(caller, lifetime.lease) : null);
   }
 
   async #probe(): Answer<void> {
@@ -464,14 +466,6 @@ export class Service {
     return outage === null ? ok() : err(outage);
   }
 
-  /**
-   * Asks again whether a read is allowed, if rules have changed since `version`. A node that was
-   * cut off would otherwise decide by old rules, and reveal what is denied by now.
-   */
-  #refuseAfter(version: number, refuse: () => ServiceError | null): ServiceError | null {
-    return this.#access.version === version ? null : refuse();
-  }
-
   async #write(
     caller: Caller,
     mutation: KeyMutation,
@@ -480,8 +474,9 @@ export class Service {
     const { conditions } = options;
     const checks = conditions === undefined ? [] : checksOf(mutation.key, conditions);
     const command = { checks, mutations: [mutation] };
-    const refuse = () => this.#refuseWrite(caller, mutation);
-    const executed = await this.#commands.execute({ caller, refuse }, command, options);
+    const check = () => this.#checkWrite(caller, mutation);
+    const permission = new PermissionCheck(this.#access, caller, check);
+    const executed = await this.#commands.execute(permission, command, options);
     if (!executed.ok) return executed;
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "writeApplied") {
@@ -491,4 +486,20 @@ export class Service {
     assert(outcome.kind === "checkFailed", "a write of a key adds no record");
     return err({ ...conditionFailed(outcome.revision), ...replayed });
   }
+}
+
+function checksOf(key: Uint8Array, conditions: WriteConditions): Check[] {
+  const checks: Check[] = [];
+  const { revision, exists } = conditions;
+  if (revision !== undefined) checks.push({ kind: "revision", key, revision });
+  if (exists === true) checks.push({ kind: "exists", key });
+  if (exists === false) checks.push({ kind: "revision", key, revision: 0 });
+  return checks;
+}
+
+function conditionFailed(revision: number): ServiceError {
+  const detail = revision === 0
+    ? "There is no item under this key."
+    : `The item under this key has revision ${revision}.`;
+  return { ...refusal("conditionFailed", detail), revision };
 }

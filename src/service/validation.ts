@@ -4,6 +4,17 @@ import { limits } from "../base/mod.ts";
 import type { Keys, Lifetime } from "../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "./errors.ts";
 
+export function firstError<T>(
+  all: readonly T[],
+  check: (one: T) => ServiceError | null,
+): ServiceError | null {
+  for (const one of all) {
+    const refused = check(one);
+    if (refused !== null) return refused;
+  }
+  return null;
+}
+
 export function checkKey(key: Uint8Array): ServiceError | null {
   if (key.length === 0) return refusal("keyEmpty", "A key has at least one byte.");
   if (key.length > limits.keyBytesMax) {

@@ -18,7 +18,7 @@ import {
   type Revision,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import type { Access, Caller } from "../access.ts";
+import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import type { CommandOptions, RequestOptions, Written } from "../types.ts";
@@ -32,7 +32,7 @@ export type LeaseServiceOptions = {
 export type LeaseView = Lease & {
   /** 0 if it has expired, and is about to end. */
   readonly remainingMs: number;
-  /** Those that the caller may read, if it has asked for them. */
+  /** The keys of its items that the caller may read, if it has asked for them. */
   readonly keys: readonly Uint8Array[];
 };
 
@@ -48,7 +48,7 @@ const HIDDEN_ITEMS: ServiceError = {
 
 export class LeaseService {
   readonly #options: LeaseServiceOptions;
-  /** The last results of `refuseItem`, because a transaction may name one lease a thousand times. */
+  /** The last results of `checkItems`, because a transaction may name one lease a thousand times. */
   #allowed: { caller: Caller; applied: Revision; version: number; ids: Set<LeaseId> } | undefined;
 
   constructor(options: LeaseServiceOptions) {
@@ -61,14 +61,11 @@ export class LeaseService {
     { id = 0n, ttlMs }: { readonly id?: LeaseId; readonly ttlMs: number },
     options: CommandOptions = {},
   ): Answer<Written & { readonly lease: Lease }> {
-    const refuse = () => this.#refuseNonWriter(caller);
-    const refused = refuse() ?? checkTtl(ttlMs);
+    const { access, commands } = this.#options;
+    const permission = new PermissionCheck(access, caller, () => this.#checkWriter(caller));
+    const refused = permission.check() ?? checkTtl(ttlMs);
     if (refused !== null) return err(refused);
-    const done = await this.#options.commands.act(
-      { caller, refuse },
-      { kind: "grant", id, ttlMs },
-      options,
-    );
+    const done = await commands.act(permission, { kind: "grant", id, ttlMs }, options);
     if (!done.ok) return done;
     const { result, ...written } = done.value;
     return ok({ ...written, lease: leasesOf(result)[0] as Lease });
@@ -84,33 +81,31 @@ export class LeaseService {
     const isForeign = (id: LeaseId): boolean =>
       replica.state.leases.itemCount(id) > 0 &&
       replica.state.leases.keys(id).every((key) => access.refuse(caller, "write", key) !== null);
-    const refuse = () =>
-      this.#refuseNonWriter(caller) ??
+    const check = () =>
+      this.#checkWriter(caller) ??
         (!this.#writesAll(caller) && new Set(ids).values().some(isForeign) ? HIDDEN_ITEMS : null);
-    const refused = refuse();
+    const permission = new PermissionCheck(access, caller, check);
+    const refused = permission.check();
     if (refused !== null) return err(refused);
-    const done = await commands.act({ caller, refuse }, { kind: "renew", ids }, options);
+    const done = await commands.act(permission, { kind: "renew", ids }, options);
     if (!done.ok) return done;
     return ok({ revision: done.value.revision, leases: leasesOf(done.value.result) });
   }
 
   /** Ends the lease, and deletes its items. */
   async revoke(caller: Caller, id: LeaseId, options: RequestOptions = {}): Answer<Written> {
-    const { commands, replica } = this.#options;
-    const refused = this.#refuseNonWriter(caller) ?? (id === 0n ? REFUSALS.leaseMissing : null);
+    const { access, commands, replica } = this.#options;
+    const refused = this.#checkWriter(caller) ?? (id === 0n ? REFUSALS.leaseMissing : null);
     if (refused !== null) return err(refused);
     const deadlineAt = commands.deadline(options);
-    const refuse = () => this.#refuseNonWriter(caller) ?? this.refuseItem(caller, id);
+    const check = () => this.#checkWriter(caller) ?? this.checkItems(caller, id);
+    const permission = new PermissionCheck(access, caller, check);
     const revoke = (asOf: Revision) =>
-      commands.act(
-        { caller, refuse },
-        { kind: "revoke", id, asOf },
-        commands.until(deadlineAt, options),
-      );
+      commands.act(permission, { kind: "revoke", id, asOf }, commands.until(deadlineAt, options));
     if (this.#writesAll(caller)) return await revoke(Number.MAX_SAFE_INTEGER);
     for (let tries = 1;; tries++) {
-      const denied = await commands.refuseLevel(ACTIONS_LEVEL, deadlineAt) ??
-        this.refuseItem(caller, id);
+      const denied = await commands.checkLevel(ACTIONS_LEVEL, deadlineAt) ??
+        this.checkItems(caller, id);
       if (denied !== null) return err(denied);
       const revoked = await revoke(replica.state.applied);
       const hasChanged = !revoked.ok && revoked.error.detail === REFUSALS.leaseChanged.detail;
@@ -134,7 +129,7 @@ export class LeaseService {
     return ok({ revision: state.applied, lease: { ...lease, remainingMs, keys } });
   }
 
-  /** In the order in which they expire. */
+  /** All leases, in the order in which they expire. */
   async list(
     caller: Caller,
     options: RequestOptions = {},
@@ -145,8 +140,8 @@ export class LeaseService {
     return ok({ revision: state.applied, leases: [...state.leases.frozen()] });
   }
 
-  /** The reason why `caller` may not add an item to the lease, or null. */
-  refuseItem(caller: Caller, id: LeaseId): ServiceError | null {
+  /** Refuses a caller that may not write all items of the lease, as adding one or revoking needs. */
+  checkItems(caller: Caller, id: LeaseId): ServiceError | null {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;
     const { applied, leases } = replica.state;
@@ -165,7 +160,7 @@ export class LeaseService {
     options: RequestOptions,
   ): Promise<Result<(key: Uint8Array) => boolean, ServiceError>> {
     const { access, commands } = this.#options;
-    const failed = await commands.refuseLevel(ACTIONS_LEVEL, commands.deadline(options));
+    const failed = await commands.checkLevel(ACTIONS_LEVEL, commands.deadline(options));
     const readable = access.readable(caller, "read");
     if (!readable.ok) return readable;
     return failed === null ? ok(readable.value.includes ?? (() => true)) : err(failed);
@@ -176,7 +171,7 @@ export class LeaseService {
   }
 
   /** Refuses a caller that may write no key. */
-  #refuseNonWriter(caller: Caller): ServiceError | null {
+  #checkWriter(caller: Caller): ServiceError | null {
     const { access } = this.#options;
     const writable = access.readable(caller, "write");
     if (!writable.ok) return writable.error;

@@ -14,21 +14,22 @@ import {
   type ActionStep,
   type ActionStepResult,
   eachStep,
+  type KeyRange,
   type Keys,
   rangeOfKeys,
   type Revision,
 } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import type { Access, Caller } from "../access.ts";
+import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
-import { intersection } from "./list.ts";
-import { newRoom, readCompare, readRange, type ReadResult, type Room } from "./range.ts";
-import { Reading } from "./reading.ts";
+import { intersection } from "./key_ranges.ts";
+import { answerCompare, answerQuery, type Budget, newBudget, type ReadResult } from "./range.ts";
+import { RangeReader } from "./range_reader.ts";
 import type { ReadOptions, RequestOptions, Written } from "../types.ts";
-import { checkKey, checkKeys, checkOperationCount, checkValue } from "../validation.ts";
+import { checkKey, checkKeys, checkOperationCount, checkValue, firstError } from "../validation.ts";
 
 export type OperationsOptions = {
   readonly replica: Replica;
@@ -42,9 +43,16 @@ export type OperationsOptions = {
 /** A range may name the revision that it reads. */
 export type WantedOperation = ActionStep & { readonly revision?: Revision };
 
-export type Operated = { readonly revision: Revision; readonly result: ReadResult };
+export type OperationAnswer = { readonly revision: Revision; readonly result: ReadResult };
 
-type Reader = { readonly caller: Caller; readonly present: Reading; readonly room: Room };
+type Request = { readonly operation: WantedOperation; readonly permission: PermissionCheck };
+
+/** `present` reads the revision at which the request began. */
+type ReadContext = {
+  readonly caller: Caller;
+  readonly present: RangeReader;
+  readonly budget: Budget;
+};
 
 /** Kubernetes records its compactions under this key. Whoever may write it may compact. */
 const COMPACTION_KEY = utf8("compact_rev_key");
@@ -62,64 +70,69 @@ export class OperationService {
     this.#options = options;
   }
 
-  /** `options.consistency` applies if it only reads. */
-  run(caller: Caller, operation: WantedOperation, options: ReadOptions): Answer<Operated> {
+  /** `options.consistency` applies only to an operation without writes. */
+  run(caller: Caller, operation: WantedOperation, options: ReadOptions): Answer<OperationAnswer> {
     const all: WantedOperation[] = [];
     eachStep(operation, (one) => all.push(one));
     const writes = all.some(({ kind }) => kind === "put" || kind === "delete");
-    const refuse = () => firstOf(all, (one) => this.#refuseAccess(caller, one, writes));
-    const refused = this.#refuseInput(all, writes) ?? refuse();
+    const check = () => firstError(all, (one) => this.#checkAccess(caller, one, writes));
+    const permission = new PermissionCheck(this.#options.access, caller, check);
+    const refused = this.#checkInput(all, writes) ?? permission.check();
     if (refused !== null) return Promise.resolve(err(refused));
-    const request = { caller, operation, refuse };
+    const request = { operation, permission };
     return writes ? this.#write(request, options) : this.#read(request, options);
   }
 
   async compact(caller: Caller, revision: Revision, options: RequestOptions): Answer<Written> {
     const { access, commands } = this.#options;
-    const refuse = () => access.refuse(caller, "write", COMPACTION_KEY);
-    const refused = refuse();
+    const check = () => access.refuse(caller, "write", COMPACTION_KEY);
+    const permission = new PermissionCheck(access, caller, check);
+    const refused = permission.check();
     if (refused !== null) return err(refused);
-    return await commands.act({ caller, refuse }, { kind: "compact", revision }, options);
+    return await commands.act(permission, { kind: "compact", revision }, options);
   }
 
   // --- Checks -------------------------------------------------------------------------------------
 
-  #refuseInput(all: readonly WantedOperation[], writes: boolean): ServiceError | null {
+  #checkInput(all: readonly WantedOperation[], writes: boolean): ServiceError | null {
     const { valueBytesMax } = this.#options;
     const count = all.reduce((sum, one) => sum + (one.kind === "if" ? one.checks.length : 0), 0);
     return checkOperationCount(count + all.length, limits.operationsPerLargeCommandMax) ??
-      firstOf(all, (one) => {
+      firstError(all, (one) => {
         if (writes && one.revision) return REVISION_IN_WRITE;
-        if (one.kind === "if") return firstOf(one.checks, refuseCompare);
+        if (one.kind === "if") return firstError(one.checks, checkCompare);
         if (one.kind !== "put") return checkKeys(one.keys);
         return checkKey(one.key) ?? (one.value && checkValue(one.value, valueBytesMax));
-      }) ?? (writes ? refuseSize(all[0] as ActionStep) : null);
+      }) ?? (writes ? checkSize(all[0] as ActionStep) : null);
   }
 
-  /** A range of a write is evaluated by the state machine, which knows no policy. */
-  #refuseAccess(caller: Caller, operation: ActionStep, writes: boolean): ServiceError | null {
+  /**
+   * A read leaves out the keys that the caller may not see. In a write it must be allowed to read the
+   * whole range, because that is evaluated by the state machine, which knows no policy.
+   */
+  #checkAccess(caller: Caller, operation: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;
     if (!access.guarded) return null;
-    const refuse = (action: "read" | "write", keys: Keys) =>
+    const check = (action: "read" | "write", keys: Keys) =>
       keys instanceof Uint8Array
         ? access.refuse(caller, action, keys)
         : access.refuseRange(caller, action, keys);
     switch (operation.kind) {
       case "if":
         return operation.checks.length === 0
-          ? refuseUnknown(access, caller)
-          : firstOf(operation.checks, ({ keys }) => refuse("read", keys));
+          ? checkIdentity(access, caller)
+          : firstError(operation.checks, ({ keys }) => check("read", keys));
       case "delete":
-        return refuse("write", operation.keys) ??
-          (operation.returnsPrevious ? refuse("read", operation.keys) : null);
+        return check("write", operation.keys) ??
+          (operation.returnsPrevious ? check("read", operation.keys) : null);
       case "put": {
         const { key, value, lease, returnsPrevious } = operation;
         const reveals = returnsPrevious || value === null || lease === null;
-        return refuse("write", key) ?? (reveals ? refuse("read", key) : null) ??
-          (lease ? leases.refuseItem(caller, lease) : null);
+        return check("write", key) ?? (reveals ? check("read", key) : null) ??
+          (lease ? leases.checkItems(caller, lease) : null);
       }
       case "range": {
-        const refused = refuse("read", operation.keys);
+        const refused = check("read", operation.keys);
         if (refused === null || writes) return refused;
         const visible = this.#visible(caller, operation.keys);
         return visible.ok && visible.value.length > 0 ? null : refused;
@@ -127,31 +140,34 @@ export class OperationService {
     }
   }
 
-  #visible(caller: Caller, keys: Keys): Result<ReturnType<typeof intersection>, ServiceError> {
+  #visible(caller: Caller, keys: Keys): Result<KeyRange[], ServiceError> {
     const readable = this.#options.access.readable(caller, "read");
     return readable.ok ? ok(intersection(rangeOfKeys(keys), readable.value.ranges())) : readable;
   }
 
   // --- Writes -------------------------------------------------------------------------------------
 
-  async #write({ caller, operation, refuse }: Request, options: RequestOptions): Answer<Operated> {
-    const { commands, replica, access } = this.#options;
-    const { version } = access;
-    const done = await commands.act({ caller, refuse }, operation, options);
+  async #write(
+    { operation, permission }: Request,
+    options: RequestOptions,
+  ): Answer<OperationAnswer> {
+    const { commands, replica } = this.#options;
+    const { caller } = permission;
+    const done = await commands.act(permission, operation, options);
     if (!done.ok) return done;
     const { revision } = done.value;
     const result = done.value.result as ActionStepResult;
     // Rules name callers, so no rule applies to a caller without a name.
     if (caller.name === null) return ok({ revision, result });
-    // A node that was cut off would decide by old rules, and reveal what is denied by now.
     const failed = revealsValues(operation, result)
       ? await linearize(replica, commands.deadline(options))
       : null;
-    const denied = failed ?? (access.version === version ? null : refuse());
+    const denied = failed ?? permission.recheck();
     if (denied !== null) return err({ ...denied, effect: "unknown" });
     return ok({ revision, result: this.#withoutHiddenCounts(caller, operation, result) });
   }
 
+  /** The number of deleted items would reveal whether keys existed that the caller may not read. */
   #withoutHiddenCounts(
     caller: Caller,
     operation: ActionStep,
@@ -171,37 +187,40 @@ export class OperationService {
 
   // --- Reads --------------------------------------------------------------------------------------
 
-  async #read({ caller, operation, refuse }: Request, options: ReadOptions): Answer<Operated> {
-    const { replica, clock, access, commands } = this.#options;
-    const { version } = access;
+  async #read({ operation, permission }: Request, options: ReadOptions): Answer<OperationAnswer> {
+    const { replica, clock, commands } = this.#options;
+    const { caller } = permission;
     const deadlineAt = commands.deadline(options);
     if (options.consistency === "linearizable" || !commands.hasLevel(ACTIONS_LEVEL)) {
-      const failed = await commands.refuseLevel(ACTIONS_LEVEL, deadlineAt);
+      const failed = await commands.checkLevel(ACTIONS_LEVEL, deadlineAt);
       if (failed !== null) return err(failed);
     } else if (replica.outage !== null) return err(readFailure(replica.outage));
     else if (commands.known > replica.state.applied) {
       await linearize(replica, Math.min(deadlineAt, clock.now() + CATCH_UP_MS));
     }
-    const refused = access.version === version ? null : refuse();
+    const refused = permission.recheck();
     if (refused !== null) return err(refused);
     const { state } = replica;
-    const present = new Reading(state, state.applied, clock);
-    const result = await this.#evaluate(operation, { caller, present, room: newRoom() });
+    const present = new RangeReader(state, state.applied, clock);
+    const result = await this.#evaluate(operation, { caller, present, budget: newBudget() });
     return result.ok ? ok({ revision: present.revision, result: result.value }) : result;
   }
 
-  async #evaluate(operation: WantedOperation, reader: Reader): Answer<ReadResult> {
-    if (operation.kind === "range") return await this.#range(operation, reader);
+  async #evaluate(operation: WantedOperation, context: ReadContext): Answer<ReadResult> {
+    if (operation.kind === "range") return await this.#range(operation, context);
     const { checks, steps, elseSteps } = operation as Extract<ActionStep, { kind: "if" }>;
     let succeeded = true;
     for (const compare of checks) {
-      const held = await readCompare(compare, { reading: reader.present, room: reader.room });
+      const held = await answerCompare(compare, {
+        reader: context.present,
+        budget: context.budget,
+      });
       if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
       if (!(succeeded = held.value)) break;
     }
     const results: ReadResult[] = [];
     for (const one of succeeded ? steps : elseSteps) {
-      const result = await this.#evaluate(one, reader);
+      const result = await this.#evaluate(one, context);
       if (!result.ok) return result;
       results.push(result.value);
     }
@@ -210,7 +229,7 @@ export class OperationService {
 
   async #range(
     query: Extract<WantedOperation, { kind: "range" }>,
-    { caller, present, room }: Reader,
+    { caller, present, budget }: ReadContext,
   ): Answer<ReadResult> {
     const { state } = this.#options.replica;
     const { keys, revision = 0 } = query;
@@ -220,18 +239,11 @@ export class OperationService {
     if (!ranges.ok) return ranges;
     // A long read needs the changes that happen meanwhile.
     state.history.extend();
-    const reading = revision === 0 ? present : present.at(revision);
-    const result = await readRange(query, { reading, ranges: ranges.value, room });
+    const reader = revision === 0 ? present : present.at(revision);
+    const result = await answerQuery(query, { reader, ranges: ranges.value, budget });
     return !result.ok && revision === 0 && result.error === REFUSALS.compacted ? OVERTAKEN : result;
   }
 }
-
-type Request = {
-  readonly caller: Caller;
-  readonly operation: WantedOperation;
-  /** Asks the policy again. */
-  readonly refuse: () => ServiceError | null;
-};
 
 const NO_RANGES = ok([]);
 const OVERTAKEN = err(refusal(
@@ -239,29 +251,19 @@ const OVERTAKEN = err(refusal(
   "More was written during the read than storage.history_bytes can keep.",
 ));
 
-function firstOf<T>(
-  all: readonly T[],
-  refuse: (one: T) => ServiceError | null,
-): ServiceError | null {
-  for (const one of all) {
-    const refused = refuse(one);
-    if (refused !== null) return refused;
-  }
-  return null;
-}
-
-function refuseCompare({ keys, target, operand }: ActionCheck): ServiceError | null {
+function checkCompare({ keys, target, operand }: ActionCheck): ServiceError | null {
   return checkKeys(keys) ??
     (target === "value" ? checkValue(operand, limits.valueBytesCeiling) : null);
 }
 
-function refuseUnknown(access: Access, caller: Caller): ServiceError | null {
+/** A transaction without compares may name no key, but still needs valid credentials. */
+function checkIdentity(access: Access, caller: Caller): ServiceError | null {
   const known = access.readable(caller, "read");
   return known.ok ? null : known.error;
 }
 
 /** A write is one command in the log, whose size is limited. */
-function refuseSize(operation: ActionStep): ServiceError | null {
+function checkSize(operation: ActionStep): ServiceError | null {
   const bytes = actionBytes(operation);
   if (bytes <= limits.commandBytesMax) return null;
   const detail = `The write needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;

@@ -14,11 +14,11 @@ import {
   withoutValue,
 } from "../../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
-import type { Reading } from "./reading.ts";
+import type { RangeReader } from "./range_reader.ts";
 
 /**
- * Too many items to keep them in memory. Each call reads the same ones again. Null is the last result:
- * their revision is no longer kept.
+ * Stands for more items than a request may keep in memory. Each call reads the same ones again. If
+ * their revision is no longer kept, the last result is null.
  */
 export type ManyItems = () => AsyncGenerator<readonly Listed[] | null, void>;
 
@@ -26,22 +26,22 @@ export type ReadResult = ActionStepResult<readonly Listed[] | ManyItems>;
 
 type Read = Result<Extract<ReadResult, { kind: "items" }>, ServiceError>;
 
-export type Source = {
-  readonly reading: Reading;
+type Source = {
+  readonly reader: RangeReader;
   /** The parts of the query's range that the caller may see. */
   readonly ranges: readonly KeyRange[];
-  /** What one request may still keep in memory, and compare. */
-  readonly room: Room;
+  readonly budget: Budget;
 };
 
-export type Room = {
+/** What one request may still keep in memory, sort and compare. */
+export type Budget = {
   items: number;
   sortedItems: number;
   sortedBytes: number;
   comparedBytes: number;
 };
 
-const FORGOTTEN = err(REFUSALS.compacted);
+const COMPACTED = err(REFUSALS.compacted);
 const TOO_MANY_TO_SORT = err(refusal(
   "parameterInvalid",
   `At most ${limits.sortedItemsMax} items with ${limits.sortedBytesMax} bytes can be sorted by ` +
@@ -53,7 +53,7 @@ const TOO_MUCH_TO_COMPARE = err(refusal(
   `At most ${limits.comparedBytesMax} bytes of values can be sorted or compared; use a smaller range.`,
 ));
 
-export function newRoom(): Room {
+export function newBudget(): Budget {
   return {
     items: limits.keptItemsMax,
     sortedItems: limits.sortedItemsMax,
@@ -62,37 +62,37 @@ export function newRoom(): Room {
   };
 }
 
-export async function readRange(query: RangeQuery, source: Source): Promise<Read> {
+export async function answerQuery(query: RangeQuery, source: Source): Promise<Read> {
   const { keys, returns } = query;
   if (keys instanceof Uint8Array) {
-    const item = await source.reading.get(keys);
-    if (item === null) return FORGOTTEN;
+    const item = await source.reader.get(keys);
+    if (item === null) return COMPACTED;
     const isReturned = item !== undefined && returns !== "count" && matches(query, item);
     const items = isReturned ? returned(query, [{ key: keys, item }]) : [];
     return ok({ kind: "items", items, count: Number(item !== undefined), more: false });
   }
-  const count = await source.reading.count(source.ranges);
-  if (count === null) return FORGOTTEN;
+  const count = await source.reader.count(source.ranges);
+  if (count === null) return COMPACTED;
   if (returns === "count" || count === 0) {
     return ok({ kind: "items", items: [], count, more: false });
   }
-  return await (query.sortBy === "key" ? inOrder : sorted)(query, source, count);
+  return await (query.sortBy === "key" ? inKeyOrder : sorted)(query, source, count);
 }
 
-export async function readCompare(
+export async function answerCompare(
   compare: ActionCheck,
-  { reading, room }: Omit<Source, "ranges">,
+  { reader, budget }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
   const { keys } = compare;
   if (keys instanceof Uint8Array) {
-    const item = await reading.get(keys);
-    return item === null ? FORGOTTEN : ok(holds(compare, item ?? null));
+    const item = await reader.get(keys);
+    return item === null ? COMPACTED : ok(holds(compare, item ?? null));
   }
   let isEmpty = true;
-  for await (const page of reading.pages([keys], { wanted: 1 })) {
-    if (page === null) return FORGOTTEN;
+  for await (const page of reader.pages([keys], { expected: 1 })) {
+    if (page === null) return COMPACTED;
     for (const { item } of page) {
-      if ((room.comparedBytes -= comparedBytes(compare, item)) < 0) return TOO_MUCH_TO_COMPARE;
+      if ((budget.comparedBytes -= comparedBytes(compare, item)) < 0) return TOO_MUCH_TO_COMPARE;
       if (!holds(compare, item)) return ok(false);
     }
     isEmpty = false;
@@ -100,38 +100,38 @@ export async function readCompare(
   return ok(!isEmpty || holds(compare, null));
 }
 
-async function inOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
+async function inKeyOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const limit = query.limit || Infinity;
   const many: ManyItems = () => matching(query, source, limit);
   const isFiltered = [query.revisions, query.created].some(([min, max]) =>
     min > 0 || max < Number.MAX_SAFE_INTEGER
   );
-  if (!isFiltered && Math.min(count, limit) > source.room.items) {
+  if (!isFiltered && Math.min(count, limit) > source.budget.items) {
     return ok({ kind: "items", items: many, count, more: count > limit });
   }
   // Whether a filter leaves further items shows only by looking for one.
   const items: Listed[] = [];
   let found = 0;
   for await (const page of matching(query, source, isFiltered ? limit + 1 : limit)) {
-    if (page === null) return FORGOTTEN;
+    if (page === null) return COMPACTED;
     found += page.length;
-    if (items.length <= source.room.items) items.push(...page);
+    if (items.length <= source.budget.items) items.push(...page);
   }
   const more = (isFiltered ? found : count) > limit;
   const length = Math.min(found, limit);
-  if (length > source.room.items) return ok({ kind: "items", items: many, count, more });
-  source.room.items -= length;
+  if (length > source.budget.items) return ok({ kind: "items", items: many, count, more });
+  source.budget.items -= length;
   return ok({ kind: "items", items: items.slice(0, length), count, more });
 }
 
 /** The first `countMax` items that the query returns in the order of keys. */
 async function* matching(
   query: RangeQuery,
-  { reading, ranges }: Source,
+  { reader, ranges }: Source,
   countMax: number,
 ): ReturnType<ManyItems> {
   let left = countMax;
-  for await (const page of reading.pages(ranges, { reverse: query.descending, wanted: left })) {
+  for await (const page of reader.pages(ranges, { reverse: query.descending, expected: left })) {
     if (page === null) return yield null;
     const items = page.filter(({ item }) => matches(query, item)).slice(0, left);
     yield returned(query, items);
@@ -142,31 +142,31 @@ async function* matching(
 
 /** Keeps only the best items, so a small limit works for any number of them. */
 async function sorted(query: RangeQuery, source: Source, count: number): Promise<Read> {
-  const { reading, ranges, room } = source;
+  const { reader, ranges, budget } = source;
   const limit = query.limit || Infinity;
   let items: Listed[] = [];
   let found = 0;
   let unsorted: Listed[] = [];
   const merge = (): void => {
-    // The earlier ones are in order, which the runtime notices.
+    // `items` is sorted already, and the sort of the runtime is fast on sorted runs.
     items = sort(query, items.concat(unsorted)).slice(0, limit);
     unsorted = [];
-    reading.worked(items.length);
+    reader.worked(items.length);
   };
-  for await (const page of reading.pages(ranges)) {
-    if (page === null) return FORGOTTEN;
+  for await (const page of reader.pages(ranges)) {
+    if (page === null) return COMPACTED;
     const matched = page.filter(({ item }) => matches(query, item));
     found += matched.length;
-    for (const { item } of matched) room.comparedBytes -= comparedBytes(query, item);
-    if (room.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
-    if (Math.min(found, limit) > room.sortedItems) return TOO_MANY_TO_SORT;
+    for (const { item } of matched) budget.comparedBytes -= comparedBytes(query, item);
+    if (budget.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
+    if (Math.min(found, limit) > budget.sortedItems) return TOO_MANY_TO_SORT;
     if (unsorted.push(...matched) >= limits.keptItemsMax) merge();
   }
   merge();
   items = returned(query, items);
-  room.sortedItems -= items.length;
-  for (const { key, item } of items) room.sortedBytes -= key.length + item.value.length;
-  if (room.sortedBytes < 0) return TOO_MANY_TO_SORT;
+  budget.sortedItems -= items.length;
+  for (const { key, item } of items) budget.sortedBytes -= key.length + item.value.length;
+  if (budget.sortedBytes < 0) return TOO_MANY_TO_SORT;
   return ok({ kind: "items", items, count, more: found > limit });
 }
 

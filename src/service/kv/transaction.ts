@@ -21,7 +21,7 @@ import {
 import type { Access, Caller } from "../access.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
-import { rangeUnder } from "./list.ts";
+import { rangeUnder } from "./key_ranges.ts";
 import type { Written } from "../types.ts";
 import {
   checkContentType,
@@ -61,11 +61,11 @@ export type TransactRequest = {
 export type TransactAnswer = Written & {
   /** Position of the first check that did not hold; null: all held. */
   readonly failedCheck: number | null;
-  /** Of the steps that were done, in order. */
+  /** The results of the steps that were done, in order. */
   readonly results: readonly StepResult[];
 };
 
-export type Judge = {
+type CheckContext = {
   readonly caller: Caller;
   readonly access: Access;
   readonly leases: LeaseService;
@@ -96,24 +96,27 @@ export function appendLimits(
 ): readonly [number, number?] {
   const appends = steps.concat(elseSteps).some(({ kind }) => kind === "append");
   if (!appends || valueBytesMax !== limits.valueBytesMax) return [valueBytesMax];
-  // Older nodes, which may get the repetition, try only their own.
+  // An older node may get the repetition, and tries only its own limit.
   return level < ACTIONS_LEVEL
     ? [FORMER_VALUE_BYTES_MAX, valueBytesMax]
     : [valueBytesMax, FORMER_VALUE_BYTES_MAX];
 }
 
 /** The reason why `request` is not valid or not allowed, or null. */
-export function refuseTransaction(request: TransactRequest, judge: Judge): ServiceError | null {
+export function checkTransaction(
+  request: TransactRequest,
+  context: CheckContext,
+): ServiceError | null {
   const { checks, steps, elseSteps } = request;
   const countMax = request.mayBeLarge ? limits.operationsPerLargeCommandMax : undefined;
   return checkOperationCount(checks.length + steps.length + elseSteps.length, countMax) ??
-    firstRefused("checks", checks, (check) => refuseCheck(check, judge)) ??
-    firstRefused("then", steps, (step) => refuseStep(step, judge)) ??
-    firstRefused("else", elseSteps, (step) => refuseStep(step, judge)) ??
-    refuseSize([...checks, ...steps, ...elseSteps]);
+    firstRefused("checks", checks, (check) => checkCondition(check, context)) ??
+    firstRefused("then", steps, (step) => checkStep(step, context)) ??
+    firstRefused("else", elseSteps, (step) => checkStep(step, context)) ??
+    checkSize([...checks, ...steps, ...elseSteps]);
 }
 
-/** The lowest level whose nodes can apply it. */
+/** The lowest level whose nodes can apply the transaction. */
 export function levelFor({ checks, steps, elseSteps }: TransactRequest): number {
   if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
   const isNew = ({ kind }: WantedStep) => kind === "combine" || kind === "putStamped";
@@ -122,7 +125,7 @@ export function levelFor({ checks, steps, elseSteps }: TransactRequest): number 
 }
 
 /** Whether the answer can reveal stored values. */
-export function tellsValues({ checks, steps, elseSteps }: TransactRequest): boolean {
+export function revealsValues({ checks, steps, elseSteps }: TransactRequest): boolean {
   return checks.some(({ kind }) => kind === "value") ||
     [...steps, ...elseSteps].some((step) => reads(step));
 }
@@ -151,17 +154,17 @@ const REASONS: Readonly<Record<StepFailure, (valueBytesMax: number) => string>> 
 function firstRefused<T>(
   list: string,
   operations: readonly T[],
-  refuse: (operation: T) => ServiceError | null,
+  check: (operation: T) => ServiceError | null,
 ): ServiceError | null {
   for (const [position, operation] of operations.entries()) {
-    const refused = refuse(operation);
+    const refused = check(operation);
     if (refused !== null) return { ...refused, detail: `${list}[${position}]: ${refused.detail}` };
   }
   return null;
 }
 
 /** A caller that may write a key may also check its revision, as with If-Match. */
-function refuseCheck(check: KeyCheck, { caller, access }: Judge): ServiceError | null {
+function checkCondition(check: KeyCheck, { caller, access }: CheckContext): ServiceError | null {
   const { kind, key } = check;
   const refused = checkKey(key);
   if (refused !== null) return refused;
@@ -169,8 +172,8 @@ function refuseCheck(check: KeyCheck, { caller, access }: Judge): ServiceError |
   return access.refuse(caller, "read", key);
 }
 
-function refuseStep(step: WantedStep, judge: Judge): ServiceError | null {
-  const { caller, access, valueBytesMax } = judge;
+function checkStep(step: WantedStep, context: CheckContext): ServiceError | null {
+  const { caller, access, valueBytesMax } = context;
   if (step.kind === "deleteRange") {
     const range = rangeUnder(step.prefix, step.start, step.end);
     const bounds = [step.prefix, step.start ?? step.prefix, step.end ?? step.prefix];
@@ -181,22 +184,22 @@ function refuseStep(step: WantedStep, judge: Judge): ServiceError | null {
   const lease = leaseIn(step);
   return checkKey(key) ??
     (reads(step) ? access.refuse(caller, "read", key) : null) ??
-    (kind === "putStamped" ? refuseStamped(key, judge) : null) ??
+    (kind === "putStamped" ? checkStampedKey(key, context) : null) ??
     (kind === "get" ? null : access.refuse(caller, "write", key)) ??
     ("value" in step ? checkValue(step.value, valueBytesMax) : null) ??
     ("contentType" in step ? checkContentType(step.contentType) : null) ??
     ("lifetime" in step ? checkLifetime(step.lifetime) : null) ??
-    (lease === undefined ? null : judge.leases.refuseItem(caller, lease));
+    (lease === undefined ? null : context.leases.checkItems(caller, lease));
 }
 
 function leaseIn(step: WantedStep): LeaseId | undefined {
   return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
 }
 
-/** The end of the key is not known yet. */
-function refuseStamped(key: Uint8Array, { caller, access }: Judge): ServiceError | null {
+/** The stamp at the end of the key is not known yet, so every stamp must be allowed. */
+function checkStampedKey(key: Uint8Array, { caller, access }: CheckContext): ServiceError | null {
   return checkKey(new Uint8Array(key.length + STAMP_BYTES)) ??
-    access.refuseRange(caller, "write", rangeUnder(key, undefined, undefined));
+    access.refuseRange(caller, "write", rangeUnder(key));
 }
 
 function reads(step: WantedStep): boolean {
@@ -204,7 +207,7 @@ function reads(step: WantedStep): boolean {
 }
 
 /** A transaction is one command in the log, whose size is limited. */
-function refuseSize(operations: readonly (KeyCheck | WantedStep)[]): ServiceError | null {
+function checkSize(operations: readonly (KeyCheck | WantedStep)[]): ServiceError | null {
   let bytes = OPERATION_BYTES;
   for (const operation of operations) {
     bytes += OPERATION_BYTES;

@@ -103,7 +103,7 @@ export class RangeWatches {
     const { commands, replica, access } = this.#options;
     const mustAsk = !commands.hasLevel(ACTIONS_LEVEL) || (needsLeader && replica.leader === null);
     const refused = mustAsk
-      ? await commands.refuseLevel(ACTIONS_LEVEL, commands.deadline())
+      ? await commands.checkLevel(ACTIONS_LEVEL, commands.deadline())
       : replica.outage && readFailure(replica.outage);
     if (refused !== null) return err(refused);
     const visible = watchableBy({ access, caller });

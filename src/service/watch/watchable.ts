@@ -5,7 +5,7 @@ import { bytesEqual, ok, type Result } from "../../base/mod.ts";
 import type { KeyRange } from "../../kv/mod.ts";
 import type { Access, Caller, KeyFilter, VisibleKeys } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
-import { intersection } from "../kv/list.ts";
+import { intersection } from "../kv/key_ranges.ts";
 
 export type Watchable = Pick<VisibleKeys, "includes"> & {
   /** For watching and for reading. */

@@ -129,8 +129,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "list-without-a-round",
     story: "A linearizable list is served like a stale one.",
     ...of("service/service.ts"),
-    find: 'if (consistency === "linearizable") {',
-    replace: 'if (consistency === "stale") {',
+    find: "const failed = await this.#catchUp(options);",
+    replace: 'const failed = await this.#catchUp({ consistency: "stale" });',
   },
   {
     name: "read-before-applied",

@@ -1,0 +1,57 @@
+/** Computations with ranges of keys. A list of ranges is sorted, and its ranges do not overlap. */
+
+import { compareBytes, prefixEnd } from "../../base/mod.ts";
+import type { KeyRange } from "../../kv/mod.ts";
+
+/** The keys that begin with `prefix` and are between `start` and `end`. */
+export function rangeUnder(prefix: Uint8Array, start?: Uint8Array, end?: Uint8Array): KeyRange {
+  const all = { start: prefix, end: prefixEnd(prefix) };
+  return commonPart(all, { start: start ?? prefix, end: end ?? null });
+}
+
+/** If the ranges have no key in common, the result ends at or before its start. */
+export function commonPart(a: KeyRange, b: KeyRange): KeyRange {
+  const start = compareBytes(a.start, b.start) < 0 ? b.start : a.start;
+  if (a.end === null || b.end === null) return { start, end: a.end ?? b.end };
+  return { start, end: compareBytes(a.end, b.end) < 0 ? a.end : b.end };
+}
+
+/** The parts of `range` that are in `ranges`. */
+export function intersection(range: KeyRange, ranges: readonly KeyRange[]): KeyRange[] {
+  const parts: KeyRange[] = [];
+  for (let at = countBefore(range.start, ranges, false); at < ranges.length; at++) {
+    const part = commonPart(ranges[at] as KeyRange, range);
+    if (part.end !== null && compareBytes(part.start, part.end) >= 0) break;
+    parts.push(part);
+  }
+  return parts;
+}
+
+/** Whether `range` has a key that is in one of `ranges`. */
+export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]): boolean {
+  const next = nextRange(start, ranges, false);
+  return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
+}
+
+/** The first of `ordered` that contains `key` or follows it. With `reverse`, they are descending. */
+export function nextRange(
+  key: Uint8Array,
+  ordered: readonly KeyRange[],
+  reverse: boolean,
+): KeyRange | undefined {
+  return ordered[countBefore(key, ordered, reverse)];
+}
+
+function countBefore(key: Uint8Array, ordered: readonly KeyRange[], reverse: boolean): number {
+  let [low, high] = [0, ordered.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const { start, end } = ordered[middle] as KeyRange;
+    const isBefore = reverse
+      ? compareBytes(start, key) > 0
+      : end !== null && compareBytes(end, key) <= 0;
+    if (isBefore) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

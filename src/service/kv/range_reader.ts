@@ -1,0 +1,139 @@
+/**
+ * Reads the items of one revision, over as many turns of the event loop as it takes. It holds no
+ * items between its calls, so a client that reads slowly needs no memory. If the history drops the
+ * revision meanwhile, a method returns null.
+ */
+
+import { type Clock, limits } from "../../base/mod.ts";
+import type { Item, KeyRange, KvState, Listed, Past, Revision } from "../../kv/mod.ts";
+import { commonPart, intersection, nextRange } from "./key_ranges.ts";
+
+export type Scan = {
+  readonly range: KeyRange;
+  /** The keys that the caller may see. Others are skipped. */
+  readonly visible: readonly KeyRange[];
+  readonly reverse: boolean;
+  /** How many items are probably needed. */
+  readonly expected: number;
+};
+
+/** A call costs as much as examining so many items. */
+const CALL_WORK = 4;
+const PAGE_ITEMS_MIN = 16;
+
+export class RangeReader {
+  readonly revision: Revision;
+  readonly #state: KvState;
+  readonly #clock: Clock;
+  /** The items examined since the last pause. The readers of one request share this count. */
+  #work = { items: 0 };
+
+  constructor(state: KvState, revision: Revision, clock: Clock) {
+    this.#state = state;
+    this.revision = revision;
+    this.#clock = clock;
+  }
+
+  /** A reader of an earlier revision, for the same request. */
+  at(revision: Revision): RangeReader {
+    const earlier = new RangeReader(this.#state, revision, this.#clock);
+    earlier.#work = this.#work;
+    return earlier;
+  }
+
+  /** Undefined if the key had no item. */
+  async get(key: Uint8Array): Promise<Item | undefined | null> {
+    return await this.#use((view) => view.get(key));
+  }
+
+  async count(ranges: readonly KeyRange[]): Promise<number | null> {
+    let count = 0;
+    for (const range of ranges) {
+      for (let rest: KeyRange | null = range; rest !== null;) {
+        const next: KeyRange = rest;
+        const part = await this.#use((view) => view.count(next));
+        if (part === null) return null;
+        count += part.count;
+        rest = part.rest;
+        if (rest !== null) this.#work.items += limits.rangeItemsPerTurnMax;
+      }
+    }
+    return count;
+  }
+
+  /**
+   * The items of sorted `ranges`, some at a time. `expected` says how many are probably needed.
+   * If the revision is no longer kept, the last result is null.
+   */
+  async *pages(
+    ranges: readonly KeyRange[],
+    { reverse = false, expected = Infinity } = {},
+  ): AsyncGenerator<Listed[] | null, void> {
+    let countMax: number = Math.max(PAGE_ITEMS_MIN, expected);
+    for (const range of reverse ? ranges.toReversed() : ranges) {
+      for (let rest: KeyRange | null = range; rest !== null;) {
+        const next: KeyRange = rest;
+        const count: number = Math.min(countMax, limits.rangeItemsPerTurnMax);
+        const page = await this.#use((view) => view.page(next, reverse, count));
+        if (page === null) return yield null;
+        rest = page.rest;
+        this.#work.items += rest === null ? page.items.length : count;
+        countMax = 2 * count;
+        if (page.items.length > 0) yield page.items;
+      }
+    }
+  }
+
+  /**
+   * Calls `visit` for each item until it returns false. Resolves to false if the revision is no longer
+   * kept. The newest revision is read at once and without the history, so that cannot fail, and `visit`
+   * must stop after a bounded number of items.
+   */
+  async scan(scan: Scan, visit: (found: Listed) => boolean): Promise<boolean> {
+    if (this.revision === this.#state.applied) {
+      this.#scanNewest(scan, visit);
+      return true;
+    }
+    for await (const page of this.pages(intersection(scan.range, scan.visible), scan)) {
+      if (page === null) return false;
+      if (!page.every(visit)) break;
+    }
+    return true;
+  }
+
+  /** Counts work that the caller has done, in items, so that the next call pauses in time. */
+  worked(items: number): void {
+    this.#work.items += items;
+  }
+
+  /**
+   * Looks up the next item before its range, because a policy may divide the keys into thousands of
+   * ranges, most of them without items.
+   */
+  #scanNewest({ range, visible, reverse }: Scan, visit: (found: Listed) => boolean): void {
+    const ordered = reverse ? visible.toReversed() : visible;
+    for (let rest: KeyRange | null = range; rest !== null;) {
+      const [next] = this.#state.items(rest, reverse);
+      const part: KeyRange | undefined = next && nextRange(next[0], ordered, reverse);
+      if (part === undefined) return;
+      for (const [key, item] of this.#state.items(commonPart(part, rest), reverse)) {
+        if (!visit({ key, item })) return;
+      }
+      if (reverse) rest = { start: rest.start, end: part.start };
+      else rest = part.end && { start: part.end, end: rest.end };
+    }
+  }
+
+  async #use<T>(read: (view: Past) => T): Promise<T | null> {
+    while (true) {
+      if (this.#work.items >= limits.rangeItemsPerTurnMax) {
+        this.#work.items = 0;
+        await this.#clock.yield();
+      }
+      const view = this.#state.at(this.revision);
+      if (view === "forgotten") return null;
+      this.#work.items += view === "indexing" ? Infinity : CALL_WORK;
+      if (view !== "indexing") return read(view);
+    }
+  }
+}
