@@ -5,13 +5,17 @@
 
 import { LEVELS } from "../base/mod.ts";
 import { decodeCommand, WRITE } from "./commands/command.ts";
-import type { RecordName } from "./records.ts";
+import { SettingRecord } from "./record_table.ts";
 import type { StateRecord, Write } from "./types.ts";
 
 /** From this level on there are actions and leases, and the writes of each item are counted. */
 export const ACTIONS_LEVEL = 3;
 
-const LEVEL: RecordName = { of: "setting", name: "level" };
+const LEVEL = new SettingRecord<number>({
+  name: "level",
+  read: (reader) => reader.u8(),
+  write: (writer, level) => writer.u8(level),
+});
 /** Where the kind of the first check is in an encoded command without an idempotency key. */
 const FIRST_CHECK_OFFSET = 11;
 const RECORD_CHECK = 32;
@@ -25,15 +29,12 @@ export function levelOf(
 /** Raises the level of a cluster with these settings. Fails if another command was faster. */
 export function raiseLevelCommand(settings: readonly StateRecord[], level: number): Write {
   const revision = settings.find(({ name }) => name === LEVEL.name)?.revision ?? 0;
-  return {
-    checks: [{ kind: "record", ...LEVEL, revision }],
-    mutations: [{ kind: "setRecord", ...LEVEL, body: Uint8Array.of(level) }],
-  };
+  return { checks: [LEVEL.isAt(revision)], mutations: [LEVEL.set(level)] };
 }
 
 /** The record that {@link raiseLevelCommand} leaves. */
 export function levelRecord(level: number, revision: number): StateRecord {
-  return { kind: LEVEL.of, name: LEVEL.name, revision, body: Uint8Array.of(level) };
+  return LEVEL.toRecord(level, revision);
 }
 
 /** The level that an encoded command sets with {@link raiseLevelCommand}; 0 when it sets none. */
@@ -43,7 +44,7 @@ export function levelSetBy(command: Uint8Array): number {
   const decoded = decodeCommand(command);
   if (!decoded.ok || !("mutations" in decoded.value)) return 0;
   for (const mutation of decoded.value.mutations) {
-    if (mutation.kind !== "setRecord" || mutation.of !== LEVEL.of) continue;
+    if (mutation.kind !== "setRecord" || mutation.of !== "setting") continue;
     if (mutation.name === LEVEL.name) return readLevel(mutation.body);
   }
   return 0;

@@ -39,6 +39,7 @@ export {
   withoutValue,
 } from "./commands/query.ts";
 export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
+export { RecordTable, SettingRecord, type Stored } from "./record_table.ts";
 export {
   correctTimeCommand,
   doubtfulMs,

@@ -11,9 +11,10 @@
  * commands, however much memory they really use.
  */
 
-import { ByteWriter, decode, latin1Text, limits, utf8 } from "../base/mod.ts";
+import { latin1Text, limits, utf8 } from "../base/mod.ts";
 import type { StoredItem } from "./items/items.ts";
-import type { Check, Mutation, RecordSource, Write } from "./types.ts";
+import { RecordTable, SettingRecord } from "./record_table.ts";
+import type { Mutation, RecordSource, Write } from "./types.ts";
 
 export const QUOTA_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
@@ -24,8 +25,26 @@ export type MemberQuotas = ReadonlyMap<string, number>;
 type Source = RecordSource & { readonly level: number };
 type Data = { readonly usedBytes: number; get(key: Uint8Array): StoredItem | undefined };
 
-const SHARED_NAME = "quota";
-const OWN_PREFIX = "quota/";
+const SHARED = new SettingRecord<MemberQuotas>({
+  name: "quota",
+  read: (reader) =>
+    new Map(Array.from({ length: reader.u8() }, () => [reader.text(), reader.u64()])),
+  write: (writer, quotas) => {
+    writer.u8(quotas.size);
+    for (const [directory, bytes] of quotas) writer.text(directory).u64(bytes);
+  },
+  ignoresMalformed: true,
+});
+
+const OWN = new RecordTable<{ readonly directory: string; readonly bytes: number }>({
+  kind: "setting",
+  prefix: "quota/",
+  nameOf: ({ directory }) => directory,
+  read: (reader, directory) => ({ directory, bytes: reader.u64() }),
+  write: (writer, { bytes }) => writer.u64(bytes),
+  ignoresMalformed: true,
+});
+
 /** For an item's slot and its place in the indexes. Part of the format: all nodes must count alike. */
 const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
@@ -72,7 +91,7 @@ function growthOf(data: Data, mutations: readonly Mutation[]): number {
 
 /** The shared record stays valid at level 4, until the next change replaces it. */
 export function memberQuotas(source: Source): MemberQuotas {
-  return new Map([...sharedQuotas(source), ...ownQuotas(source)]);
+  return new Map([...SHARED.get(source) ?? [], ...ownQuotas(source)]);
 }
 
 /**
@@ -81,58 +100,25 @@ export function memberQuotas(source: Source): MemberQuotas {
  */
 export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | null {
   const isShared = source.level < OWN_RECORDS_LEVEL;
-  const wanted = isShared ? smallestThatFit(quotas) : quotas;
-  if (differences(memberQuotas(source), wanted).length === 0) return null;
-  const bodies = isShared
-    ? [[SHARED_NAME, sharedBody(wanted)] as const]
-    : ownBodies(source, wanted);
-  return {
-    checks: bodies.map(([name]): Check => {
-      const revision = source.record("setting", name)?.revision ?? 0;
-      return { kind: "record", of: "setting", name, revision };
-    }),
-    mutations: bodies.map(([name, body]): Mutation =>
-      body === null
-        ? { kind: "deleteRecord", of: "setting", name }
-        : { kind: "setRecord", of: "setting", name, body }
-    ),
-  };
-}
-
-function sharedQuotas(source: Source): MemberQuotas {
-  const body = source.record("setting", SHARED_NAME)?.body;
-  if (body === undefined) return new Map();
-  const read = decode(
-    body,
-    (reader) => Array.from({ length: reader.u8() }, () => [reader.text(), reader.u64()] as const),
-  );
-  return new Map(read.ok ? read.value : []);
+  const next = isShared ? smallestThatFit(quotas) : quotas;
+  if (differences(memberQuotas(source), next).length === 0) return null;
+  if (isShared) return SHARED.update(source, next);
+  const changed = differences(ownQuotas(source), quotas);
+  const checks = changed.map((directory) => OWN.unchanged(source, directory));
+  const mutations = changed.map((directory) => {
+    const bytes = quotas.get(directory);
+    return bytes === undefined ? OWN.delete(directory) : OWN.set({ directory, bytes });
+  });
+  const sharedRevision = SHARED.revision(source);
+  if (sharedRevision > 0) {
+    checks.push(SHARED.isAt(sharedRevision));
+    mutations.push(SHARED.delete());
+  }
+  return { checks, mutations };
 }
 
 function ownQuotas(source: Source): MemberQuotas {
-  const quotas = new Map<string, number>();
-  for (const { name, body } of source.records("setting")) {
-    if (!name.startsWith(OWN_PREFIX)) continue;
-    const read = decode(body, (reader) => reader.u64());
-    if (read.ok) quotas.set(name.slice(OWN_PREFIX.length), read.value);
-  }
-  return quotas;
-}
-
-function sharedBody(quotas: MemberQuotas): Uint8Array {
-  const writer = new ByteWriter().u8(quotas.size);
-  for (const [directory, bytes] of quotas) writer.text(directory).u64(bytes);
-  return writer.finish();
-}
-
-/** The records that change, by name. Null deletes one. */
-function ownBodies(source: Source, quotas: MemberQuotas): [string, Uint8Array | null][] {
-  const bodies = differences(ownQuotas(source), quotas).map((one): [string, Uint8Array | null] => {
-    const bytes = quotas.get(one);
-    return [OWN_PREFIX + one, bytes === undefined ? null : new ByteWriter().u64(bytes).finish()];
-  });
-  if (source.record("setting", SHARED_NAME) !== undefined) bodies.push([SHARED_NAME, null]);
-  return bodies;
+  return new Map(OWN.all(source).map(({ directory, bytes }) => [directory, bytes]));
 }
 
 /**
@@ -141,7 +127,8 @@ function ownBodies(source: Source, quotas: MemberQuotas): [string, Uint8Array | 
  */
 function smallestThatFit(quotas: MemberQuotas): MemberQuotas {
   const kept = [...quotas].sort(([a, aBytes], [b, bBytes]) => aBytes - bBytes || (a < b ? -1 : 1));
-  while (sharedBody(new Map(kept)).length > limits.recordBodyBytesMax) kept.pop();
+  const bodyBytes = () => SHARED.toRecord(new Map(kept), 0).body.length;
+  while (bodyBytes() > limits.recordBodyBytesMax) kept.pop();
   return new Map(kept);
 }
 

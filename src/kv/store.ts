@@ -44,7 +44,6 @@ import {
   doubtfulMs,
   followTimeSetting,
   moveItems,
-  TIME_RECORD,
   type TimeSetting,
   timeSettingOf,
 } from "./time_setting.ts";
@@ -95,7 +94,7 @@ export class KvState {
     this.#pasts = new Pasts(data, this.#history);
     data.isCounting = this.level >= ACTIONS_LEVEL;
     this.#followQuota();
-    this.#timeSetting = this.#readTimeSetting();
+    this.#timeSetting = timeSettingOf(this);
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
       this.#history.add(at, item, previous);
@@ -351,7 +350,7 @@ export class KvState {
     if (this.recordsVersion === this.applied) {
       this.#followLevel();
       this.#followQuota();
-      this.#timeSetting = followTimeSetting(this.#data, this.#readTimeSetting());
+      this.#timeSetting = followTimeSetting(this.#data, timeSettingOf(this));
     }
     return { kind: "writeApplied", revision: this.applied, existed };
   }
@@ -463,10 +462,6 @@ export class KvState {
   #followQuota(): void {
     this.#quotas = this.level < QUOTA_LEVEL ? new Map() : memberQuotas(this);
     this.#quotaBytes = Math.min(...this.#quotas.values());
-  }
-
-  #readTimeSetting(): TimeSetting {
-    return timeSettingOf(this.record(TIME_RECORD.of, TIME_RECORD.name)?.body);
   }
 
   /** The position of the first check that fails, or -1. */

@@ -11,9 +11,10 @@
  * ```
  */
 
-import { type ByteReader, ByteWriter, decode } from "../base/mod.ts";
+import type { ByteReader, ByteWriter } from "../base/mod.ts";
 import type { ReplicatedData } from "./data.ts";
 import { readMany, writeBoolean, writeMany } from "./items/item_codec.ts";
+import { SettingRecord } from "./record_table.ts";
 import type { RecordSource, Revision, Write } from "./types.ts";
 
 export const TIME_LEVEL = 4;
@@ -46,26 +47,31 @@ export type TimeSetting = {
   readonly correctionMs: number;
   /** How far the sum of the corrections is below its highest value. */
   readonly setBackMs: number;
-  /** Those that were not undone, oldest first. */
+  /** The jumps that were not undone, oldest first. */
   readonly jumps: readonly TimeJump[];
   /** Null when all items are moved. No item expires before that. */
   readonly move: Move | null;
 };
 
-export const TIME_RECORD = { of: "setting", name: "time" } as const;
+const TIME = new SettingRecord<TimeSetting>({
+  name: "time",
+  read: readSetting,
+  write: writeSetting,
+  ignoresMalformed: true,
+});
 
 const JUMPS_MAX = 16;
 /** The items that a correction moves at once. Commands that expire items move the others. */
 const FIRST_BATCH_ITEMS = 1_000;
 const NEVER_SET: TimeSetting = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
 
-export function timeSettingOf(body: Uint8Array | undefined): TimeSetting {
-  const setting = body && decode(body, readSetting);
-  return setting?.ok ? setting.value : NEVER_SET;
+export function timeSettingOf(state: RecordSource): TimeSetting {
+  return TIME.get(state) ?? NEVER_SET;
 }
 
 export function noteJumpCommand(state: RecordSource, jump: TimeJump): Write {
-  return changeCommand(state, (old) => ({ ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) }));
+  const old = timeSettingOf(state);
+  return TIME.update(state, { ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) });
 }
 
 /**
@@ -73,25 +79,24 @@ export function noteJumpCommand(state: RecordSource, jump: TimeJump): Write {
  * it, if there is one, and must not go much further. No move may be under way.
  */
 export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: number): Write {
-  return changeCommand(state, (old) => {
-    const undone = byMs < 0 ? old.jumps.at(-1) : undefined;
-    const afterRevision = undone?.revision ?? 0;
-    const sinceMs = undone?.revision ? undone.toMs : 0;
-    const others = old.jumps.slice(0, undone && -1);
-    const last = undone ?? { revision: 0, fromMs: nowMs, toMs: nowMs };
-    // When all expiry times move, the times of the earlier jumps must stay comparable with them.
-    const shifted = (timeMs: number) => afterRevision === 0 ? movedBy(byMs, timeMs) : timeMs;
-    const jumps = [
-      ...others.map((one) => ({ ...one, fromMs: shifted(one.fromMs), toMs: shifted(one.toMs) })),
-      { ...last, toMs: last.toMs + byMs },
-    ].filter(({ fromMs, toMs }) => toMs > fromMs).slice(-JUMPS_MAX);
-    const reachedMs = byMs < 0 ? sinceMs : Number.MAX_SAFE_INTEGER;
-    return {
-      correctionMs: old.correctionMs + byMs,
-      setBackMs: Math.max(0, old.setBackMs - byMs),
-      jumps,
-      move: { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs },
-    };
+  const old = timeSettingOf(state);
+  const undone = byMs < 0 ? old.jumps.at(-1) : undefined;
+  const afterRevision = undone?.revision ?? 0;
+  const sinceMs = undone?.revision ? undone.toMs : 0;
+  const others = old.jumps.slice(0, undone && -1);
+  const last = undone ?? { revision: 0, fromMs: nowMs, toMs: nowMs };
+  // When all expiry times move, the times of the earlier jumps must stay comparable with them.
+  const shifted = (timeMs: number) => afterRevision === 0 ? movedBy(byMs, timeMs) : timeMs;
+  const jumps = [
+    ...others.map((one) => ({ ...one, fromMs: shifted(one.fromMs), toMs: shifted(one.toMs) })),
+    { ...last, toMs: last.toMs + byMs },
+  ].filter(({ fromMs, toMs }) => toMs > fromMs).slice(-JUMPS_MAX);
+  const reachedMs = byMs < 0 ? sinceMs : Number.MAX_SAFE_INTEGER;
+  return TIME.update(state, {
+    correctionMs: old.correctionMs + byMs,
+    setBackMs: Math.max(0, old.setBackMs - byMs),
+    jumps,
+    move: { byMs, afterRevision, sinceMs, untilRevision: 0, reachedMs },
   });
 }
 
@@ -105,16 +110,6 @@ export function doubtfulMs({ jumps }: TimeSetting, nowMs: number): number {
     if (nowMs - sumMs < toMs) doubtedMs = sumMs;
   }
   return doubtedMs;
-}
-
-/** The command has no effect if another one was faster, or if it is repeated. */
-function changeCommand(state: RecordSource, change: (old: TimeSetting) => TimeSetting): Write {
-  const record = state.record(TIME_RECORD.of, TIME_RECORD.name);
-  const body = encodeSetting(change(timeSettingOf(record?.body)));
-  return {
-    checks: [{ kind: "record", ...TIME_RECORD, revision: record?.revision ?? 0 }],
-    mutations: [{ kind: "setRecord", ...TIME_RECORD, body }],
-  };
 }
 
 /** Carries out a correction that the present entry has written, and returns the setting after it. */
@@ -152,8 +147,7 @@ export function moveItems(data: ReplicatedData, setting: TimeSetting, count: num
   }
   for (const key of keys) data.moveExpiry(key, (expiresMs) => movedBy(byMs, expiresMs));
   const next = { ...setting, move: isDone ? null : { ...setting.move, reachedMs } };
-  const { of: kind, name } = TIME_RECORD;
-  data.records.set({ kind, name, body: encodeSetting(next), revision: data.applied });
+  data.records.set(TIME.toRecord(next, data.applied));
   return next;
 }
 
@@ -161,15 +155,16 @@ function movedBy(byMs: number, timeMs: number): number {
   return Math.min(Math.max(1, timeMs + byMs), Number.MAX_SAFE_INTEGER);
 }
 
-function encodeSetting({ correctionMs, setBackMs, jumps, move }: TimeSetting): Uint8Array {
-  const writer = new ByteWriter().i64(BigInt(correctionMs)).u64(setBackMs);
+function writeSetting(writer: ByteWriter, setting: TimeSetting): void {
+  const { correctionMs, setBackMs, jumps, move } = setting;
+  writer.i64(BigInt(correctionMs)).u64(setBackMs);
   writeMany(writer, jumps, (_, { revision, fromMs, toMs }) => {
     writer.u64(revision).u64(fromMs).u64(toMs);
   });
   writeBoolean(writer, move !== null);
-  if (move === null) return writer.finish();
+  if (move === null) return;
   writer.i64(BigInt(move.byMs)).u64(move.afterRevision).u64(move.sinceMs);
-  return writer.u64(move.untilRevision).u64(move.reachedMs).finish();
+  writer.u64(move.untilRevision).u64(move.reachedMs);
 }
 
 function readSetting(reader: ByteReader): TimeSetting {

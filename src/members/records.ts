@@ -6,17 +6,23 @@
  */
 
 import {
-  assert,
   type ByteReader,
-  ByteWriter,
-  decode,
+  type ByteWriter,
   type Hash,
   hex,
   limits,
   type PublicKeyBytes,
   utf8,
 } from "../base/mod.ts";
-import type { Mutation, RecordSource, StateRecord, Write } from "../kv/mod.ts";
+import {
+  type Check,
+  type RecordSource,
+  RecordTable,
+  type Revision,
+  SettingRecord,
+  type Stored,
+  type Write,
+} from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { type Author, authorCheck, isRevoked } from "./author.ts";
 import {
@@ -39,7 +45,25 @@ export const ORIGIN_LEVEL = 3;
 /** The first level with invitations for a number of nodes. */
 export const COUNT_LEVEL = 3;
 
-const HEAD = { of: "setting", name: "members" } as const;
+const HEAD = new SettingRecord<Pick<StoredBook, "cluster" | "origin">>({
+  name: "members",
+  read: (reader) => ({ cluster: reader.text(), origin: reader.text() }),
+  write: (writer, { cluster, origin }) => writer.text(cluster).text(origin),
+});
+
+const MEMBERS = new RecordTable<BookEntry>({
+  kind: "member",
+  nameOf: recordName,
+  read: readBookEntry,
+  write: writeBookEntry,
+});
+
+const INVITATIONS = new RecordTable<StoredInvitation>({
+  kind: "invitation",
+  nameOf: ({ hash }) => hash,
+  read: readInvitation,
+  write: writeInvitation,
+});
 
 export type StoredInvitation = {
   /** SHA-256 of its secret, in hexadecimal. */
@@ -60,9 +84,9 @@ export type StoredBook = Book & {
   /** The id of the cluster, in hexadecimal. */
   readonly cluster: string;
   /** The latest removed members, oldest first, with the revisions of their removals. */
-  readonly removed: readonly (BookEntry & { readonly revision: number })[];
+  readonly removed: readonly Stored<BookEntry>[];
   /** Oldest first. Used and expired ones stay for a while, so that a refusal can say why. */
-  readonly invitations: readonly (StoredInvitation & { readonly revision: number })[];
+  readonly invitations: readonly Stored<StoredInvitation>[];
 };
 
 /** New or changed parts of a book. */
@@ -83,24 +107,26 @@ export function inheritedBook(state: RecordSource, cluster: string): StoredBook 
   return book?.cluster === cluster ? null : book;
 }
 
-/** Of whichever cluster has written it. */
+/** The book in `state`, whichever cluster has written it. */
 export function anyBook(state: RecordSource): StoredBook | null {
-  const record = state.record(HEAD.of, HEAD.name);
-  if (record === undefined) return null;
-  const head = bodyOf(record, (reader) => ({ cluster: reader.text(), origin: reader.text() }));
-  const all = oldestFirst(state.records("member"))
-    .map((one) => ({ ...bodyOf(one, readBookEntry), revision: one.revision }));
+  const head = HEAD.get(state);
+  if (head === undefined) return null;
+  const all = oldestFirst(MEMBERS.all(state));
   return {
     ...head,
-    revision: record.revision,
+    revision: HEAD.revision(state),
     entries: all.filter(({ goal }) => goal !== "removed").sort((a, b) => a.id < b.id ? -1 : 1),
     removed: all.filter(({ goal }) => goal === "removed"),
-    invitations: oldestFirst(state.records("invitation")).map((one) => {
-      const { author, ...body } = bodyOf(one, readInvitation);
-      const rest = author && (isRevoked(state, author) ? { expiresMs: 0 } : { author });
-      return { hash: one.name, revision: one.revision, ...body, ...rest };
-    }),
+    invitations: oldestFirst(INVITATIONS.all(state)).map(({ author, ...invitation }) => ({
+      ...invitation,
+      ...author && (isRevoked(state, author) ? { expiresMs: 0 } : { author }),
+    })),
   };
+}
+
+/** A check that holds while the book has this revision. */
+export function bookIsAt(revision: Revision): Check {
+  return HEAD.isAt(revision);
 }
 
 /** Whether `name` was invited, has joined, or has lost its invitation after `revision`. */
@@ -119,9 +145,9 @@ export function bootstrapCommand(
   state: RecordSource,
   book: Pick<StoredBook, "cluster" | "origin"> & Required<BookChange>,
 ): Write {
-  const revision = state.record(HEAD.of, HEAD.name)?.revision ?? 0;
-  const deletions = [...state.records("member"), ...state.records("invitation")]
-    .map(({ kind, name }) => ({ kind: "deleteRecord", of: kind, name } as const));
+  const revision = HEAD.revision(state);
+  const deletions = [MEMBERS, INVITATIONS]
+    .flatMap((table) => table.names(state).map((name) => table.delete(name)));
   const { checks, mutations } = changeCommand(
     { ...book, revision, removed: [], invitations: [] },
     book,
@@ -145,31 +171,25 @@ export function admissionHash(hash: Hash, invitation: string, directory: string)
 /** Also deletes the oldest removed members and invitations above their limits. */
 export function changeCommand(book: StoredBook, change: BookChange): Write {
   const { entries = [], invitations = [] } = change;
-  const head = new ByteWriter().text(book.cluster).text(book.origin).finish();
-  const mutations: Mutation[] = [{ kind: "setRecord", ...HEAD, body: head }];
+  const mutations = [HEAD.set(book)];
   for (const entry of book.removed.slice(0, -limits.removedMembersMax)) {
-    mutations.push({ kind: "deleteRecord", of: "member", name: recordName(entry) });
+    mutations.push(MEMBERS.delete(recordName(entry)));
   }
   // The last used one stays, because `membersChangedAt` needs it.
   const lastUsed = book.invitations.findLast(({ usedBy }) => usedBy !== null);
   for (const { hash } of book.invitations.slice(0, -limits.invitationsMax)) {
-    if (hash === lastUsed?.hash) continue;
-    mutations.push({ kind: "deleteRecord", of: "invitation", name: hash });
+    if (hash !== lastUsed?.hash) mutations.push(INVITATIONS.delete(hash));
   }
   for (const entry of entries) {
-    const body = writeBookEntry(new ByteWriter(), entry).finish();
     const before = entryOf(book, entry.id);
     if (before?.directory === "" && entry.directory !== "" && entry.isFounder) {
-      mutations.push({ kind: "deleteRecord", of: "member", name: recordName(before) });
+      mutations.push(MEMBERS.delete(recordName(before)));
     }
-    mutations.push({ kind: "setRecord", of: "member", name: recordName(entry), body });
+    mutations.push(MEMBERS.set(entry));
   }
-  for (const invitation of invitations) {
-    const body = invitationBody(invitation);
-    mutations.push({ kind: "setRecord", of: "invitation", name: invitation.hash, body });
-  }
+  for (const invitation of invitations) mutations.push(INVITATIONS.set(invitation));
   const authors = invitations.flatMap(({ author }) => author ?? []).map(authorCheck);
-  return { checks: [{ kind: "record", ...HEAD, revision: book.revision }, ...authors], mutations };
+  return { checks: [bookIsAt(book.revision), ...authors], mutations };
 }
 
 /** The invitations that can still be used at `nowMs`. */
@@ -195,19 +215,19 @@ function recordName({ id, directory }: BookEntry): string {
   return directory === "" ? `unbound ${id}` : directory;
 }
 
-function invitationBody(invitation: StoredInvitation): Uint8Array {
+function writeInvitation(writer: ByteWriter, invitation: StoredInvitation): void {
   const { name, expiresMs, keys, usedBy, count = 0, author } = invitation;
-  const writer = writeKeys(new ByteWriter().text(name).u64(expiresMs), keys);
+  writeKeys(writer.text(name).u64(expiresMs), keys);
   writer.u8(Number(usedBy !== null));
   if (usedBy !== null) writer.text(usedBy.directory).text(usedBy.host);
   if (name === ANY_NAME) writer.u8(count);
   if (author !== undefined) writer.text(author.name).u64(author.revision);
-  return writer.finish();
 }
 
-function readInvitation(reader: ByteReader): Omit<StoredInvitation, "hash"> {
+function readInvitation(reader: ByteReader, hash: string): StoredInvitation {
   const name = reader.text();
   return {
+    hash,
     name,
     expiresMs: reader.u64(),
     keys: readKeys(reader),
@@ -217,12 +237,6 @@ function readInvitation(reader: ByteReader): Omit<StoredInvitation, "hash"> {
   };
 }
 
-function oldestFirst(records: StateRecord[]): StateRecord[] {
-  return records.sort((a, b) => a.revision - b.revision);
-}
-
-function bodyOf<T>(record: StateRecord, read: (reader: ByteReader) => T): T {
-  const body = decode(record.body, read);
-  assert(body.ok, "only this file writes the records of the address book");
-  return body.value;
+function oldestFirst<T>(values: Stored<T>[]): Stored<T>[] {
+  return values.sort((a, b) => a.revision - b.revision);
 }

@@ -1,9 +1,10 @@
 /** Changes of the cluster's records: its tokens, its policy and its settings. */
 
 import { assert, type Clock, err, limits, ok, type Result, sleep } from "../base/mod.ts";
-import type { Check, Outcome, Revision, StateRecord } from "../kv/mod.ts";
+import type { Check, Outcome, Revision, Write } from "../kv/mod.ts";
 import type { Failure, Replica } from "../node/mod.ts";
-import { refusal, type ServiceError, writeFailure } from "./errors.ts";
+import { OUTDATED } from "./admin_gate.ts";
+import { type Answer, refusal, type ServiceError, writeFailure } from "./errors.ts";
 
 export type RecordChange = {
   readonly revision: Revision;
@@ -16,22 +17,26 @@ export type RecordChange = {
 /** How often the members are asked whether they have applied a change. */
 const POLL_MS = 20;
 
-/** Holds while the record with this name is as it is now, or still missing. */
-export function unchanged({ state }: Replica, of: StateRecord["kind"], name: string): Check {
-  return { kind: "record", of, name, revision: state.record(of, name)?.revision ?? 0 };
+export type RecordUpdate = Write & {
+  /** The error for the first check that fails. Absent: it is {@link OUTDATED} for all checks. */
+  readonly conflict?: (check: Check) => ServiceError;
+};
+
+/** Compare and swap: applies the mutations if all checks hold, and returns their revision. */
+export async function updateRecords(
+  replica: Replica,
+  { checks, mutations, conflict = () => OUTDATED }: RecordUpdate,
+  deadlineAt: number,
+): Answer<Revision> {
+  const outcome = await replica.execute({ checks, mutations }, deadlineAt);
+  if (outcome.ok && outcome.value.kind === "checkFailed") {
+    return err(conflict(checks[outcome.value.check] as Check));
+  }
+  const revision = revisionOf(outcome);
+  return revision.ok ? ok(revision.value as Revision) : revision;
 }
 
-/** The first of `checks` that did not hold, if that is the outcome. */
-export function failedCheck(
-  outcome: Result<Outcome, Failure>,
-  checks: readonly Check[],
-): Check | undefined {
-  return outcome.ok && outcome.value.kind === "checkFailed"
-    ? checks[outcome.value.check]
-    : undefined;
-}
-
-/** The revision of a change of a record; null if its check did not hold. */
+/** The revision of a change of records; null if one of its checks did not hold. */
 export function revisionOf(
   outcome: Result<Outcome, Failure>,
 ): Result<Revision | null, ServiceError> {

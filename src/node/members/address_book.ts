@@ -30,10 +30,10 @@ import {
   isProvisional,
   isSuccessionNotice,
   lists,
+  PREDECESSOR,
   type Predecessor,
   type StoredBook,
   storedBook,
-  storedPredecessor,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
@@ -144,7 +144,7 @@ export class AddressBook {
     const isSame = applied.revision === this.#applied?.revision;
     this.#applied = applied; // also then, because a revoked token ends its invitations
     if (isSame) return;
-    this.#predecessor = storedPredecessor(state);
+    this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;
     // A book from another history may have the same revision.
     if (applied.revision === this.#newest?.revision && lists(applied, this.self)) {

@@ -11,8 +11,6 @@
 
 import {
   bytesEqual,
-  ByteWriter,
-  decode,
   err,
   limits,
   NetworkError,
@@ -20,20 +18,46 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import type { Mutation, Write } from "../../kv/mod.ts";
-import { type Book, entryOf, readReceipt, type Receipt, writeReceipt } from "../../members/mod.ts";
+import { RecordTable, type Write } from "../../kv/mod.ts";
+import {
+  type Book,
+  bookIsAt,
+  entryOf,
+  readReceipt,
+  type Receipt,
+  writeReceipt,
+} from "../../members/mod.ts";
 import { call, type Called, type CallTarget, KeyedTransport } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
-const PREFIX = "receipt/";
 const HASH_BYTES = 32;
 const LOOK_INTERVAL_MS = 100;
 /** Room for records comes back only when somebody deletes one, and each try is a log entry. */
 const FULL_RETRY_MS = 10_000;
 
-/** `stamp` tells for which members, and with which private key, the receipt was made. */
-type Stored = { receipt: Receipt; callerSecret: Uint8Array; stamp: Uint8Array };
+type StoredReceipt = {
+  readonly directory: string;
+  readonly receipt: Receipt;
+  readonly callerSecret: Uint8Array;
+  /** Tells for which members, and with which private key, the receipt was made. */
+  readonly stamp: Uint8Array;
+};
+
+const RECEIPTS = new RecordTable<StoredReceipt>({
+  kind: "setting",
+  prefix: "receipt/",
+  nameOf: ({ directory }) => directory,
+  read: (reader, directory) => ({
+    directory,
+    receipt: readReceipt(reader),
+    callerSecret: reader.raw(HASH_BYTES),
+    stamp: reader.raw(HASH_BYTES),
+  }),
+  write: (writer, { receipt, callerSecret, stamp }) =>
+    writeReceipt(writer, receipt).raw(callerSecret).raw(stamp),
+  ignoresMalformed: true,
+});
 
 export class Receipts {
   readonly #parts: MemberParts;
@@ -124,29 +148,16 @@ export class Receipts {
     if (stored !== undefined && bytesEqual(stored.stamp, stamp)) return null;
     const number = (stored?.receipt.number ?? 0) + 1;
     const receipt = { number, proof: this.#derive(`receipt ${number}`) };
-    const body = writeReceipt(new ByteWriter(), receipt).raw(this.#callerSecret).raw(stamp);
-    const own = { of: "setting", name: PREFIX + self.directory } as const;
-    const deletions = state().records("setting")
-      .filter(({ name }) => name.startsWith(PREFIX))
-      .filter(({ name }) => !directories.includes(name.slice(PREFIX.length)))
-      .map(({ name }): Mutation => ({ kind: "deleteRecord", of: "setting", name }));
+    const own = { directory: self.directory, receipt, callerSecret: this.#callerSecret, stamp };
+    const former = RECEIPTS.names(state()).filter((one) => !directories.includes(one));
     return {
-      checks: [
-        { kind: "record", ...own, revision: state().record(own.of, own.name)?.revision ?? 0 },
-        { kind: "record", of: "setting", name: "members", revision: applied.revision },
-      ],
-      mutations: [...deletions, { kind: "setRecord", ...own, body: body.finish() }],
+      checks: [RECEIPTS.unchanged(state(), self.directory), bookIsAt(applied.revision)],
+      mutations: [...former.map((one) => RECEIPTS.delete(one)), RECEIPTS.set(own)],
     };
   }
 
-  #stored(directory: string): Stored | undefined {
-    const record = this.#parts.state().record("setting", PREFIX + directory);
-    const read = record && decode(record.body, (reader) => ({
-      receipt: readReceipt(reader),
-      callerSecret: reader.raw(HASH_BYTES),
-      stamp: reader.raw(HASH_BYTES),
-    }));
-    return read?.ok ? read.value : undefined;
+  #stored(directory: string): StoredReceipt | undefined {
+    return RECEIPTS.get(this.#parts.state(), directory);
   }
 
   /** Bytes that only this node can compute. The outer hash keeps others from extending the text. */

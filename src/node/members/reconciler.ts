@@ -17,7 +17,7 @@ import {
   nextStep,
   ORIGIN_LEVEL,
   originOfFounders,
-  predecessorMutation,
+  PREDECESSOR,
   returnHash,
   returningTo,
   type Step,
@@ -175,7 +175,9 @@ export class Reconciler {
     const command = bootstrapCommand(state(), { cluster, origin, entries, invitations });
     if (old === null || level.min < ORIGIN_LEVEL) return this.#execute(command);
     const keys = old.entries.flatMap((entry) => entry.keys);
-    const predecessor = predecessorMutation(continues(founders, old) ? { ...old, keys } : null);
+    const predecessor = continues(founders, old)
+      ? PREDECESSOR.set({ ...old, keys })
+      : PREDECESSOR.delete(); // The backup may have brought one.
     return this.#execute({ ...command, mutations: [...command.mutations, predecessor] });
   }
 

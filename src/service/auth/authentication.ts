@@ -28,8 +28,8 @@ import {
   saltedHash,
   type TokenCheck,
   tokenIdOf,
+  TOKENS,
 } from "./token_text.ts";
-import { storedTokens } from "./tokens.ts";
 
 export type AuthenticationOptions = {
   readonly replica: Replica;
@@ -148,7 +148,7 @@ export class Authentication {
     this.#version = recordsVersion;
     this.#known.clear();
     this.#holders.clear();
-    for (const { name, check } of storedTokens(replica)) {
+    for (const { name, check } of TOKENS.all(replica.state)) {
       this.#holders.set(check.id, {
         caller: { name, roles: check.roles, token: check.id },
         check,

@@ -17,7 +17,7 @@ import {
   parsePem,
   type Result,
 } from "../../base/mod.ts";
-import { ACTIONS_LEVEL, type Revision, type Write } from "../../kv/mod.ts";
+import { ACTIONS_LEVEL, type Revision, type Stored, type Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type {
   AuthorityIds,
@@ -31,13 +31,10 @@ import type {
 import type { Access, Caller } from "../access.ts";
 import { type AdminGate, type AdminOptions, type ChangeTerms, OUTDATED } from "../admin_gate.ts";
 import {
+  AUTHORITY,
   type Authority,
-  authorityIsAt,
+  CERTIFICATES,
   type ClientCertificate,
-  deleteCertificate,
-  setAuthority,
-  setCertificate,
-  type Stored,
   storedAuthority,
   storedCertificates,
   trustedCertificates,
@@ -45,7 +42,7 @@ import {
 import { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
-import { revisionOf, settled } from "../record_change.ts";
+import { settled, updateRecords } from "../record_change.ts";
 
 /** The TLS of a node with `tls.authority`. */
 export interface AuthorityInUse {
@@ -74,15 +71,15 @@ export type AuthorityServiceOptions = {
 
 export type CertificateWish = {
   readonly name: string;
-  /** As PEM. */
+  /** The key in the form of PEM. */
   readonly publicKey: string;
   readonly ttlMs: number;
 };
 
 /** What a change starts from. */
-type Terms = ChangeTerms & { readonly authority: Stored<Authority>; readonly by: string };
+type Change = ChangeTerms & { readonly authority: Stored<Authority>; readonly by: string };
 
-/** The bound of X.509. */
+/** X.509 allows no longer common name. */
 const NAME_LENGTH_MAX = 64;
 const NAMES_SHOWN_MAX = 20;
 
@@ -101,10 +98,10 @@ export async function createAuthority(
     return err(refusal("upgradeIncomplete", "Older versions cannot store an authority."));
   }
   const authority = await newAuthority(parts);
-  const command = { checks: [authorityIsAt(0)], mutations: [setAuthority(authority)] };
-  const created = revisionOf(await replica.execute(command, deadlineAt));
-  if (!created.ok) return created;
-  if (created.value !== null) log.info("authority created", { authority: authority.id });
+  const command = { checks: [AUTHORITY.isAt(0)], mutations: [AUTHORITY.set(authority)] };
+  const created = await updateRecords(replica, command, deadlineAt);
+  if (!created.ok) return created.error === OUTDATED ? ok() : created;
+  log.info("authority created", { authority: authority.id });
   return ok();
 }
 
@@ -120,7 +117,7 @@ export class AuthorityService {
     return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
   }
 
-  /** As far as this node knows. It asks no other, because everybody may call this. */
+  /** Answers from the state of this node. It asks no other, because everybody may call this. */
   show(): Result<AuthorityView, ServiceError> {
     const { replica, authority: { inUse } = {} } = this.#options;
     const origin = replica.origin === null ? {} : { origin: replica.origin };
@@ -145,10 +142,13 @@ export class AuthorityService {
   }
 
   /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */
-  issue(caller: Caller, wish: CertificateWish, options: AdminOptions): Answer<IssuedCertificate> {
-    const request = { action: "ca issue", ...options };
-    return this.#change(caller, request, async (terms) => {
-      const issued = await this.#issue(wish, terms);
+  issue(
+    caller: Caller,
+    request: CertificateWish,
+    options: AdminOptions,
+  ): Answer<IssuedCertificate> {
+    return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
+      const issued = await this.#issue(request, change);
       if (!issued.ok) return issued;
       const { certificate, revision } = issued.value;
       return ok({ ...view(issued.value), certificate, ...await settled(this.#options, revision) });
@@ -157,32 +157,32 @@ export class AuthorityService {
 
   /** Revokes the certificate with this id, or else all with this name. */
   revoke(caller: Caller, nameOrId: string, options: AdminOptions): Answer<Revocation> {
-    return this.#change(caller, { action: "ca revoke", ...options }, async (terms) => {
+    return this.#change(caller, { action: "ca revoke", ...options }, async (change) => {
       const all = storedCertificates(this.#options.replica);
       const byId = all.filter(({ id }) => id === nameOrId.toLowerCase());
       const found = byId.length > 0 ? byId : all.filter(({ name }) => name === nameOrId);
-      const revoked = found.filter(({ revision }) => revision <= terms.asOf);
+      const revoked = found.filter(({ revision }) => revision <= change.asOf);
       if (revoked.length === 0) {
         const detail = found.length === 0
           ? "No certificate has this name or id."
           : "The certificate is newer than this request, and stays.";
         return err(refusal("certificateMissing", detail));
       }
-      const changed = await this.#write(revoked.map(deleteCertificate), terms);
+      const changed = await this.#write(deletions(revoked), change);
       if (!changed.ok) return changed;
-      this.#logRevoked(revoked, terms);
+      this.#logRevoked(revoked, change);
       return ok({ revoked: revoked.map(view), ...await settled(this.#options, changed.value) });
     });
   }
 
   /** Makes a new authority. The present one counts too, until the rotation is finished. */
   rotate(caller: Caller, options: AdminOptions): Answer<Rotation> {
-    return this.#change(caller, { action: "ca rotate", ...options }, async (terms) => {
-      const { authority: present, asOf, by } = terms;
+    return this.#change(caller, { action: "ca rotate", ...options }, async (change) => {
+      const { authority: present, asOf, by } = change;
       if (present.former !== undefined) return ok(await this.#rotation(present));
       if (present.revision > asOf) return err(OUTDATED); // perhaps by this very rotation
       const next = await newAuthority(this.#parts, present);
-      const changed = await this.#write([setAuthority(next)], terms);
+      const changed = await this.#write([AUTHORITY.set(next)], change);
       if (!changed.ok) return changed;
       this.#parts.log.info("rotation begun", { authority: next.id, former: present.id, by });
       return ok(await this.#rotation({ ...next, revision: changed.value }, []));
@@ -197,58 +197,58 @@ export class AuthorityService {
     caller: Caller,
     { force, ...options }: AdminOptions & { readonly force: boolean },
   ): Answer<Rotation> {
-    return this.#change(caller, { action: "ca rotate --finish", ...options }, async (terms) => {
-      const { authority: { former, ...authority }, asOf, by } = terms;
+    return this.#change(caller, { action: "ca rotate --finish", ...options }, async (change) => {
+      const { authority: { former, ...authority }, asOf, by } = change;
       if (former === undefined) return ok(await this.#rotation(authority));
       if (authority.revision > asOf) {
         return err(refusal("rotationRefused", "The rotation is newer than this request."));
       }
       const all = storedCertificates(this.#options.replica);
-      const refused = force ? null : this.#refuseFinish(all, former.id);
+      const refused = force ? null : this.#checkFinish(all, former.id);
       if (refused !== null) return err(refused);
       const revoked = all.filter((one) => one.authority === former.id);
-      const mutations = [setAuthority(authority), ...revoked.map(deleteCertificate)];
-      const changed = await this.#write(mutations, terms);
+      const mutations = [AUTHORITY.set(authority), ...deletions(revoked)];
+      const changed = await this.#write(mutations, change);
       if (!changed.ok) return changed;
-      this.#logRevoked(revoked, terms);
+      this.#logRevoked(revoked, change);
       this.#parts.log.info("rotation finished", { authority: authority.id, former: former.id, by });
       return ok(await this.#rotation({ ...authority, revision: changed.value }, revoked));
     });
   }
 
-  async #issue(wish: CertificateWish, terms: Terms): Answer<Stored<ClientCertificate>> {
+  async #issue(request: CertificateWish, change: Change): Answer<Stored<ClientCertificate>> {
     const { replica } = this.#options;
-    const { name, publicKey } = wish;
+    const { name, publicKey } = request;
     const invalid = (why: string) => err(refusal("certificateInvalid", `It is refused: ${why}.`));
-    const fault = nameFault(name);
-    if (fault !== null) return invalid(`the name cannot be used, because ${fault}`);
+    const problem = checkName(name);
+    if (problem !== null) return invalid(`the name cannot be used, because ${problem}`);
     const all = storedCertificates(replica);
     const key = this.#sha256(publicKey);
     const earlier = all.find((one) =>
-      one.revision > terms.asOf && one.name === name && one.keyHash === key
+      one.revision > change.asOf && one.name === name && one.keyHash === key
     );
     if (earlier !== undefined) return ok(earlier);
-    if (replica.state.recordDeletedAt > terms.asOf) return err(OUTDATED); // perhaps this very one
+    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED); // perhaps this very one
     const isFull = all.length >= limits.clientCertificatesMax;
     const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
     if (isFull && expired.length === 0) {
       return err(refusal("recordsFull", `There are ${all.length} client certificates already.`));
     }
-    const { authority, by } = terms;
-    const signed = await signCertificate(this.#parts, authority, { ...wish, purpose: "client" });
+    const { authority, by } = change;
+    const signed = await signCertificate(this.#parts, authority, { ...request, purpose: "client" });
     if (!signed.ok) return invalid(signed.error);
     const fingerprint = this.#sha256(signed.value.certificate);
     const made = { ...signed.value, name, authority: authority.id, keyHash: key, fingerprint };
     const written = await this.#write(
-      [...expired.map(deleteCertificate), setCertificate(made)],
-      terms,
+      [...deletions(expired), CERTIFICATES.set(made)],
+      change,
     );
     if (!written.ok) return written;
     this.#parts.log.info("certificate issued", { certificate: name, id: made.id, by });
     return ok({ ...made, revision: written.value });
   }
 
-  #refuseFinish(all: readonly CertificateView[], former: string): ServiceError | null {
+  #checkFinish(all: readonly CertificateView[], former: string): ServiceError | null {
     const valid = all.filter((one) => !this.#hasExpired(one));
     const renewed = new Set(valid.filter((one) => one.authority !== former).map((one) => one.name));
     const left = [...new Set(valid.map(({ name }) => name)).difference(renewed)];
@@ -275,21 +275,19 @@ export class AuthorityService {
   #change<T>(
     caller: Caller,
     request: AdminOptions & { readonly action: string },
-    act: (terms: Terms) => Answer<T>,
+    act: (change: Change) => Answer<T>,
   ): Answer<T> {
-    return this.#options.gate.change(caller, request, async (terms) => {
+    return this.#options.gate.change(caller, request, async (bounds) => {
       const authority = this.#stored();
       if (!authority.ok) return authority;
-      return await act({ ...terms, authority: authority.value, by: caller.name ?? "nobody" });
+      return await act({ ...bounds, authority: authority.value, by: caller.name ?? "nobody" });
     });
   }
 
-  /** Only if the authority is still the same, so that no certificate outlives the one that signed it. */
-  async #write(mutations: Write["mutations"], { authority, deadlineAt }: Terms): Answer<Revision> {
-    const command = { checks: [authorityIsAt(authority.revision)], mutations };
-    const written = revisionOf(await this.#options.replica.execute(command, deadlineAt));
-    if (!written.ok) return written;
-    return written.value === null ? err(OUTDATED) : ok(written.value);
+  /** Fails if the authority has changed, so that no certificate outlives the one that signed it. */
+  #write(mutations: Write["mutations"], { authority, deadlineAt }: Change): Answer<Revision> {
+    const command = { checks: [AUTHORITY.isAt(authority.revision)], mutations };
+    return updateRecords(this.#options.replica, command, deadlineAt);
   }
 
   #stored(): Result<Stored<Authority>, ServiceError> {
@@ -310,13 +308,13 @@ export class AuthorityService {
     return expiresMs < this.#options.clock.wallTime();
   }
 
-  /** Of the first block. */
+  /** The hash of the first block in `pem`, in hexadecimal. */
   #sha256(pem: string): string {
     const blocks = parsePem(pem);
     return hex(this.#parts.hash.sha256(blocks.ok && blocks.value[0]?.bytes || new Uint8Array()));
   }
 
-  #logRevoked(revoked: readonly CertificateView[], { by }: Terms): void {
+  #logRevoked(revoked: readonly CertificateView[], { by }: Change): void {
     for (const { name, id } of revoked) {
       this.#parts.log.info("certificate revoked", { certificate: name, id, by });
     }
@@ -329,10 +327,14 @@ export class AuthorityService {
   }
 }
 
-function nameFault(name: string): string | null {
+function checkName(name: string): string | null {
   if ([...name].length > NAME_LENGTH_MAX) return `it has more than ${NAME_LENGTH_MAX} characters`;
   const spelled = callerName(name);
   return spelled.ok ? null : spelled.error;
+}
+
+function deletions(certificates: readonly CertificateView[]): Write["mutations"] {
+  return certificates.map(({ id }) => CERTIFICATES.delete(id));
 }
 
 function idsOf({ id, former }: Authority): AuthorityIds {

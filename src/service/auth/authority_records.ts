@@ -5,19 +5,11 @@
  * key, from a backup or as a former node, cannot make one that the nodes accept.
  */
 
-import {
-  assert,
-  type ByteReader,
-  ByteWriter,
-  decode,
-  type Result,
-  Secret,
-} from "../../base/mod.ts";
-import type { Check, Mutation, Revision, StateRecord } from "../../kv/mod.ts";
+import { type ByteReader, ByteWriter, decode, type Result, Secret } from "../../base/mod.ts";
+import { RecordTable, SettingRecord, type Stored } from "../../kv/mod.ts";
 import { CERTIFICATE_PREFIX } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { CertificateView } from "../../wire/mod.ts";
-import { storedRecords } from "./stored_records.ts";
 
 /** Certificates and keys are PEM. */
 export type Authority = {
@@ -25,7 +17,7 @@ export type Authority = {
   readonly certificate: string;
   readonly publicKey: string;
   readonly privateKey: Secret;
-  /** During a rotation. Its key is not kept. */
+  /** The former authority, during a rotation. Its key is not kept. */
   readonly former?: {
     readonly id: string;
     readonly certificate: string;
@@ -41,26 +33,35 @@ export type ClientCertificate = CertificateView & {
   readonly fingerprint: string;
 };
 
-export type Stored<T> = T & { readonly revision: Revision };
+export type { Stored };
 
 /** What a node needs for TLS. */
 export type Trust = { readonly authority: Authority; readonly fingerprints: readonly string[] };
 
-const AUTHORITY = { of: "setting", name: "authority" } as const;
+export const AUTHORITY = new SettingRecord<Authority>({
+  name: "authority",
+  read: readAuthority,
+  write: writeAuthority,
+});
+
+export const CERTIFICATES = new RecordTable<ClientCertificate>({
+  kind: "setting",
+  prefix: CERTIFICATE_PREFIX,
+  nameOf: ({ id }) => id,
+  read: readCertificate,
+  write: (writer, one) =>
+    writer.text(one.id).text(one.name).text(one.authority).u64(one.expiresMs)
+      .text(one.certificate).text(one.keyHash).text(one.fingerprint),
+});
 
 export function storedAuthority({ state }: Replica): Stored<Authority> | undefined {
-  const record = state.record(AUTHORITY.of, AUTHORITY.name);
-  return record && bodyOf(record, readAuthority);
+  const authority = AUTHORITY.get(state);
+  return authority && { ...authority, revision: AUTHORITY.revision(state) };
 }
 
-const storedSettings = storedRecords(
-  "setting",
-  (record) => record.name.startsWith(CERTIFICATE_PREFIX) ? [bodyOf(record, readCertificate)] : [],
-);
-
-/** Oldest first. */
-export function storedCertificates(replica: Replica): Stored<ClientCertificate>[] {
-  return storedSettings(replica).flat().sort((a, b) => a.revision - b.revision);
+/** All client certificates, oldest first. */
+export function storedCertificates({ state }: Replica): Stored<ClientCertificate>[] {
+  return CERTIFICATES.all(state).sort((a, b) => a.revision - b.revision);
 }
 
 export function storedTrust(replica: Replica): Trust | undefined {
@@ -72,26 +73,6 @@ export function storedTrust(replica: Replica): Trust | undefined {
 /** The authorities that clients should trust, as PEM. */
 export function trustedCertificates({ certificate, former }: Authority): string {
   return certificate + (former?.certificate ?? "");
-}
-
-/** 0: there is no authority. */
-export function authorityIsAt(revision: Revision): Check {
-  return { kind: "record", ...AUTHORITY, revision };
-}
-
-export function setAuthority(authority: Authority): Mutation {
-  const body = writeAuthority(new ByteWriter(), authority).finish();
-  return { kind: "setRecord", ...AUTHORITY, body };
-}
-
-export function setCertificate(one: ClientCertificate): Mutation {
-  const body = new ByteWriter().text(one.id).text(one.name).text(one.authority).u64(one.expiresMs)
-    .text(one.certificate).text(one.keyHash).text(one.fingerprint).finish();
-  return { kind: "setRecord", of: "setting", name: CERTIFICATE_PREFIX + one.id, body };
-}
-
-export function deleteCertificate({ id }: CertificateView): Mutation {
-  return { kind: "deleteRecord", of: "setting", name: CERTIFICATE_PREFIX + id };
 }
 
 export function encodeTrust({ revision, authority, fingerprints }: Stored<Trust>): Uint8Array {
@@ -137,10 +118,4 @@ function readCertificate(reader: ByteReader): ClientCertificate {
     keyHash: reader.text(),
     fingerprint: reader.text(),
   };
-}
-
-function bodyOf<T>(record: StateRecord, read: (reader: ByteReader) => T): Stored<T> {
-  const body = decode(record.body, read);
-  assert(body.ok, "only this file writes the records of the authority");
-  return { ...body.value, revision: record.revision };
 }

@@ -55,9 +55,11 @@ export async function newAuthority(ports: SigningPorts, former?: Authority): Pro
   };
 }
 
-export type Wanted = Pick<CertificateRequest, "name" | "publicKey" | "purpose" | "hosts"> & {
-  readonly ttlMs: number;
-};
+export type SigningRequest =
+  & Pick<CertificateRequest, "name" | "publicKey" | "purpose" | "hosts">
+  & {
+    readonly ttlMs: number;
+  };
 
 export type Signed = {
   readonly id: string;
@@ -69,12 +71,12 @@ export type Signed = {
 export async function signCertificate(
   ports: SigningPorts,
   authority: Authority,
-  { ttlMs, ...wanted }: Wanted,
+  { ttlMs, ...request }: SigningRequest,
 ): Promise<Result<Signed, string>> {
   const nowMs = ports.clock.wallTime();
   const [id, expiresMs] = [newSerial(ports), wholeSeconds(nowMs + ttlMs)];
   const signed = await ports.certificateSigner.sign({
-    ...wanted,
+    ...request,
     serial: id,
     notBeforeMs: wholeSeconds(Math.max(0, nowMs - BACKDATED_MS)),
     notAfterMs: expiresMs,

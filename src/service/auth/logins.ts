@@ -8,8 +8,8 @@
  * Invariant: the answer to a wrong secret does not depend on the stored names, and causes no write.
  */
 
-import { assert, err, limits, ok, type Secret, sleep } from "../../base/mod.ts";
-import type { Check, KvState, Mutation } from "../../kv/mod.ts";
+import { err, limits, ok, type Secret, sleep } from "../../base/mod.ts";
+import type { KvState, Stored } from "../../kv/mod.ts";
 import { authorCheck } from "../../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
@@ -19,26 +19,22 @@ import { refuseLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import {
-  encodeLogin,
-  endOf,
   type Login,
   LOGIN_LEVEL,
+  LOGINS,
   openLogins,
   steadyTimeMs,
-  type StoredLogin,
-  storedLogin,
-  storedLogins,
+  whyEnded,
 } from "./login_records.ts";
-import { revisionOf, settled, unchanged } from "../record_change.ts";
+import { settled, updateRecords } from "../record_change.ts";
 import { rulesOfName } from "./token_rules.ts";
 import {
-  decodeTokenCheck,
-  encodeTokenCheck,
   isTokenText,
   loginTokenText,
   newLoginSecret,
   newTokenId,
   saltedHash,
+  TOKENS,
 } from "./token_text.ts";
 import { nameTaken, type NewToken, type TokensOptions, tokenView, whatIsWrong } from "./tokens.ts";
 
@@ -56,7 +52,7 @@ export type LoginRequest = {
 
 export type NewInvitation = Omit<UserInvitation, "secret"> & { readonly secret: Secret };
 
-/** Ended invitations that a new one deletes. */
+/** A new invitation deletes at most so many that have ended. */
 const SWEPT_MAX = 16;
 const POLL_MS = 20;
 
@@ -74,12 +70,12 @@ export class Logins {
     this.#options = options;
   }
 
-  /** Those that can still be used. */
+  /** Lists the invitations that can still be used. */
   async list(deadlineAt: number): Answer<OpenInvitation[]> {
     const { replica } = this.#options;
     const failed = await linearize(replica, deadlineAt);
     if (failed !== null) return err(failed);
-    return ok(openLogins(replica).map((login) => invitationView(replica.state, login.name, login)));
+    return ok(openLogins(replica).map((login) => invitationView(replica.state, login)));
   }
 
   /** Replaces an earlier invitation for the name. */
@@ -91,7 +87,7 @@ export class Logins {
     const { replica, clock, random, log } = this.#options;
     const invalid = whatIsWrong(name, roles) ?? whatIsWrongWithTtl(ttlMs);
     if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-    // Before any wait, in which it could be revoked.
+    // The author is looked up before any wait, in which it could be revoked.
     const author = authorOf(replica, caller);
     if (!author.ok) return author;
     const tooOld = await refuseLevel(this.#options, LOGIN_LEVEL, deadlineAt);
@@ -99,11 +95,11 @@ export class Logins {
     const origin = await this.#origin(deadlineAt);
     if (origin === null) return err(NOT_READY);
     const { state } = replica;
-    if (state.record("token", name) !== undefined) return err(nameTaken(name));
-    const changedAt = Math.max(state.recordDeletedAt, state.record("login", name)?.revision ?? 0);
+    if (TOKENS.get(state, name) !== undefined) return err(nameTaken(name));
+    const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
     if (changedAt > asOf) return err(OUTDATED);
-    const others = storedLogins(replica).filter((login) => login.name !== name);
-    const ended = others.filter((login) => endOf(login, replica) !== null);
+    const others = LOGINS.all(state).filter((login) => login.name !== name);
+    const ended = others.filter((login) => whyEnded(login, replica) !== null);
     if (others.length - ended.length >= limits.loginsMax) {
       return err(refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`));
     }
@@ -111,37 +107,34 @@ export class Logins {
     const secret = newLoginSecret(random);
     const id = newTokenId(random);
     const login: Login = {
+      name,
       check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
       origin,
       expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
       author: author.value,
     };
     const checks = [
-      unchanged(replica, "token", name),
-      ...[name, ...swept].map((each) => unchanged(replica, "login", each)),
+      TOKENS.unchanged(state, name),
+      ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
     ];
-    const mutations: Mutation[] = [
-      ...swept.map((each) => ({ kind: "deleteRecord", of: "login", name: each } as const)),
-      { kind: "setRecord", of: "login", name, body: encodeLogin(login) },
-    ];
-    const changed = revisionOf(await replica.execute({ checks, mutations }, deadlineAt));
+    const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
+    const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
     if (!changed.ok) return changed;
     const { value: revision } = changed;
-    if (revision === null) return err(OUTDATED);
     const by = caller.name ?? "nobody";
     log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
     const change = {
       ...await settled(this.#options, revision),
       ...rulesOfName(this.#options, name),
     };
-    return ok({ ...invitationView(replica.state, name, login), ...change, origin, secret });
+    return ok({ ...invitationView(state, login), ...change, origin, secret });
   }
 
-  /** For callers that are not known yet. */
+  /** Exchanges an invitation for its token. The caller needs no credentials. */
   async redeem(request: LoginRequest, deadlineAt: number): Answer<NewToken> {
     const { replica } = this.#options;
     const isKnown = () => (this.#loginOf(request) ?? this.#tokenOf(request)) !== undefined;
-    // Twice, because the first read may have begun before the invitation was made.
+    // This node catches up twice, because the first read may have begun before the invitation was made.
     for (let round = 0; round < 2 && !isKnown(); round++) {
       if (await this.#catchUp(deadlineAt) !== null) return err(NOT_READY);
     }
@@ -156,54 +149,48 @@ export class Logins {
       }
       const login = this.#loginOf(request);
       if (login === undefined) return err(UNKNOWN);
-      const end = endOf(login, replica);
+      const end = whyEnded(login, replica);
       if (end !== null) return err(refusal("loginRefused", `This invitation ${end}.`));
       const token = await this.#exchange(login, request, deadlineAt);
-      if (!token.ok) return token;
-      if (token.value !== null) return ok(token.value);
+      if (token.ok || token.error !== OUTDATED) return token;
     }
   }
 
-  /** Null if the invitation or its author has changed meanwhile. */
+  /** Fails with {@link OUTDATED} if the invitation or its author has changed meanwhile. */
   async #exchange(
-    login: StoredLogin,
+    login: Stored<Login>,
     request: LoginRequest,
     deadlineAt: number,
-  ): Answer<NewToken | null> {
+  ): Answer<NewToken> {
     const { replica, clock, hash, log } = this.#options;
     const { name, author, check: { id, roles } } = login;
     const token = loginTokenText(id, request, hash);
     const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(token, this.#options) };
-    const checks: Check[] = [{ kind: "record", of: "login", name, revision: login.revision }];
+    const checks = [LOGINS.isAt(name, login.revision)];
     if (author !== null) checks.push(authorCheck(author));
-    const mutations: Mutation[] = [
-      { kind: "deleteRecord", of: "login", name },
-      { kind: "setRecord", of: "token", name, body: encodeTokenCheck(check) },
-    ];
-    const changed = revisionOf(await replica.execute({ checks, mutations }, deadlineAt));
+    const mutations = [LOGINS.delete(name), TOKENS.set({ name, check })];
+    const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
     if (!changed.ok) return changed;
     const { value: revision } = changed;
-    if (revision === null) return ok(null);
     log.info("token created", { token: name, id, roles: roles.join(" "), by: "login", revision });
     return ok({ ...tokenView(name, check), ...await settled(this.#options, revision), token });
   }
 
-  #loginOf({ name, secret }: LoginRequest): StoredLogin | undefined {
+  #loginOf({ name, secret }: LoginRequest): Stored<Login> | undefined {
     const { replica, hash } = this.#options;
-    const login = storedLogin(replica, name);
+    const login = LOGINS.get(replica.state, name);
     return login !== undefined && isTokenText(secret, login.check, hash) ? login : undefined;
   }
 
   /** The token that the same request has made before. */
   #tokenOf(request: LoginRequest): Omit<NewToken, "pending"> | undefined {
     const { replica, hash } = this.#options;
-    const record = replica.state.record("token", request.name);
-    if (record === undefined) return undefined;
-    const check = decodeTokenCheck(record.body);
-    assert(check.ok, `token ${record.name} is a record that this version can read`);
-    const token = loginTokenText(check.value.id, request, hash);
-    if (!isTokenText(token.reveal(), check.value, hash)) return undefined;
-    return { ...tokenView(record.name, check.value), revision: record.revision, token };
+    const stored = TOKENS.get(replica.state, request.name);
+    if (stored === undefined) return undefined;
+    const { name, check, revision } = stored;
+    const token = loginTokenText(check.id, request, hash);
+    if (!isTokenText(token.reveal(), check, hash)) return undefined;
+    return { ...tokenView(name, check), revision, token };
   }
 
   /** This node may be behind. All strangers share one read, so that they cannot fill the queue. */
@@ -212,7 +199,7 @@ export class Logins {
       .finally(() => this.#catchingUp = null);
   }
 
-  /** A new cluster has it a moment after it has begun to serve. Null at the deadline. */
+  /** A new cluster has its origin a moment after it has begun to serve. Null at the deadline. */
   async #origin(deadlineAt: number): Promise<string | null> {
     const { replica, clock } = this.#options;
     while (replica.origin === null && clock.now() < deadlineAt) await sleep(clock, POLL_MS);
@@ -220,8 +207,8 @@ export class Logins {
   }
 }
 
-function invitationView(state: KvState, name: string, login: Login): OpenInvitation {
-  const { check, author } = login;
+function invitationView(state: KvState, login: Login): OpenInvitation {
+  const { name, check, author } = login;
   const expiresMs = login.expiresMs + state.timeSetting.correctionMs;
   return { ...tokenView(name, check), expiresMs, ...author !== null && { author: author.name } };
 }

@@ -26,7 +26,6 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import type { Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
@@ -37,11 +36,12 @@ import { linearize } from "../linearize.ts";
 import {
   NOBODY_IS_KNOWN,
   type PolicyInForce,
-  ruleRecordName,
+  ruleRecord,
+  RULES,
   samePolicyState,
 } from "./policy_in_force.ts";
-import { failedCheck, revisionOf, settled } from "../record_change.ts";
-import { storedTokens } from "./tokens.ts";
+import { type RecordUpdate, settled, updateRecords } from "../record_change.ts";
+import { TOKENS } from "./token_text.ts";
 
 export type PoliciesOptions = {
   readonly replica: Replica;
@@ -81,7 +81,7 @@ export class Policies {
     const { replica, policy } = this.#options;
     const failed = await linearize(replica, deadlineAt);
     if (failed !== null) return err(failed);
-    const { exists: inForce, trouble } = policy;
+    const { exists: inForce, reloadError: trouble } = policy;
     return ok({ node: replica.id, inForce, rules: policy.rules.map(view), trouble });
   }
 
@@ -95,26 +95,26 @@ export class Policies {
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
     if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
-    const body = utf8(ruleText(rule.value));
-    if (body.length > limits.policyRuleBytesMax) return err(TOO_LONG);
+    if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
     if (!hasPlainNames(rule.value)) {
       const refused = await refuseLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
       if (refused !== null) return err(refused);
     }
     if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
-    if (replica.state.records("policy").length >= limits.policyRulesMax) {
+    if (RULES.names(replica.state).length >= limits.policyRulesMax) {
       return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
     }
     if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
       return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
     }
-    const name = ruleRecordName(this.#options.hash, rule.value);
+    const record = ruleRecord(this.#options.hash, rule.value);
+    const isNew = RULES.isAt(record.name, 0);
     const same = samePolicyState(replica);
     return await this.#change(caller, rule.value, {
       event: "policy rule added",
-      checks: [{ kind: "record", of: "policy", name, revision: 0 }, ...same.checks],
-      mutations: [{ kind: "setRecord", of: "policy", name, body }, ...same.mutations],
-      otherwise: refusal("policyExists", "The cluster has this rule already."),
+      checks: [isNew, ...same.checks],
+      mutations: [RULES.set(record), ...same.mutations],
+      conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
     }, deadlineAt);
   }
 
@@ -126,8 +126,8 @@ export class Policies {
     const { replica } = this.#options;
     const rule = ruleOf(text);
     if (!rule.ok) return rule;
-    const name = ruleRecordName(this.#options.hash, rule.value);
-    const found = replica.state.records("policy").find((record) => record.name === name);
+    const { name } = ruleRecord(this.#options.hash, rule.value);
+    const found = RULES.get(replica.state, name);
     const missing = refusal("policyMissing", "The cluster has no such rule.");
     if (found === undefined) return err(missing);
     if (found.revision > asOf) {
@@ -135,9 +135,9 @@ export class Policies {
     }
     return await this.#change(caller, rule.value, {
       event: "policy rule removed",
-      checks: [{ kind: "record", of: "policy", name, revision: found.revision }],
-      mutations: [{ kind: "deleteRecord", of: "policy", name }],
-      otherwise: missing,
+      checks: [RULES.isAt(name, found.revision)],
+      mutations: [RULES.delete(name)],
+      conflict: () => missing,
     }, deadlineAt);
   }
 
@@ -153,39 +153,32 @@ export class Policies {
     if (!permissions.ok) return permissions;
     const parsed = parseCallerName(given);
     const name = parsed.ok ? parsed.value : null; // no rule applies to any other
-    const token = storedTokens(replica).find((one) => one.name === name);
+    const token = name === null ? undefined : TOKENS.get(replica.state, name);
     const who: CallerNames = { name, roles: [...new Set([...token?.check.roles ?? [], ...roles])] };
     const { value } = permissions;
     if (value === null) return ok({ allowed: true, roles: who.roles, by: null, inForce: false });
     const { allowed, by } = value.explain(who, action, key);
-    const rule = by === null ? undefined : policy.rules.find((one) => says(one.rule, by));
+    const rule = by === null ? undefined : policy.rules.find((one) => hasRow(one.rule, by));
     return ok({ allowed, roles: who.roles, by: rule ? view(rule) : null, inForce: true });
   }
 
   async #change(
     caller: Caller,
     rule: Rule,
-    { event, otherwise, ...change }: Write & {
-      readonly event: string;
-      /** If the first check fails. */
-      readonly otherwise: ServiceError;
-    },
+    { event, ...update }: RecordUpdate & { readonly event: string },
     deadlineAt: number,
   ): Answer<PolicyChange> {
     const { replica, log } = this.#options;
-    const outcome = await replica.execute(change, deadlineAt);
-    const changed = revisionOf(outcome);
+    const changed = await updateRecords(replica, update, deadlineAt);
     if (!changed.ok) return changed;
     const { value: revision } = changed;
-    if (revision === null) {
-      return err(failedCheck(outcome, change.checks) === change.checks[0] ? otherwise : OUTDATED);
-    }
     const text = ruleText(rule);
     log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
     return ok({ rule: text, ...await settled(this.#options, revision) });
   }
 }
 
+const EXISTS = refusal("policyExists", "The cluster has this rule already.");
 const TOO_LONG = refusal(
   "policyInvalid",
   `The rule is not valid: with its escapes it has more than ${limits.policyRuleBytesMax} bytes.`,
@@ -213,6 +206,6 @@ function view({ rule, source }: SourcedRule): { rule: string; source: string } {
   return { rule: ruleText(rule), source };
 }
 
-function says(rule: Rule, row: readonly string[]): boolean {
+function hasRow(rule: Rule, row: readonly string[]): boolean {
   return rowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
 }

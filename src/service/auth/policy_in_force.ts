@@ -16,9 +16,8 @@ import {
   type SourcedRule,
 } from "../../access/mod.ts";
 import {
-  assert,
   ChangeNotifier,
-  EMPTY,
+  DecodeError,
   err,
   fromUtf8,
   type Hash,
@@ -29,11 +28,9 @@ import {
   type Result,
   utf8,
 } from "../../base/mod.ts";
-import type { Write } from "../../kv/mod.ts";
+import { RecordTable, SettingRecord, type Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
-import { unchanged } from "../record_change.ts";
-import { storedRecords } from "./stored_records.ts";
 
 /** Reads the rules from the files. */
 export type PolicyFiles = () => Result<readonly SourcedRule[], string>;
@@ -47,9 +44,25 @@ export type PolicyInForceOptions = {
   readonly refresh?: Refresh;
 };
 
+type RuleRecord = { readonly name: string; readonly rule: Rule };
+
 /** The source of rules that are not in a file. */
 const CLUSTER = "cluster";
-const FIRST_RULE = { of: "setting", name: "policy" } as const;
+
+export const RULES = new RecordTable<RuleRecord>({
+  kind: "policy",
+  nameOf: ({ name }) => name,
+  read: (reader, name) => {
+    const text = fromUtf8(reader.raw(reader.remaining));
+    const rule = text.ok ? parseRule(text.value) : text;
+    if (!rule.ok) throw new DecodeError("rule");
+    return { name, rule: rule.value };
+  },
+  write: (writer, { rule }) => writer.raw(utf8(ruleText(rule))),
+});
+
+/** Only the revision of this empty record matters; see {@link samePolicyState}. */
+const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
 /** The first level with that record. */
 const FIRST_RULE_LEVEL = 3;
 
@@ -57,11 +70,11 @@ export class PolicyInForce {
   /** Notifies its listeners when the policy or any record has changed. */
   readonly changes = new ChangeNotifier();
   /** The error of the last reload, or null. */
-  trouble: string | null = null;
+  reloadError: string | null = null;
   readonly #options: PolicyInForceOptions;
   readonly #loaded = Promise.withResolvers<void>();
   #fileRules: readonly SourcedRule[] = [];
-  #storedRules: readonly SourcedRule[] = [];
+  #storedRules: readonly RuleRecord[] = [];
   #evaluator: RuleEvaluator | null = null;
   #isLoading = false;
   #permissions: Permissions | null = null;
@@ -98,10 +111,11 @@ export class PolicyInForce {
     return this.#version;
   }
 
-  /** Those of the files first. */
+  /** All rules, beginning with those of the files. */
   get rules(): readonly SourcedRule[] {
     this.#follow();
-    return [...this.#fileRules, ...this.#storedRules];
+    const stored = this.#storedRules.map(({ rule }) => ({ rule, source: CLUSTER }));
+    return [...this.#fileRules, ...stored];
   }
 
   /** Null: there is no policy. */
@@ -129,7 +143,7 @@ export class PolicyInForce {
     if (files === undefined) return;
     if (refresh !== undefined) await refresh(() => void this.reload());
     const read = files();
-    this.trouble = read.ok ? null : read.error;
+    this.reloadError = read.ok ? null : read.error;
     if (!read.ok) return log.error("policy not reloaded", { reason: read.error });
     const before = new Set(textsOf(this.#fileRules));
     const after = new Set(textsOf(read.value));
@@ -138,7 +152,7 @@ export class PolicyInForce {
     const removed = before.difference(after).size;
     if (added + removed === 0) return;
     log.info("policy reloaded", { added, removed, rules: after.size });
-    this.#renew();
+    this.#rebuild();
   }
 
   /** Takes over changes of the records. */
@@ -147,24 +161,24 @@ export class PolicyInForce {
     const { recordsVersion } = replica.state;
     if (recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = recordsVersion;
-    const stored = storedRules(replica);
+    const stored = RULES.all(replica.state);
     const before = new Set(this.#storedRules);
     const isSame = stored.length === before.size && stored.every((rule) => before.has(rule));
     this.#storedRules = stored;
-    if (isSame && this.#version > 0) this.#tell();
-    else this.#renew();
+    if (isSame && this.#version > 0) this.#notify();
+    else this.#rebuild();
   }
 
-  #renew(): void {
+  #rebuild(): void {
     this.#permissions = null;
     if (this.exists && this.#evaluator === null) void this.#load();
     else if (this.exists && this.#evaluator !== null) {
       this.#permissions = new Permissions(this.#evaluator, this.rules.map(({ rule }) => rule));
     }
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     this.changes.notify(++this.#version);
   }
 
@@ -173,37 +187,24 @@ export class PolicyInForce {
     this.#isLoading = true;
     this.#evaluator = await loadRuleEvaluator();
     this.#loaded.resolve();
-    this.#renew();
+    this.#rebuild();
   }
 }
 
-/** The rules of which this node has applied the log entries. */
-export const storedRules = storedRecords("policy", ({ name, body }): SourcedRule => {
-  const text = fromUtf8(body);
-  const rule = text.ok ? parseRule(text.value) : text;
-  assert(rule.ok, `policy ${name} is a record that this version can read`);
-  return { rule: rule.value, source: CLUSTER };
-});
-
 /** The name of a rule's record is its hash, because a rule can be longer than a name. */
-export function ruleRecordName(hash: Hash, rule: Rule): string {
-  return hex(hash.sha256(utf8(ruleText(rule))));
+export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
+  return { name: hex(hash.sha256(utf8(ruleText(rule)))), rule };
 }
 
 /**
  * For a command that adds rules: it fails if the cluster has got its first rule or lost its last one
  * since now. No check can say that there is no rule, so every first rule rewrites one record.
  */
-export function samePolicyState(replica: Replica): Write {
-  const [rule] = replica.state.records("policy");
-  if (rule !== undefined) {
-    return { checks: [unchanged(replica, "policy", rule.name)], mutations: [] };
-  }
-  if (replica.state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
-  return {
-    checks: [unchanged(replica, FIRST_RULE.of, FIRST_RULE.name)],
-    mutations: [{ kind: "setRecord", ...FIRST_RULE, body: EMPTY }],
-  };
+export function samePolicyState({ state }: Replica): Write {
+  const [name] = RULES.names(state);
+  if (name !== undefined) return { checks: [RULES.unchanged(state, name)], mutations: [] };
+  if (state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
+  return FIRST_RULE.update(state, null);
 }
 
 function textsOf(rules: readonly SourcedRule[]): string[] {

@@ -7,18 +7,17 @@
 
 import { parseRule, roleSubject, type Rule, ruleText } from "../../access/mod.ts";
 import { err, type Hash, latin1Text, limits, ok, type Result, utf8 } from "../../base/mod.ts";
-import type { Mutation, Write } from "../../kv/mod.ts";
+import type { Write } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { TokenChange } from "../../wire/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import {
   NOBODY_IS_KNOWN,
   type PolicyInForce,
-  ruleRecordName,
+  ruleRecord,
+  RULES,
   samePolicyState,
-  storedRules,
 } from "./policy_in_force.ts";
-import { unchanged } from "../record_change.ts";
 
 export type TokenRulesOptions = {
   readonly replica: Replica;
@@ -46,7 +45,7 @@ export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
 
 /** The role of those who could do everything before the first rule. */
 const FULL_ACCESS = "full-access";
-/** So that a command stays below `limits.operationsPerCommandMax`. */
+/** This limit keeps a command below `limits.operationsPerCommandMax`. */
 const OTHERS_MAX = 100;
 const ROLE_LENGTH_MAX = 64;
 
@@ -72,35 +71,30 @@ export function addedRules(
     if (acceptsCertificates || others.length > OTHERS_MAX) return err(LOCKS_OUT);
     if (others.length > 0) lines.push(...fullAccess(others));
   }
-  if (replica.state.records("policy").length + lines.length > limits.policyRulesMax) {
+  if (RULES.names(replica.state).length + lines.length > limits.policyRulesMax) {
     return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
   }
   const same = samePolicyState(replica);
-  const mutations: Mutation[] = [...same.mutations];
+  const mutations = [...same.mutations];
   for (const line of lines) {
     const rule = parseRule(line);
     if (!rule.ok) return err(refusal("tokenInvalid", `The prefix is too long: ${rule.error}.`));
-    const name = ruleRecordName(hash, rule.value);
-    mutations.push({ kind: "setRecord", of: "policy", name, body: utf8(line) });
+    mutations.push(RULES.set(ruleRecord(hash, rule.value)));
   }
   return ok({ checks: same.checks, mutations, rules: lines });
 }
 
 /** The last rules stay, because every token could do everything without them. */
-export function removedRules({ replica, hash }: TokenRulesOptions, role: string): RulesChange {
+export function removedRules({ state }: Replica, role: string): RulesChange {
   const isOwn = (rule: Rule) => rule.kind === "permission" && rule.subject === roleSubject(role);
-  const all = storedRules(replica).map(({ rule }) => rule);
-  const own = all.filter(isOwn).slice(0, OTHERS_MAX);
-  const other = all.find((rule) => !isOwn(rule));
+  const all = RULES.all(state);
+  const own = all.filter(({ rule }) => isOwn(rule)).slice(0, OTHERS_MAX);
+  const other = all.find(({ rule }) => !isOwn(rule));
   if (own.length === 0 || other === undefined) return NO_RULES;
   return {
-    checks: [unchanged(replica, "policy", ruleRecordName(hash, other))],
-    mutations: own.map((rule) => ({
-      kind: "deleteRecord",
-      of: "policy",
-      name: ruleRecordName(hash, rule),
-    })),
-    rules: own.map(ruleText),
+    checks: [RULES.unchanged(state, other.name)],
+    mutations: own.map(({ name }) => RULES.delete(name)),
+    rules: own.map(({ rule }) => ruleText(rule)),
   };
 }
 

@@ -12,6 +12,7 @@
  */
 
 import {
+  type ByteReader,
   ByteWriter,
   concat,
   decode,
@@ -25,6 +26,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { isName } from "../../access/mod.ts";
+import { RecordTable } from "../../kv/mod.ts";
 
 const VERSION = 1;
 const ID_BYTES = 6;
@@ -43,6 +45,13 @@ export type TokenCheck = {
   readonly salt: Uint8Array;
   readonly hash: Uint8Array;
 };
+
+export const TOKENS = new RecordTable<{ readonly name: string; readonly check: TokenCheck }>({
+  kind: "token",
+  nameOf: ({ name }) => name,
+  read: (reader, name) => ({ name, check: readTokenCheck(reader) }),
+  write: (writer, { check }) => writer.raw(encodeTokenCheck(check)),
+});
 
 export function newTokenId(random: Random): string {
   return hex(random.bytes(ID_BYTES));
@@ -74,7 +83,7 @@ export function tokenIdOf(text: string): string | null {
   return TEXT.exec(text)?.[1] ?? null;
 }
 
-/** Also for a text that an operator has chosen, which has no id in it. */
+/** The id of any token. A text that an operator has chosen contains none, so its hash is used. */
 export function anyTokenId(text: string, hash: Hash): string {
   return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
 }
@@ -101,21 +110,23 @@ export function encodeTokenCheck(check: TokenCheck): Uint8Array {
 
 /** The salt and the hash are views of `bytes`, not copies. */
 export function decodeTokenCheck(bytes: Uint8Array): Result<TokenCheck, string> {
-  return decode(bytes, (reader) => {
-    reader.tag([VERSION], "version of a token");
-    const id = reader.text();
-    if (!ID.test(id)) throw new DecodeError("id of a token");
-    const createdAtMs = reader.u64();
-    const roles: string[] = [];
-    for (let left = reader.u8(); left > 0; left--) roles.push(reader.text());
-    if (roles.length > limits.rolesPerTokenMax || !roles.every(isName)) {
-      throw new DecodeError("roles of a token");
-    }
-    const salt = reader.bytes();
-    const hash = reader.bytes();
-    if (salt.length !== SALT_BYTES || hash.length !== HASH_BYTES) throw new DecodeError("hash");
-    return { id, createdAtMs, roles, salt, hash };
-  });
+  return decode(bytes, readTokenCheck);
+}
+
+function readTokenCheck(reader: ByteReader): TokenCheck {
+  reader.tag([VERSION], "version of a token");
+  const id = reader.text();
+  if (!ID.test(id)) throw new DecodeError("id of a token");
+  const createdAtMs = reader.u64();
+  const roles: string[] = [];
+  for (let left = reader.u8(); left > 0; left--) roles.push(reader.text());
+  if (roles.length > limits.rolesPerTokenMax || !roles.every(isName)) {
+    throw new DecodeError("roles of a token");
+  }
+  const salt = reader.bytes();
+  const hash = reader.bytes();
+  if (salt.length !== SALT_BYTES || hash.length !== HASH_BYTES) throw new DecodeError("hash");
+  return { id, createdAtMs, roles, salt, hash };
 }
 
 function digest(text: string, salt: Uint8Array, hash: Hash): Uint8Array {

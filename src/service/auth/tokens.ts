@@ -6,27 +6,17 @@
  * neither stored nor logged.
  */
 
-import {
-  assert,
-  type Clock,
-  err,
-  limits,
-  type Log,
-  ok,
-  type Random,
-  type Secret,
-} from "../../base/mod.ts";
+import { type Clock, err, limits, type Log, ok, type Random, type Secret } from "../../base/mod.ts";
 import { callerName, isName } from "../../access/mod.ts";
-import type { Mutation, Revision } from "../../kv/mod.ts";
+import type { Check, Revision } from "../../kv/mod.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
 import { type ChangeTerms, OUTDATED } from "../admin_gate.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
-import { endOf, LOGIN_LEVEL, openLogins, storedLogin, storedLogins } from "./login_records.ts";
-import { failedCheck, revisionOf, settled, unchanged } from "../record_change.ts";
-import { storedRecords } from "./stored_records.ts";
+import { LOGIN_LEVEL, LOGINS, openLogins, whyEnded } from "./login_records.ts";
+import { settled, updateRecords } from "../record_change.ts";
 import {
   addedRules,
   NO_RULES,
@@ -37,12 +27,11 @@ import {
 } from "./token_rules.ts";
 import {
   anyTokenId,
-  decodeTokenCheck,
-  encodeTokenCheck,
   newTokenId,
   newTokenText,
   saltedHash,
   type TokenCheck,
+  TOKENS,
 } from "./token_text.ts";
 
 export type TokensOptions = TokenRulesOptions & {
@@ -74,7 +63,7 @@ export class Tokens {
     const { replica } = this.#options;
     const failed = await linearize(replica, deadlineAt);
     if (failed !== null) return err(failed);
-    return ok(storedTokens(replica).map(({ name, check }) => tokenView(name, check)));
+    return ok(TOKENS.all(replica.state).map(({ name, check }) => tokenView(name, check)));
   }
 
   async create(
@@ -88,8 +77,8 @@ export class Tokens {
       whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
     if (invalid !== null) return err(refusal("tokenInvalid", invalid));
     if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
-    const login = storedLogin(replica, name);
-    if (login !== undefined && endOf(login, replica) === null) {
+    const login = LOGINS.get(state, name);
+    if (login !== undefined && whyEnded(login, replica) === null) {
       return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
     }
     const id = newTokenId(random);
@@ -103,22 +92,16 @@ export class Tokens {
     const createdAtMs = clock.wallTime();
     const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
     const checks = [
-      { kind: "record", of: "token", name, revision: 0 } as const,
-      ...state.level >= LOGIN_LEVEL ? [unchanged(replica, "login", name)] : [],
+      TOKENS.isAt(name, 0),
+      ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
       ...added.value.checks,
     ];
-    const mutations: Mutation[] = [
-      { kind: "setRecord", of: "token", name, body: encodeTokenCheck(check) },
-      ...added.value.mutations,
-    ];
-    if (login !== undefined) mutations.push({ kind: "deleteRecord", of: "login", name });
-    const outcome = await replica.execute({ checks, mutations }, deadlineAt);
-    if (added.value.checks.some((one) => one === failedCheck(outcome, checks))) {
-      return err(OUTDATED);
-    }
-    const changed = revisionOf(outcome);
+    const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
+    if (login !== undefined) mutations.push(LOGINS.delete(name));
+    const conflict = (failed: Check) =>
+      added.value.checks.includes(failed) ? OUTDATED : nameTaken(name);
+    const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
     if (!changed.ok) return changed;
-    if (changed.value === null) return err(nameTaken(name));
     const { value: revision } = changed;
     const { rules } = added.value;
     const by = caller.name ?? "nobody";
@@ -127,39 +110,37 @@ export class Tokens {
     return ok({ ...tokenView(name, check), ...await this.#change(name, revision, rules), token });
   }
 
-  /** Also an invitation for a token. */
+  /** Revokes a token, or the invitation for one. */
   async revoke(
     caller: Caller,
     nameOrId: string,
     { asOf, deadlineAt }: ChangeTerms,
   ): Answer<TokenChange> {
     const { replica, log } = this.#options;
-    const all = [...storedTokens(replica), ...storedLogins(replica)];
+    const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
     const found = all.find(({ name }) => name === nameOrId) ??
       all.find(({ check }) => check.id === nameOrId);
-    const missing = () => err(refusal("tokenMissing", "No token has this name or id."));
-    if (found === undefined) return missing();
+    const missing = refusal("tokenMissing", "No token has this name or id.");
+    if (found === undefined) return err(missing);
     const { name, check: { id } } = found;
     if (found.revision > asOf) {
       return err(
         refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
       );
     }
-    const of = "expiresMs" in found ? "login" : "token";
-    const { checks, mutations, rules } = removedRules(this.#options, ownRole(name, id));
-    const outcome = await replica.execute({
-      checks: [{ kind: "record", of, name, revision: found.revision }, ...checks],
-      mutations: [{ kind: "deleteRecord", of, name }, ...mutations],
+    const isInvitation = "expiresMs" in found;
+    const table = isInvitation ? LOGINS : TOKENS;
+    const { checks, mutations, rules } = removedRules(replica, ownRole(name, id));
+    const changed = await updateRecords(replica, {
+      checks: [table.isAt(name, found.revision), ...checks],
+      mutations: [table.delete(name), ...mutations],
+      // An invitation may have become a token meanwhile, and another rule may be gone.
+      conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
     }, deadlineAt);
-    const changed = revisionOf(outcome);
     if (!changed.ok) return changed;
-    // An invitation may have become a token meanwhile, and another rule may be gone.
-    if (changed.value === null) {
-      return of === "login" || checks.length > 0 ? err(OUTDATED) : missing();
-    }
     const { value: revision } = changed;
     const by = caller.name ?? "nobody";
-    const event = of === "login" ? "invitation revoked" : "token revoked";
+    const event = isInvitation ? "invitation revoked" : "token revoked";
     log.info(event, { token: name, id, by, revision });
     for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
     return ok(await this.#change(name, revision, rules));
@@ -174,12 +155,12 @@ export class Tokens {
     };
   }
 
-  /** Of all callers that the cluster knows. */
+  /** The names of all callers that the cluster knows. */
   #names(): string[] {
     const { replica } = this.#options;
     const certified = storedCertificates(replica).map(({ name }) => callerName(name))
       .flatMap((name) => name.ok ? [name.value] : []);
-    const named = [...storedTokens(replica), ...openLogins(replica)].map(({ name }) => name);
+    const named = [...TOKENS.all(replica.state), ...openLogins(replica)].map(({ name }) => name);
     return [...new Set([...named, ...certified])];
   }
 }
@@ -192,26 +173,11 @@ export async function storeChosenToken(
   const { replica, clock, hash } = options;
   const id = anyTokenId(text.reveal(), hash);
   const check = { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(text, options) };
-  const mutation = { kind: "setRecord", of: "token", name, body: encodeTokenCheck(check) } as const;
+  const command = { checks: [], mutations: [TOKENS.set({ name, check })] };
   const deadlineAt = clock.now() + limits.requestTimeoutMsMax;
-  const stored = revisionOf(
-    await replica.execute({ checks: [], mutations: [mutation] }, deadlineAt),
-  );
+  const stored = await updateRecords(replica, command, deadlineAt);
   return stored.ok ? ok() : stored;
 }
-
-export type StoredToken = {
-  readonly name: string;
-  readonly revision: Revision;
-  readonly check: TokenCheck;
-};
-
-/** The tokens of which this node has applied the log entries. */
-export const storedTokens = storedRecords("token", ({ name, revision, body }): StoredToken => {
-  const check = decodeTokenCheck(body);
-  assert(check.ok, `token ${name} is a record that this version can read`);
-  return { name, revision, check: check.value };
-});
 
 export function nameTaken(name: string): ServiceError {
   return refusal("tokenExists", `There is a token named ${name} already.`);

@@ -1,14 +1,14 @@
 /** Stored tokens, and invitations for them. */
 
 import assert from "node:assert/strict";
-import { packInvitation } from "../../../src/base/mod.ts";
+import { ByteWriter, decode, packInvitation } from "../../../src/base/mod.ts";
 import {
   certificatesText,
   loginInvitationText,
   parseLoginInvitation,
 } from "../../../src/cli/connect/login_invitation.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { decodeLogin, encodeLogin } from "../../../src/service/auth/login_records.ts";
+import { type Login, readLogin, writeLogin } from "../../../src/service/auth/login_records.ts";
 import { decodeTokenCheck, encodeTokenCheck } from "../../../src/service/auth/token_text.ts";
 import type { Target } from "../target.ts";
 import { expectSame } from "./check.ts";
@@ -36,10 +36,10 @@ export const logins: Target = {
   seeds: () => {
     const check = { id: "0123456789ab", createdAtMs: 7, roles: ["ops"], ...hashed };
     return [null, { name: "ann", revision: 3 }]
-      .map((author) => encodeLogin({ check, origin: "00ff", expiresMs: 9, author }));
+      .map((author) => encodeLogin({ name: "ann", check, origin: "00ff", expiresMs: 9, author }));
   },
   run(input) {
-    const decoded = decodeLogin(input);
+    const decoded = decode(input, (reader) => readLogin(reader, "ann"));
     if (!decoded.ok) return decoded.error;
     expectSame(encodeLogin(decoded.value), input, "written again");
     return decoded.value.author === null ? "without an author" : "with an author";
@@ -68,3 +68,9 @@ export const loginInvitations: Target = {
     return "valid";
   },
 };
+
+function encodeLogin(login: Login): Uint8Array {
+  const writer = new ByteWriter();
+  writeLogin(writer, login);
+  return writer.finish();
+}

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { hex, limits, type Result, utf8 } from "../../../src/base/mod.ts";
 import { correctTimeCommand } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { setCertificate } from "../../../src/service/auth/authority_records.ts";
+import { CERTIFICATES } from "../../../src/service/auth/authority_records.ts";
 import {
   Authentication,
   type Caller,
@@ -281,7 +281,7 @@ Deno.test("the first rules keep the access of certificates that the cluster has 
   const { create, replica } = await setUp();
   const hashes = { keyHash: "00", fingerprint: "00" };
   const issued = { id: "01", authority: "02", expiresMs: 1, certificate: "", ...hashes };
-  replica.change(setCertificate({ ...issued, name: "Doe, Zoë" }));
+  replica.change(CERTIFICATES.set({ ...issued, name: "Doe, Zoë" }));
   const { rules } = await create("ci", { prefixes: ["app/"] });
   assert.ok(rules?.includes("g, Doe%2C Zoë, role:full-access"));
 });

@@ -74,7 +74,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "member-change-on-old-book",
     story: "A change takes effect although another one came after it was checked.",
     ...of("members/records.ts"),
-    find: 'checks: [{ kind: "record", ...HEAD, revision: book.revision }, ...authors],',
+    find: "checks: [bookIsAt(book.revision), ...authors],",
     replace: "checks: [],",
   },
   {

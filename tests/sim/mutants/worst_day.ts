@@ -46,7 +46,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-invitation-used-twice",
     story: "Two users who log in at the same moment both get a token.",
     ...of("service/auth/logins.ts"),
-    find: '[{ kind: "record", of: "login", name, revision: login.revision }];',
+    find: "[LOGINS.isAt(name, login.revision)];",
     replace: "[];",
   },
   {

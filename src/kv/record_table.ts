@@ -1,0 +1,158 @@
+/**
+ * Typed access to the records of the cluster. A table says where its records are and how their bodies
+ * are encoded. It reads them from a state, and makes the checks and mutations of commands about them.
+ */
+
+import { assert, type ByteReader, ByteWriter, decode } from "../base/mod.ts";
+import type {
+  Check,
+  Mutation,
+  RecordKind,
+  RecordSource,
+  Revision,
+  StateRecord,
+  Write,
+} from "./types.ts";
+
+/** A value with the revision at which it was last written. */
+export type Stored<T> = T & { readonly revision: Revision };
+
+type Codec<T> = {
+  /** `name` is that of the record, without the prefix of its table. */
+  readonly read: (reader: ByteReader, name: string) => T;
+  readonly write: (writer: ByteWriter, value: T) => void;
+  /** A record that cannot be decoded counts as missing. Otherwise it fails an assertion. */
+  readonly ignoresMalformed?: boolean;
+};
+
+type TableOptions<T> = Codec<T> & {
+  readonly kind: RecordKind;
+  /** Keeps the table apart from others of its kind. Its methods take and give names without it. */
+  readonly prefix?: string;
+  readonly nameOf: (value: T) => string;
+};
+
+export class RecordTable<T extends object> {
+  readonly #options: TableOptions<T>;
+  readonly #kind: RecordKind;
+  readonly #prefix: string;
+  /** A write replaces the object of a record, so an entry is never out of date. */
+  readonly #decoded = new WeakMap<StateRecord, Stored<T>>();
+
+  constructor(options: TableOptions<T>) {
+    this.#options = options;
+    this.#kind = options.kind;
+    this.#prefix = options.prefix ?? "";
+  }
+
+  /** Returns the same object until the record is written again. */
+  get(state: RecordSource, name: string): Stored<T> | undefined {
+    const record = state.record(this.#kind, this.#prefix + name);
+    return record && this.#decode(record);
+  }
+
+  /** All values, ordered by name. */
+  all(state: RecordSource): Stored<T>[] {
+    return this.#records(state).flatMap((record) => this.#decode(record) ?? []);
+  }
+
+  /** All names in their order, also those of malformed records. */
+  names(state: RecordSource): string[] {
+    return this.#records(state).map(({ name }) => name.slice(this.#prefix.length));
+  }
+
+  /** Returns 0 if there is no such record. */
+  revision(state: RecordSource, name: string): Revision {
+    return state.record(this.#kind, this.#prefix + name)?.revision ?? 0;
+  }
+
+  /** A check that holds if the record has this revision, or is missing if that is 0. */
+  isAt(name: string, revision: Revision): Check {
+    return { kind: "record", of: this.#kind, name: this.#prefix + name, revision };
+  }
+
+  /** A check that holds while the record is as in `state`, or still missing. */
+  unchanged(state: RecordSource, name: string): Check {
+    return this.isAt(name, this.revision(state, name));
+  }
+
+  set(value: T): Mutation {
+    const { name, body } = this.toRecord(value, 0);
+    return { kind: "setRecord", of: this.#kind, name, body };
+  }
+
+  delete(name: string): Mutation {
+    return { kind: "deleteRecord", of: this.#kind, name: this.#prefix + name };
+  }
+
+  /** The record that {@link set} leaves when it is applied at `revision`. */
+  toRecord(value: T, revision: Revision): StateRecord {
+    const writer = new ByteWriter();
+    this.#options.write(writer, value);
+    const name = this.#prefix + this.#options.nameOf(value);
+    return { kind: this.#kind, name, body: writer.finish(), revision };
+  }
+
+  #records(state: RecordSource): StateRecord[] {
+    return state.records(this.#kind).filter(({ name }) => name.startsWith(this.#prefix));
+  }
+
+  #decode(record: StateRecord): Stored<T> | undefined {
+    const known = this.#decoded.get(record);
+    if (known !== undefined) return known;
+    const { read, ignoresMalformed } = this.#options;
+    const { kind, name, body, revision } = record;
+    const value = decode(body, (reader) => read(reader, name.slice(this.#prefix.length)));
+    if (!value.ok && ignoresMalformed) return undefined;
+    assert(value.ok, `${kind} ${name} is a record that this version can read`);
+    const stored = { ...value.value, revision };
+    this.#decoded.set(record, stored);
+    return stored;
+  }
+}
+
+/** A single record of the kind `setting`. Its methods are those of {@link RecordTable}. */
+export class SettingRecord<T> {
+  readonly name: string;
+  readonly #table: RecordTable<{ readonly value: T }>;
+
+  constructor({ name, read, write, ...options }: Codec<T> & { readonly name: string }) {
+    this.name = name;
+    this.#table = new RecordTable({
+      ...options,
+      kind: "setting",
+      nameOf: () => name,
+      read: (reader) => ({ value: read(reader, name) }),
+      write: (writer, { value }) => write(writer, value),
+    });
+  }
+
+  get(state: RecordSource): T | undefined {
+    return this.#table.get(state, this.name)?.value;
+  }
+
+  revision(state: RecordSource): Revision {
+    return this.#table.revision(state, this.name);
+  }
+
+  isAt(revision: Revision): Check {
+    return this.#table.isAt(this.name, revision);
+  }
+
+  set(value: T): Mutation {
+    return this.#table.set({ value });
+  }
+
+  delete(): Mutation {
+    return this.#table.delete(this.name);
+  }
+
+  toRecord(value: T, revision: Revision): StateRecord {
+    return this.#table.toRecord({ value }, revision);
+  }
+
+  /** Compare and swap: the command has no effect if another one was faster, or if it is repeated. */
+  update(state: RecordSource, value: T): Write {
+    return { checks: [this.isAt(this.revision(state))], mutations: [this.set(value)] };
+  }
+}
