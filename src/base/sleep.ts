@@ -5,6 +5,19 @@ export function sleep(clock: Pick<Clock, "after">, delayMs: number): Promise<voi
   return new Promise((resolve) => void clock.after(delayMs, resolve));
 }
 
+/** Checks `holds` every `pollMs` until it is true or the deadline has passed. Returns its last result. */
+export async function pollUntil(
+  clock: Pick<Clock, "after" | "now">,
+  holds: () => boolean,
+  { pollMs, deadlineAt = Infinity }: { readonly pollMs: number; readonly deadlineAt?: number },
+): Promise<boolean> {
+  while (!holds()) {
+    if (clock.now() >= deadlineAt) return false;
+    await sleep(clock, pollMs);
+  }
+  return true;
+}
+
 /**
  * Resolves at the end of this loop turn. Unlike `Clock.yield`, it never leaves a timer behind, which
  * a test runner would report if the node was closed in the meantime.

@@ -12,19 +12,14 @@
  * Invariant N8: it is never behind the time of a command that this node has applied.
  */
 
-import { assert, type Clock, type Log } from "../base/mod.ts";
-import { type KvState, noteJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
-import { majority, type NodeId, type Raft } from "../raft/mod.ts";
+import { assert } from "../base/mod.ts";
+import { noteJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
+import { majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
+import type { ClusterView } from "./cluster_view.ts";
+import type { NodeContext } from "./context.ts";
 
-export type ClusterTimeOptions = {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly state: () => KvState;
-  readonly raft: Raft;
-  readonly self: NodeId;
-  readonly ask: (member: NodeId, timeoutMs?: number) => Promise<NodeStatus | undefined>;
-};
+type Context = NodeContext & { readonly cluster: ClusterView };
 
 export type ClockStatus = Pick<
   NodeStatus,
@@ -44,7 +39,7 @@ export const CLOCK_SKEW_MS = 2_000;
 const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
-  readonly #options: ClusterTimeOptions;
+  readonly #context: Context;
   #jump: TimeJump | null = null;
   /** Steady time minus monotonic time. Null until this node knows it. */
   #aheadMs: number | null = null;
@@ -60,8 +55,8 @@ export class ClusterTime {
   #set: { readonly byMs: number; readonly at: number } | null = null;
   #timesSet = 0;
 
-  constructor(options: ClusterTimeOptions) {
-    this.#options = options;
+  constructor(context: Context) {
+    this.#context = context;
     this.#wallAheadMs = this.#readWall();
   }
 
@@ -71,7 +66,7 @@ export class ClusterTime {
   }
 
   get status(): ClockStatus {
-    const { clock, state } = this.#options;
+    const { clock, state } = this.#context;
     const { correctionMs } = state().timeSetting;
     return {
       wallTimeMs: clock.wallTime(),
@@ -86,14 +81,14 @@ export class ClusterTime {
   /** The jump that this node has made as leader, until it or another change of the setting is stored. */
   get jump(): TimeJump | null {
     if (this.#jump === null) return null;
-    const revision = this.#options.state().record("setting", "time")?.revision ?? 0;
+    const revision = this.#context.state().record("setting", "time")?.revision ?? 0;
     return revision > this.#jump.revision ? null : this.#jump;
   }
 
   /** What a leader must append before other commands, so that they are applied with the jump known. */
   get firstCommand(): Write | null {
     const { jump } = this;
-    return jump && noteJumpCommand(this.#options.state(), jump);
+    return jump && noteJumpCommand(this.#context.state(), jump);
   }
 
   /** A command has been applied after `firstCommand`, so that needs no further attempt. */
@@ -108,12 +103,12 @@ export class ClusterTime {
 
   /** Cluster time, which must be known. */
   nowMs(): number {
-    return this.steadyNowMs() + this.#options.state().timeSetting.correctionMs;
+    return this.steadyNowMs() + this.#context.state().timeSetting.correctionMs;
   }
 
   steadyNowMs(): number {
     assert(this.#aheadMs !== null, "the time is known");
-    const { timeMs, timeSetting: { correctionMs } } = this.#options.state();
+    const { timeMs, timeSetting: { correctionMs } } = this.#context.state();
     const [appliedMs, monotonicMs] = [timeMs - correctionMs, this.#monotonicMs()];
     this.#aheadMs = Math.max(this.#aheadMs, appliedMs - monotonicMs);
     return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));
@@ -122,12 +117,12 @@ export class ClusterTime {
   /** Cluster time on any node. Until it is known, what this node would choose as leader. */
   get estimateMs(): number {
     if (this.#aheadMs !== null) return this.nowMs();
-    const { timeMs } = this.#options.state();
+    const { timeMs } = this.#context.state();
     return Math.max(timeMs, Math.floor(this.#monotonicMs() + medianOf(this.#clocksAheadMs)));
   }
 
   tick(): void {
-    const { clock, raft: { leader, membership }, self } = this.#options;
+    const { clock, raft: { leader, membership }, self } = this.#context;
     const now = clock.now();
     if (now >= this.#lookAt) {
       this.#lookAt = now + LOOK_INTERVAL_MS;
@@ -148,7 +143,7 @@ export class ClusterTime {
    */
   #settle(): boolean {
     if (this.#aheadMs !== null) return true;
-    const { clock, raft, state, self } = this.#options;
+    const { clock, raft, state, self } = this.#context;
     const { voters } = raft.membership;
     this.#waitingSince ??= clock.now();
     const hasClocks = agreedMs(this.#clocksAheadMs, voters.length) !== null ||
@@ -166,9 +161,9 @@ export class ClusterTime {
   }
 
   async #ask(member: NodeId): Promise<void> {
-    const { clock, ask, raft } = this.#options;
+    const { clock, cluster, raft } = this.#context;
     // A late answer is inexact, but better than none.
-    const status = await ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
+    const status = await cluster.ask(member, this.isKnown ? undefined : CLOCKS_WAIT_MS);
     if (status === undefined) return;
     const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status;
     const monotonicMs = this.#monotonicMs();
@@ -182,7 +177,7 @@ export class ClusterTime {
   }
 
   #takeFromClocks(): void {
-    const { log, state } = this.#options;
+    const { log, state } = this.#context;
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
@@ -214,18 +209,18 @@ export class ClusterTime {
     if (Math.abs(byMs) < CLOCK_SKEW_MS) return;
     this.#timesSet++;
     this.#set = { byMs, at: this.#monotonicMs() };
-    this.#options.log.warn("the clock of this machine was set; the cluster's time goes on", {
+    this.#context.log.warn("the clock of this machine was set; the cluster's time goes on", {
       byMs,
     });
   }
 
   #readWall(): number {
-    return this.#options.clock.wallTime() - this.#monotonicMs();
+    return this.#context.clock.wallTime() - this.#monotonicMs();
   }
 
   /** Sleep of the machine counts, so that lifetimes continue. */
   #monotonicMs(): number {
-    const { clock } = this.#options;
+    const { clock } = this.#context;
     return clock.now() + (clock.sleptMs?.() ?? 0);
   }
 }

@@ -3,7 +3,6 @@
  */
 
 import {
-  type Clock,
   fromUtf8,
   limits,
   problemOf,
@@ -14,19 +13,14 @@ import {
 } from "../base/mod.ts";
 import type { Index, NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
+import type { NodeContext } from "./context.ts";
 
-export type ClusterViewOptions = {
-  readonly clock: Clock;
-  readonly self: NodeId;
-  /** The answer of this node to a question. */
-  readonly status: () => NodeStatus;
-  /** Sends the request. Returns false if it was certainly not sent. */
-  readonly ask: (to: NodeId, id: number) => boolean;
-  readonly timeoutMs: number;
-};
+type Context = NodeContext & { readonly collector: { probedStatus(): NodeStatus } };
 
 type Question = { readonly to: NodeId; readonly timer: Timer; answer(status?: NodeStatus): void };
 
+/** How long an answer may take, unless the election timeout is shorter. */
+const ANSWER_MS_MAX = 500;
 /** The pause between two questions about a disk. It doubles, because most syncs are quick. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 100;
@@ -34,12 +28,14 @@ const PAUSE_MS_MAX = 100;
 const CHECK_MS_MAX = limits.diskStallMs + 2 * PAUSE_MS_MAX;
 
 export class ClusterView {
-  readonly #options: ClusterViewOptions;
+  readonly #context: Context;
   readonly #questions = new Map<number, Question>();
+  readonly #timeoutMs: number;
   #lastId = 0;
 
-  constructor(options: ClusterViewOptions) {
-    this.#options = options;
+  constructor(context: Context) {
+    this.#context = context;
+    this.#timeoutMs = Math.min(ANSWER_MS_MAX, context.node.timing.electionTimeoutMs);
   }
 
   /**
@@ -47,11 +43,11 @@ export class ClusterView {
    * stalled, but not after `deadlineAt`.
    */
   async check(member: NodeId, deadlineAt = Infinity): Promise<NodeStatus | undefined> {
-    const { clock, self, status: own } = this.#options;
+    const { clock, self, collector } = this.#context;
     const askedAt = clock.now();
     const giveUpAt = Math.min(deadlineAt, askedAt + CHECK_MS_MAX);
     for (let pauseMs = PAUSE_MS_MIN;; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      const status = member === self ? own() : await this.ask(member);
+      const status = member === self ? collector.probedStatus() : await this.ask(member);
       if (status?.syncedAgoMs === undefined || status.diskStalledMs !== undefined) return status;
       if (clock.now() - status.syncedAgoMs > askedAt - limits.diskProofMs) return status;
       if (clock.now() >= giveUpAt) return { ...status, isDiskUnproven: true };
@@ -60,7 +56,7 @@ export class ClusterView {
   }
 
   /** The status of another member, or undefined if it did not answer in time. Never rejects. */
-  ask(member: NodeId, timeoutMs = this.#options.timeoutMs): Promise<NodeStatus | undefined> {
+  ask(member: NodeId, timeoutMs = this.#timeoutMs): Promise<NodeStatus | undefined> {
     const id = ++this.#lastId;
     return new Promise((resolve) => {
       const answer = (status?: NodeStatus) => {
@@ -68,9 +64,9 @@ export class ClusterView {
         timer.cancel();
         resolve(status);
       };
-      const timer = this.#options.clock.after(timeoutMs, () => answer());
+      const timer = this.#context.clock.after(timeoutMs, () => answer());
       this.#questions.set(id, { to: member, timer, answer });
-      if (!this.#options.ask(member, id)) answer();
+      if (!this.#context.links.send(member, { kind: "statusRequest", id })) answer();
     });
   }
 

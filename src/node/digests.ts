@@ -15,28 +15,13 @@
  * This finds entries that were applied differently. It does not find values that changed in memory.
  */
 
-import { type Clock, type Disk, limits, type Log } from "../base/mod.ts";
+import { type Disk, limits } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
-import type { Links, StateDigest } from "../peers/mod.ts";
-import { type Index, majority, memberIds, type NodeId, type Raft } from "../raft/mod.ts";
+import type { StateDigest } from "../peers/mod.ts";
+import { type Index, majority, memberIds, type NodeId } from "../raft/mod.ts";
 import { readNote, removeNote, writeNote } from "../storage/mod.ts";
 import type { Divergence } from "../wire/mod.ts";
-
-export type DigestsOptions = {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly self: NodeId;
-  readonly raft: Raft;
-  readonly links: Links;
-  /** The data directory. */
-  readonly place: { readonly disk: Disk; readonly path: string };
-  /** The last applied index. */
-  readonly applied: () => Index;
-  /** The index of the snapshot from which the next start begins. */
-  readonly storedSnapshot: () => Index;
-  /** Whether the state is wrong has changed. */
-  readonly onChange: () => void;
-};
+import type { NodeContext } from "./context.ts";
 
 /** Older nodes do not know the messages about digests. */
 const LEVEL_MIN = 2;
@@ -56,7 +41,8 @@ type Dispute = {
 };
 
 export class Digests {
-  readonly #options: DigestsOptions;
+  readonly #context: NodeContext;
+  readonly #place: { readonly disk: Disk; readonly path: string };
   /** The digests of all nodes, for the latest indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
   /** When the state was found to be wrong last, since the start. */
@@ -69,13 +55,14 @@ export class Digests {
   /** The note is needed until the log starts at this snapshot of the leader. */
   #notedUntil: Index | null = null;
 
-  constructor(options: DigestsOptions) {
-    this.#options = options;
-    const note = readNote(options.place, "diverged");
+  constructor(context: NodeContext) {
+    this.#context = context;
+    this.#place = { disk: context.node.ports.disk, path: context.node.directory };
+    const note = readNote(this.#place, "diverged");
     if (note === undefined) return;
     const index = Number.parseInt(note) || 0;
-    this.#wrong = { index, at: options.clock.now(), isReplaced: false };
-    options.log.warn("the data of this node was wrong before its start, and is replaced", {
+    this.#wrong = { index, at: context.clock.now(), isReplaced: false };
+    context.log.warn("the data of this node was wrong before its start, and is replaced", {
       index,
     });
   }
@@ -89,7 +76,7 @@ export class Digests {
   get wrongData(): Divergence | null {
     if (this.#wrong === null) return null;
     const { at, ...wrong } = this.#wrong;
-    return { ...wrong, agoMs: Math.round(this.#options.clock.now() - at) };
+    return { ...wrong, agoMs: Math.round(this.#context.clock.now() - at) };
   }
 
   /** An index at which nodes have different states, and no majority has the same. */
@@ -111,7 +98,7 @@ export class Digests {
   applied(state: Pick<KvState, "applied" | "digest">): void {
     const { applied: index } = state;
     if (index % limits.digestIntervalEntries !== 0) return;
-    const { self, raft } = this.#options;
+    const { self, raft } = this.#context;
     const own = { index, digest: state.digest() };
     this.#add(self, own);
     for (const id of memberIds(raft.membership)) if (id !== self) this.#send(id, own);
@@ -124,7 +111,7 @@ export class Digests {
 
   connected(peer: NodeId): void {
     const own = [...this.#known].flatMap(([index, digests]) => {
-      const digest = digests.get(this.#options.self);
+      const digest = digests.get(this.#context.self);
       return digest === undefined ? [] : [{ index, digest }];
     });
     const latest = own.sort((a, b) => a.index - b.index).slice(-REPEATED);
@@ -133,16 +120,16 @@ export class Digests {
 
   /** A snapshot of the leader has replaced the state. */
   restored(index: Index): void {
-    const { self, log, onChange } = this.#options;
+    const { self, log, outage } = this.#context;
     for (const digests of this.#known.values()) digests.delete(self);
     this.#decidedAt = Math.max(this.#decidedAt, index);
     this.#dispute = null;
-    if (this.#wrong === null || this.#wrong.isReplaced) return onChange();
+    if (this.#wrong === null || this.#wrong.isReplaced) return outage.review();
     this.#wrong.isReplaced = true;
     this.#notedUntil = index;
     this.snapshotStored();
     log.info("data replaced by that of the leader", { index });
-    onChange();
+    outage.review();
   }
 
   tick(): void {
@@ -153,10 +140,10 @@ export class Digests {
 
   /** The log starts at another snapshot now. */
   snapshotStored(): void {
-    const { place, storedSnapshot } = this.#options;
-    if (this.#notedUntil === null || storedSnapshot() < this.#notedUntil) return;
+    const { wal } = this.#context.directory;
+    if (this.#notedUntil === null || wal.status().mark.index < this.#notedUntil) return;
     this.#notedUntil = null;
-    void removeNote(place, "diverged");
+    void removeNote(this.#place, "diverged");
   }
 
   #add(from: NodeId, { index, digest }: StateDigest): void {
@@ -169,7 +156,7 @@ export class Digests {
   }
 
   #compare(index: Index, digests: ReadonlyMap<NodeId, string>): void {
-    const { self, raft, clock, log, onChange } = this.#options;
+    const { self, raft, clock, log, outage } = this.#context;
     const own = digests.get(self);
     if (own === undefined || index < this.#decidedAt || this.divergedAt !== null) return;
     const voters = raft.membership.voters.flatMap(({ id }) => digests.get(id) ?? []);
@@ -183,17 +170,17 @@ export class Digests {
     }
     this.#decidedAt = index;
     this.#dispute = null;
-    if (right === own) return onChange();
+    if (right === own) return outage.review();
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
     this.#notedUntil = null;
-    void writeNote(this.#options.place, "diverged", `${index}: a majority had other data here`);
+    void writeNote(this.#place, "diverged", `${index}: a majority had other data here`);
     log.error("the data of this node is wrong: a majority has other data", { index, own, right });
-    onChange();
+    outage.review();
   }
 
   #reportDispute(): void {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.#context;
     const dispute = this.#dispute;
     if (dispute === null || dispute.isReported) return;
     if (clock.now() < dispute.since + GRACE_MS) return;
@@ -204,30 +191,30 @@ export class Digests {
   }
 
   #compareWithLeader(): void {
-    const { self, raft: { leader }, onChange } = this.#options;
+    const { self, raft: { leader }, outage } = this.#context;
     const dispute = this.#dispute;
     if (dispute === null || dispute.differsFromLeader || leader === null) return;
     const digests = this.#known.get(dispute.index);
     const [own, theirs] = [digests?.get(self), digests?.get(leader)];
     if (own === undefined || theirs === undefined || own === theirs) return;
     dispute.differsFromLeader = true;
-    onChange();
+    outage.review();
   }
 
   #requestState(): void {
-    const { clock, raft, self, links, applied } = this.#options;
+    const { clock, raft, self, links, state } = this.#context;
     const { leader } = raft;
     if (leader === null || leader === self || clock.now() < this.#requestAt) return;
     if (!this.#understands(leader)) return;
     this.#requestAt = clock.now() + REQUEST_INTERVAL_MS;
-    links.send(leader, { kind: "stateRequest", index: applied() });
+    links.send(leader, { kind: "stateRequest", index: state().applied });
   }
 
   #send(to: NodeId, digest: StateDigest): void {
-    if (this.#understands(to)) this.#options.links.send(to, { kind: "digest", ...digest });
+    if (this.#understands(to)) this.#context.links.send(to, { kind: "digest", ...digest });
   }
 
   #understands(peer: NodeId): boolean {
-    return (this.#options.links.levelOf(peer) ?? 0) >= LEVEL_MIN;
+    return (this.#context.links.levelOf(peer) ?? 0) >= LEVEL_MIN;
   }
 }

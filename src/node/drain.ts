@@ -7,39 +7,13 @@
  * entries, and leads only while no other node can. A restart returns it to service.
  */
 
-import {
-  type Clock,
-  err,
-  lackLink,
-  leaderAmong,
-  listText,
-  ok,
-  type Random,
-  type Result,
-  sleep,
-} from "../base/mod.ts";
-import { type Index, majority, type NodeId, type Raft } from "../raft/mod.ts";
+import { err, lackLink, leaderAmong, listText, ok, type Result, sleep } from "../base/mod.ts";
+import { type Index, majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
-import { lackOf } from "./cluster_view.ts";
-import type { Failure } from "./types.ts";
+import { type ClusterView, lackOf } from "./cluster_view.ts";
+import { finishRequests, type ShutdownContext } from "./shutdown.ts";
 
-export type DrainOptions = {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly self: NodeId;
-  readonly raft: Raft;
-  /** Waits until this node knows every write that was acknowledged before the call. */
-  readonly catchUp: (deadlineAt: number) => Promise<Result<void, Failure>>;
-  /** The last entry that this node knows to be committed. On a full disk, its log may end before. */
-  readonly committed: () => Index;
-  /** Undefined without an answer in time. */
-  readonly check: (member: NodeId, deadlineAt: number) => Promise<NodeStatus | undefined>;
-  /** Hands leadership over, and finishes the open requests for at most `timeoutMs`. */
-  readonly finish: (timeoutMs: number) => Promise<void>;
-  /** `isDrained` has changed. */
-  readonly onChange: () => void;
-  readonly isStopped: () => boolean;
-};
+type Context = ShutdownContext & { readonly cluster: ClusterView };
 
 type Other = {
   readonly id: NodeId;
@@ -52,15 +26,15 @@ const RETRY_MS = 100;
 const FINISHING_SHARE = 0.3;
 
 export class Drain {
-  readonly #options: DrainOptions;
+  readonly #context: Context;
   #isDrained = false;
   #isDeciding = false;
   #running: Promise<Result<readonly NodeId[], string>> | null = null;
   /** The other voters, as they were when this node asked last. */
   #others: readonly Other[] = [];
 
-  constructor(options: DrainOptions) {
-    this.#options = options;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   /** Whether this node refuses requests. */
@@ -99,7 +73,7 @@ export class Drain {
 
   /** Only to a node with all committed entries, because writes wait until the next leader has them. */
   handOver(): void {
-    const { raft } = this.#options;
+    const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);
     // Drained nodes may be stopped at any moment. Other problems may have passed since the drain.
     const unfit = this.#others.filter(({ status }) =>
@@ -111,14 +85,14 @@ export class Drain {
   }
 
   async #drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    const { clock, raft, finish } = this.#options;
+    const { clock, raft } = this.#context;
     const before = this.#isDrained;
     const leftMs = deadlineAt - clock.now();
     let complete = await this.#othersWithAllData(deadlineAt - FINISHING_SHARE * leftMs);
     if (complete.ok) {
       this.#set(true);
       // The rest of the time is for the second check, which includes the writes that just finished.
-      await finish((deadlineAt - clock.now()) / 2);
+      await finishRequests(this.#context, () => this.handOver(), (deadlineAt - clock.now()) / 2);
       complete = raft.role === "leader"
         ? err("no other node has taken over the leadership")
         : await this.#othersWithAllData(deadlineAt);
@@ -128,10 +102,12 @@ export class Drain {
   }
 
   async #othersWithAllData(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
-    const { clock, random, raft, catchUp, committed, isStopped } = this.#options;
-    const current = await catchUp(deadlineAt);
+    const { clock, node, raft, state, catchUp, isDiverged, isStopped } = this.#context;
+    // A node with wrong data applies nothing, so it cannot catch up.
+    const current = isDiverged() ? ok() : await catchUp(deadlineAt);
     if (!current.ok) return err(current.error.reason);
-    const commit = committed();
+    // On a full disk, the state may be ahead of the log.
+    const commit = Math.max(raft.commit, state().applied);
     while (true) {
       this.#isDeciding = true;
       const askedAt = clock.now();
@@ -145,29 +121,29 @@ export class Drain {
       if (nextEndsAt > deadlineAt || isStopped()) return err(this.#whyNeeded(others));
       // Two nodes that hinder each other must not try again at the same time.
       this.#isDeciding = false;
-      await sleep(clock, RETRY_MS + random.below(RETRY_MS));
+      await sleep(clock, RETRY_MS + node.ports.random.below(RETRY_MS));
     }
   }
 
   /** Whether one of `nodes` has links with enough of the others to lead. */
   #canElect(nodes: readonly Other[]): boolean {
-    const needed = majority(this.#options.raft.membership.voters.length);
+    const needed = majority(this.#context.raft.membership.voters.length);
     return nodes.some((one) => nodes.filter((other) => !lackLink(one, other)).length >= needed);
   }
 
   /** What each other voter lacks of the entries up to `commit`, or of the ability to store more. */
   async #look(commit: Index, deadlineAt: number): Promise<Other[]> {
-    const { raft, self, check } = this.#options;
+    const { raft, self, cluster } = this.#context;
     const ids = raft.membership.voters.map(({ id }) => id).filter((id) => id !== self);
     const found = await Promise.all(
-      ids.map(async (id) => ({ id, status: await check(id, deadlineAt) })),
+      ids.map(async (id) => ({ id, status: await cluster.check(id, deadlineAt) })),
     );
     const leader = leaderAmong(found);
     return found.map(({ id, status }) => ({ id, status, lack: lackOf(status, commit, leader) }));
   }
 
   #whyNeeded(others: readonly Other[]): string {
-    const { raft, self } = this.#options;
+    const { raft, self } = this.#context;
     if (raft.isBootstrapping) return "the cluster is new and needs all of its nodes once";
     const lacks = others.flatMap(({ id, lack }) => lack === null ? [] : [`${id} ${lack}`]);
     const voters = raft.membership.voters.length;
@@ -183,6 +159,7 @@ export class Drain {
   #set(isDrained: boolean): void {
     if (isDrained === this.#isDrained) return;
     this.#isDrained = isDrained;
-    this.#options.onChange();
+    this.#context.log.info(isDrained ? "drained" : "in service again");
+    this.#context.outage.review();
   }
 }

@@ -7,27 +7,21 @@
  * is harmless, because it removes only what has expired.
  */
 
-import { type Clock, limits, type Result } from "../base/mod.ts";
-import type { Command, LeaseId, Outcome } from "../kv/mod.ts";
-import { LeaseGrace, type LeaseGraceOptions } from "./lease_grace.ts";
+import { limits } from "../base/mod.ts";
+import type { Command, LeaseId } from "../kv/mod.ts";
+import { LeaseGrace, type LeaseGraceContext } from "./lease_grace.ts";
 import type { TimeCorrection } from "./time_correction.ts";
-import type { Failure } from "./types.ts";
 
-export type ExpirerOptions = LeaseGraceOptions & {
-  readonly clock: Clock;
-  readonly correction: TimeCorrection;
-  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
-  readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
-};
+type Context = LeaseGraceContext & { readonly timeCorrection: TimeCorrection };
 
 export class Expirer {
-  readonly #options: ExpirerOptions;
+  readonly #context: Context;
   readonly #grace: LeaseGrace;
   #busy = false;
 
-  constructor(options: ExpirerOptions) {
-    this.#options = options;
-    this.#grace = new LeaseGrace(options);
+  constructor(context: Context) {
+    this.#context = context;
+    this.#grace = new LeaseGrace(context);
   }
 
   /** After a failure, the next tick tries again. */
@@ -37,7 +31,7 @@ export class Expirer {
 
   /** Returns whether this node leads, and has applied what earlier leaders have written. */
   #review(): boolean {
-    const { time, raft, state } = this.#options;
+    const { time, raft, state } = this.#context;
     const leads = raft.role === "leader" && raft.termAt(state().applied) === raft.term;
     if (!leads || !time.isKnown) return false;
     this.#grace.review();
@@ -45,7 +39,7 @@ export class Expirer {
   }
 
   async #removeAll(): Promise<void> {
-    const { clock, linearize, execute } = this.#options;
+    const { clock, linearize, execute } = this.#context;
     this.#busy = true;
     do {
       const deadlineAt = clock.now() + limits.requestTimeoutMs;
@@ -61,10 +55,10 @@ export class Expirer {
   }
 
   #due(endsLeases: boolean): Command[] {
-    const { time, correction, state } = this.#options;
+    const { time, timeCorrection, state } = this.#context;
     const kv = state();
     const commands: Command[] = [];
-    const hasExpired = kv.nextExpiryMs <= time.nowMs() && !correction.holds(kv.nextExpiryMs);
+    const hasExpired = kv.nextExpiryMs <= time.nowMs() && !timeCorrection.holds(kv.nextExpiryMs);
     if (hasExpired || kv.timeSetting.move !== null) {
       const batch = { kind: "expire", countMax: limits.expiriesPerCommandMax } as const;
       commands.push({ checks: [], mutations: [batch] });
@@ -76,13 +70,13 @@ export class Expirer {
   }
 
   #dueLeases(): LeaseId[] {
-    const { time, correction, state } = this.#options;
+    const { time, timeCorrection, state } = this.#context;
     const { leases } = state();
     const ids: LeaseId[] = [];
     let items = 0;
     for (const lease of leases.due(time.nowMs())) {
       if (this.#grace.spares(lease)) continue;
-      if (correction.holds(lease.expiresMs)) break;
+      if (timeCorrection.holds(lease.expiresMs)) break;
       items += leases.itemCount(lease.id);
       if (ids.length > 0 && items > limits.expiriesPerCommandMax) break;
       if (ids.push(lease.id) === limits.leasesPerCommandMax) break;

@@ -6,9 +6,8 @@
  * So it can drop the messages of another history before Raft mistakes them for its own.
  */
 
-import { type Clock, EMPTY, limits, listText, shellWord } from "../base/mod.ts";
+import { EMPTY, limits, listText, shellWord } from "../base/mod.ts";
 import { membersChangedAt, type StoredBook } from "../members/mod.ts";
-import type { Links } from "../peers/mod.ts";
 import {
   canBothServe,
   type Fork,
@@ -23,28 +22,17 @@ import {
   memberIds,
   type Message,
   type NodeId,
-  type Raft,
   restoredOf,
   TERM_ID_BYTES,
   TERM_STARTS_MAX,
   type TermStart,
 } from "../raft/mod.ts";
 import type { ForkStatus } from "../wire/mod.ts";
+import type { NodeContext } from "./context.ts";
 import type { NodeOptions } from "./options.ts";
 
-export type ForksOptions = {
-  readonly node: NodeOptions;
-  readonly self: Member;
-  readonly raft: Raft;
-  readonly links: Links;
-  readonly levelMax: number;
-  /** The level of the applied state. */
-  readonly level: () => number;
-  readonly origin: () => string | null;
-  readonly book: () => StoredBook | null;
-  /** `verdict` or `isSuperseded` has changed. */
-  readonly onChange: () => void;
-  readonly halt: (reason: string) => void;
+type Context = NodeContext & {
+  readonly book: { readonly self: Member; readonly applied: StoredBook | null };
 };
 
 /** A node without a link calls more often than this while it runs. */
@@ -68,8 +56,7 @@ type Report = {
 };
 
 export class Forks {
-  readonly #options: ForksOptions;
-  readonly #clock: Clock;
+  readonly #context: Context;
   /** By data directory, because a node of another cluster may have the name of a member. */
   readonly #reports = new Map<string, Report>();
   /** The peers that have got what `#announced` describes. */
@@ -81,35 +68,33 @@ export class Forks {
   #wasSuperseded = false;
   #haltAt = Infinity;
 
-  constructor(options: ForksOptions) {
-    this.#options = options;
-    this.#clock = options.node.ports.clock;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   get own(): History {
-    const { self: from, raft, origin } = this.#options;
+    const { book: { self: from, applied: book }, raft, origin } = this.#context;
     const { term, commit, membership: { voters } } = raft;
     const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
-    const book = this.#options.book();
     const members = { voters, membersChangedAt: book === null ? 0 : membersChangedAt(book) };
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
   /** For the no-op with which this node begins a term. */
   termId(): Uint8Array {
-    return this.#mayIdentify ? this.#options.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
+    return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
   }
 
   /** An id needs level 4, which a new cluster gets anyway if its nodes support it. */
   get #mayIdentify(): boolean {
-    const { raft, self, links, level, levelMax } = this.#options;
+    const { raft, self, links, state, level: { max: levelMax } } = this.#context;
     const { termStarts, membership } = raft;
-    if (termStarts.length > 0 || level() >= HISTORY_LEVEL) return true;
+    if (termStarts.length > 0 || state().level >= HISTORY_LEVEL) return true;
     if (!isBootstrapping(membership) || levelMax < HISTORY_LEVEL) return false;
     // A node without a link may be older, which matters only if the cluster waits for it.
     const absent = raft.bootstrapsWithMajority ? levelMax : 0;
     return memberIds(membership)
-      .every((id) => id === self.id || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
+      .every((id) => id === self || (links.levelOf(id) ?? absent) >= HISTORY_LEVEL);
   }
 
   /** Why this node serves no clients; null while its history may go on. */
@@ -120,14 +105,14 @@ export class Forks {
   /** What keeps this node from electing a leader with the nodes that it hears, or null. */
   get trouble(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
-    if (present.length === 0 || this.#options.raft.leader !== null) return null;
-    return `${this.#finding(present)}; ${forkRemedy(this.#options.node)}`;
+    if (present.length === 0 || this.#context.raft.leader !== null) return null;
+    return `${this.#finding(present)}; ${forkRemedy(this.#context.node)}`;
   }
 
   /** Whether this node has no leader, and hears at least half of another cluster of its name. */
   get isSuperseded(): boolean {
-    if (this.#rivals.length === 0 || this.#options.raft.leader !== null) return false;
-    const origin = this.#options.origin();
+    if (this.#rivals.length === 0 || this.#context.raft.leader !== null) return false;
+    const origin = this.#context.origin();
     const others = this.#rivals.filter((one) => this.#isPresent(one)).map(({ history }) => history)
       .filter((history) => history.origin !== origin);
     const heard = others.map(({ from }) => from);
@@ -147,7 +132,7 @@ export class Forks {
     if (this.#verdict?.isFinal === false) return true;
     return this.#rivals.length > 0 &&
       this.#rivals.some(({ history: { from } }) =>
-        from.id === peer && from.directory === this.#options.links.directoryOf(peer)
+        from.id === peer && from.directory === this.#context.links.directoryOf(peer)
       );
   }
 
@@ -162,7 +147,7 @@ export class Forks {
    * forgotten them would elect this one, so it waits for that voter instead.
    */
   get #isBehind(): boolean {
-    const { raft } = this.#options;
+    const { raft } = this.#context;
     const { last } = raft.status;
     return this.#reports.values().some(({ history: { from, commit }, fork }) =>
       commit > last.index && fork.ours.length === 0 && this.#isLinked(from) &&
@@ -172,9 +157,9 @@ export class Forks {
 
   /** Takes the history of another node, and returns whether it contradicts this one. */
   received(history: History): boolean {
-    const { raft, self } = this.#options;
+    const { raft, self } = this.#context;
     const { id, directory } = history.from;
-    if (id === self.id) return false;
+    if (id === self) return false;
     // The node of that name has been replaced, if the new one has a link.
     for (const [key, { history: { from } }] of this.#reports) {
       if (key === directory || (from.id === id && this.#isLinked(history.from))) {
@@ -184,7 +169,7 @@ export class Forks {
     const { termStarts: comparedWith } = raft;
     const fork = forkOf(comparedWith, history.termStarts);
     const contradicts = this.#rivals.some((one) => one.history.from.directory === directory);
-    const report = { history, fork, comparedWith, contradicts, heardAt: this.#clock.now() };
+    const report = { history, fork, comparedWith, contradicts, heardAt: this.#context.clock.now() };
     this.#reports.set(directory, report);
     if (this.#reports.size > 2 * limits.nodesMax) {
       this.#reports.delete(this.#reports.keys().next().value as string);
@@ -201,7 +186,7 @@ export class Forks {
   /** Sends `peer` the history of this node, unless it has it. False if it could not be sent. */
   #tell(peer: NodeId): boolean {
     if (this.#told.has(peer)) return true;
-    const { links, levelMax } = this.#options;
+    const { links, level: { max: levelMax } } = this.#context;
     const level = links.levelOf(peer);
     if (level === null) return false;
     const isTooOld = Math.min(level, levelMax) < HISTORY_LEVEL;
@@ -212,19 +197,19 @@ export class Forks {
 
   /** Called in each turn, before its messages are sent. */
   review(): void {
-    const { raft: { termStarts: starts, commit, membership }, self } = this.#options;
+    const { raft: { termStarts: starts, commit, membership }, self } = this.#context;
     const committed = starts.findLast(({ index }) => index <= commit)?.index ?? 0;
     const before = this.#announced;
     if (starts === before.starts && committed === before.committed) return;
     this.#announced = { starts, committed };
     this.#told.clear();
     this.#compare();
-    for (const id of memberIds(membership)) if (id !== self.id) this.#tell(id);
+    for (const id of memberIds(membership)) if (id !== self) this.#tell(id);
   }
 
   tick(): void {
-    const { book, halt, node, raft } = this.#options;
-    const now = this.#clock.now();
+    const { book, haltForGood, node, raft } = this.#context;
+    const now = this.#context.clock.now();
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
     }
@@ -237,16 +222,16 @@ export class Forks {
       if (!report.contradicts || this.#isPresent(report)) continue;
       const isForgotten = now > report.heardAt + STRANGER_MS &&
         !memberIds(raft.membership).includes(from.id);
-      const isRemoved = book()?.removed.some(({ directory }) => directory === from.directory);
+      const isRemoved = book.applied?.removed.some(({ directory }) => directory === from.directory);
       if (isForgotten || isRemoved) this.#reports.delete(key);
     }
     this.#compare();
     if (this.#verdict === null || now < this.#haltAt) return;
-    halt(`${this.#verdict.reason}; ${forkRemedy(node)}`);
+    haltForGood(`${this.#verdict.reason}; ${forkRemedy(node)}`);
   }
 
   #compare(): void {
-    const { raft, node: { ports: { log } } } = this.#options;
+    const { raft, log } = this.#context;
     const rivals = [];
     for (const report of this.#reports.values()) {
       if (report.comparedWith !== raft.termStarts) {
@@ -265,15 +250,15 @@ export class Forks {
     this.#judge();
     if (this.isSuperseded === this.#wasSuperseded) return;
     this.#wasSuperseded = !this.#wasSuperseded;
-    this.#options.onChange();
+    this.#context.outage.review();
   }
 
   #judge(): void {
     const verdict = this.#rivals.length === 0 ? null : this.#decide();
     if (verdict?.isFinal === this.#verdict?.isFinal) return;
     this.#verdict = verdict;
-    this.#haltAt = verdict?.isFinal ? this.#clock.now() + GRACE_MS : Infinity;
-    this.#options.onChange();
+    this.#haltAt = verdict?.isFinal ? this.#context.clock.now() + GRACE_MS : Infinity;
+    this.#context.outage.review();
   }
 
   #decide(): Verdict | null {
@@ -307,22 +292,22 @@ export class Forks {
   }
 
   #finding(rivals: readonly Report[]): string {
-    const { self } = this.#options;
+    const { self } = this.#context;
     const names = listText(rivals.map(({ history }) => history.from.id).sort());
     const index = Math.min(...rivals.map(({ fork }) => fork.index));
     const { origin } = this.own;
     return rivals.every(({ history }) => origin !== "" && ![origin, ""].includes(history.origin))
-      ? `${self.id} has the data of another cluster than ${names}, as after the loss of their disks`
-      : `from entry ${index} on, ${self.id} has another history than ${names}, as after a restore ` +
+      ? `${self} has the data of another cluster than ${names}, as after the loss of their disks`
+      : `from entry ${index} on, ${self} has another history than ${names}, as after a restore ` +
         "from copies of different ages";
   }
 
   #isPresent({ history, heardAt }: Report): boolean {
-    return this.#clock.now() < heardAt + PRESENT_MS || this.#isLinked(history.from);
+    return this.#context.clock.now() < heardAt + PRESENT_MS || this.#isLinked(history.from);
   }
 
   #isLinked({ id, directory }: Member): boolean {
-    const { links } = this.#options;
+    const { links } = this.#context;
     return links.isConnected(id) && links.directoryOf(id) === directory;
   }
 }

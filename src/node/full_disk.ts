@@ -9,24 +9,13 @@
  * The node reports this in a status reply without a request. Older versions ignore it.
  */
 
-import type { Clock, Log } from "../base/mod.ts";
-import type { Links } from "../peers/mod.ts";
-import { type Index, majority, type NodeId, type Raft, type Term } from "../raft/mod.ts";
-import { type DataDirectory, describeStorageError, type StorageError } from "../storage/mod.ts";
+import { type Index, majority, type NodeId, type Term } from "../raft/mod.ts";
+import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import type { Applier } from "./applier.ts";
 import { decodeStatus, encodeStatus } from "./cluster_view.ts";
+import type { NodeContext } from "./context.ts";
 
-export type FullDiskOptions = {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly self: NodeId;
-  readonly directory: DataDirectory;
-  readonly raft: Raft;
-  readonly links: Links;
-  readonly applier: Applier;
-  /** How long the report of another node is valid. */
-  readonly timeoutMs: number;
-};
+type Context = NodeContext & { readonly applier: Applier };
 
 /** The id of status replies without a request. Requests have other ids. */
 export const UNREQUESTED = 0;
@@ -34,7 +23,7 @@ export const UNREQUESTED = 0;
 const RETRY_MS = 1_000;
 
 export class FullDisk {
-  readonly #options: FullDiskOptions;
+  readonly #context: Context;
   #isFull = false;
   #retryAt = 0;
   /** Size of a snapshot that did not fit. */
@@ -46,8 +35,8 @@ export class FullDisk {
   /** Other nodes with full disks: the time of the last report, and the applied index in it. */
   readonly #others = new Map<NodeId, { readonly at: number; readonly applied: Index }>();
 
-  constructor(options: FullDiskOptions) {
-    this.#options = options;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   /** Whether this node cannot store commands. */
@@ -57,7 +46,7 @@ export class FullDisk {
 
   /** There was no space for the log, or for a snapshot of `snapshotBytes`. */
   becameFull(error: StorageError, snapshotBytes = 0): void {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.#context;
     if (!this.#isFull) log.error("disk full", { reason: describeStorageError(error) });
     this.#isFull = true;
     this.#snapshotBytes = Math.max(this.#snapshotBytes, snapshotBytes);
@@ -69,7 +58,7 @@ export class FullDisk {
   gotSpace(): void {
     this.#isFull = false;
     this.#snapshotBytes = 0;
-    this.#options.log.info("disk has space again");
+    this.#context.log.info("disk has space again");
     this.#report();
   }
 
@@ -77,10 +66,10 @@ export class FullDisk {
    * Asks the leader for committed entries at every tick, and looks for free space once a second.
    */
   tick(): void {
-    if (this.#options.raft.role === "leader" && this.refusal !== null) this.#handOver();
+    if (this.#context.raft.role === "leader" && this.refusal !== null) this.#handOver();
     if (!this.#isFull) return;
     this.#report();
-    const { clock, directory, raft } = this.#options;
+    const { clock, directory, raft } = this.#context;
     if (clock.now() < this.#retryAt) return;
     this.#retryAt = clock.now() + RETRY_MS;
     directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes));
@@ -90,7 +79,7 @@ export class FullDisk {
    * Asks for more entries at once if the last ones were applied, or if a read waits for `wanted`.
    */
   applied(wanted: Index): void {
-    const { reaches: applied } = this.#options.applier;
+    const { reaches: applied } = this.#context.applier;
     if (this.#isFull && (applied !== this.#reported || wanted > applied)) this.#report();
   }
 
@@ -98,16 +87,16 @@ export class FullDisk {
   onStatus(from: NodeId, bytes: Uint8Array): void {
     const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
-    this.#others.set(from, { at: this.#options.clock.now(), applied: applied as Index });
+    this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
     // It asks at every tick, so on a slow link copies of the same entries would pile up.
-    if (!this.#options.links.isBusy(from)) this.#options.raft.sendCommitted(from, applied as Index);
-    if (Number.isSafeInteger(lastIndex)) this.#options.raft.endsAt(from, lastIndex as Index);
+    if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
+    if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }
 
   /** The other nodes with full disks, as far as this node knows. */
   get others(): ReadonlySet<NodeId> {
-    const { clock, timeoutMs } = this.#options;
-    const since = clock.now() - timeoutMs;
+    const { clock, node } = this.#context;
+    const since = clock.now() - node.timing.electionTimeoutMs; // older reports are outdated
     return new Set([...this.#others].filter(([, { at }]) => at > since).map(([id]) => id));
   }
 
@@ -117,7 +106,7 @@ export class FullDisk {
    */
   needsSnapshot(peer: NodeId): boolean {
     const report = this.others.has(peer) ? this.#others.get(peer) : undefined;
-    return report === undefined || this.#options.raft.termAt(report.applied) === undefined;
+    return report === undefined || this.#context.raft.termAt(report.applied) === undefined;
   }
 
   /** Why this leader cannot commit anything because of full disks, or null. */
@@ -125,7 +114,7 @@ export class FullDisk {
     if (this.#isFull) return "the leader's disk is full";
     if (this.#others.size === 0) return null;
     const { others } = this;
-    const voters = this.#options.raft.membership.voters.map(({ id }) => id);
+    const voters = this.#context.raft.membership.voters.map(({ id }) => id);
     const full = voters.filter((id) => others.has(id));
     if (voters.length - full.length >= majority(voters.length)) return null;
     return `the disks of ${full.join(", ")} are full, which leaves no majority to store a write`;
@@ -138,13 +127,13 @@ export class FullDisk {
    * entries in its log may be able to commit them.
    */
   #handOver(): void {
-    const { clock, raft, timeoutMs } = this.#options;
+    const { clock, raft, node } = this.#context;
     const { commit, last, term } = raft.status;
     if (commit === last.index) {
       if (this.#isFull) raft.transfer(this.others);
     } else if (raft.termAt(commit) !== term) {
       if (this.#stuck?.term !== term) this.#stuck = { term, since: clock.now() };
-      else if (clock.now() - this.#stuck.since > timeoutMs) {
+      else if (clock.now() - this.#stuck.since > node.timing.electionTimeoutMs) {
         this.#stuck = null;
         raft.giveWay();
       }
@@ -152,7 +141,7 @@ export class FullDisk {
   }
 
   #report(): void {
-    const { self: id, raft, links, applier: { reaches: applied } } = this.#options;
+    const { self: id, raft, links, applier: { reaches: applied } } = this.#context;
     const { leader, last: { index: lastIndex } } = raft.status;
     this.#reported = applied;
     if (leader === null || leader === id) return;

@@ -9,18 +9,16 @@ import type { Loop } from "./loop.ts";
 import { KEY_REPORT } from "./members/founder_keys.ts";
 
 export class Inbox {
-  readonly #self: NodeId;
   readonly #loop: Loop;
 
-  constructor(self: NodeId, loop: Loop) {
-    this.#self = self;
+  constructor(loop: Loop) {
     this.#loop = loop;
   }
 
   onMessage(from: NodeId, message: PeerMessage): void {
     const { writes, snapshots, links, collector, members, fullDisk, cluster, digests, forks } =
       this.#loop.parts;
-    if (this.#loop.isStopped || (forks.isCutOff(from) && !isForRivals(message))) return;
+    if (this.#loop.isStopped() || (forks.isCutOff(from) && !isForRivals(message))) return;
     switch (message.kind) {
       case "history": {
         const sender = { id: from, directory: links.directoryOf(from) ?? "" };
@@ -104,7 +102,7 @@ export class Inbox {
 
   onStored(stored: readonly LogWrite[]): void {
     const { raft, snapshots, digests, writes } = this.#loop.parts;
-    if (this.#loop.isStopped) return;
+    if (this.#loop.isStopped()) return;
     const last = stored.at(-1);
     if (last === undefined) return;
     this.#loop.input(() => raft.stored(last.id));
@@ -114,7 +112,7 @@ export class Inbox {
       void snapshots.marked(write.snapshot.position.index);
       digests.snapshotStored();
     }
-    writes.dispatch(this.#self);
+    writes.dispatch();
   }
 
   onStorageFailure(error: StorageError): void {
@@ -123,7 +121,7 @@ export class Inbox {
 
   onDiskFull(error: StorageError): void {
     const { fullDisk, raft } = this.#loop.parts;
-    if (this.#loop.isStopped) return;
+    if (this.#loop.isStopped()) return;
     fullDisk.becameFull(error);
     this.#loop.input(() => raft.refused());
   }

@@ -13,18 +13,14 @@
  */
 
 import { ByteWriter, decode, limits } from "../base/mod.ts";
-import { type KvState, type Lease, TIME_LEVEL, type Write } from "../kv/mod.ts";
-import type { Raft } from "../raft/mod.ts";
+import { type Lease, TIME_LEVEL, type Write } from "../kv/mod.ts";
 import type { ClusterTime } from "./cluster_time.ts";
+import type { NodeContext } from "./context.ts";
+import type { FullDisk } from "./full_disk.ts";
 
-export type LeaseGraceOptions = {
+export type LeaseGraceContext = NodeContext & {
   readonly time: ClusterTime;
-  readonly raft: Raft;
-  readonly state: () => KvState;
-  /** Whether this leader refuses writes. */
-  readonly isRefusing: () => boolean;
-  /** A longer pause of this process, or a longer wait for a commit, is an interruption. */
-  readonly interruptionMs: number;
+  readonly fullDisk: FullDisk;
 };
 
 /** The leases that had expired at `dueMs` have had `servedMs` of a working cluster since then. */
@@ -35,7 +31,7 @@ const STORE_INTERVAL_MS = 1_000;
 
 /** All times are steady times. */
 export class LeaseGrace {
-  readonly #options: LeaseGraceOptions;
+  readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
   #interruptedMs = 0;
@@ -44,13 +40,16 @@ export class LeaseGrace {
   #timed = { index: 0, atMs: 0 };
   #served: Served | null = null;
 
-  constructor(options: LeaseGraceOptions) {
-    this.#options = options;
+  constructor(context: LeaseGraceContext) {
+    this.#context = context;
   }
 
   /** Called at each tick of a leader that is up to date, and before it ends leases. */
   review(): void {
-    const { time, raft, state, isRefusing, interruptionMs } = this.#options;
+    const { time, raft, state, node, fullDisk, outage } = this.#context;
+    // A longer pause of this process, or a longer wait for a commit, is an interruption.
+    const interruptionMs = node.timing.electionTimeoutMs / 2;
+    const isRefusing = (fullDisk.refusal ?? outage.failure ?? outage.lackOfVoters) !== null;
     const nowMs = time.steadyNowMs();
     const { applied } = state();
     const { last, term } = raft.status;
@@ -60,7 +59,7 @@ export class LeaseGrace {
       this.#applied = { index: applied, atMs: nowMs };
     }
     const idleMs = nowMs - Math.min(this.#tickedMs, this.#applied.atMs);
-    const isWorking = !isNew && idleMs <= interruptionMs && raft.hearsMajority && !isRefusing();
+    const isWorking = !isNew && idleMs <= interruptionMs && raft.hearsMajority && !isRefusing;
     if (!isWorking || nowMs - this.#timed.atMs > interruptionMs) this.#interruptedMs = nowMs;
     if (applied >= this.#timed.index || isNew) this.#timed = { index: last.index, atMs: nowMs };
     if (isWorking && this.#served !== null) this.#served.servedMs += nowMs - this.#tickedMs;
@@ -81,20 +80,20 @@ export class LeaseGrace {
   takeCommand(): Write | null {
     const served = this.#served;
     if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
-    if (this.#options.state().level < TIME_LEVEL) return null;
+    if (this.#context.state().level < TIME_LEVEL) return null;
     served.storedMs = served.servedMs;
     const body = new ByteWriter().u64(served.dueMs).u64(served.servedMs).finish();
     return { checks: [], mutations: [{ kind: "setRecord", ...RECORD, body }] };
   }
 
   #isServed({ expiresMs }: Lease): boolean {
-    const { correctionMs } = this.#options.state().timeSetting;
+    const { correctionMs } = this.#context.state().timeSetting;
     return this.#served !== null && expiresMs - correctionMs <= this.#served.dueMs;
   }
 
   #takeOver(term: number): void {
     this.#term = term;
-    const body = this.#options.state().record(RECORD.of, RECORD.name)?.body;
+    const body = this.#context.state().record(RECORD.of, RECORD.name)?.body;
     const stored = body && decode(body, (reader) => [reader.u64(), reader.u64()] as const);
     if (!stored?.ok) return;
     const [dueMs, servedMs] = stored.value;

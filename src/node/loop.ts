@@ -19,9 +19,10 @@ import {
 import { isCloneRefusal } from "../peers/mod.ts";
 import type { Damage, Message } from "../raft/mod.ts";
 import { writeNote } from "../storage/mod.ts";
+import type { LoopControl } from "./context.ts";
 import { forkRemedy, savingCommand } from "./forks.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
-import { type LoopControl, Parts, type Started } from "./parts.ts";
+import { Parts, type Started } from "./parts.ts";
 import { finishRequests } from "./shutdown.ts";
 import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
@@ -50,7 +51,7 @@ export class Loop implements LoopControl {
     this.schedule();
   }
 
-  get isStopped(): boolean {
+  isStopped(): boolean {
     return this.#stopped;
   }
 
@@ -107,14 +108,14 @@ export class Loop implements LoopControl {
     const { raft, applier, reads } = parts;
     this.#turnScheduled = false;
     if (this.#stopped) return;
-    parts.writes.dispatch(this.#options.self);
+    parts.writes.dispatch();
     const ready = raft.take();
     if (ready.halt !== null) {
       return raft.damage === null
         ? this.halt(ready.halt)
         : this.#haltDamaged(raft.damage, ready.halt);
     }
-    if (parts.level.appended(ready.write?.entries ?? [])) this.levelRaised();
+    if (parts.level.appended(ready.write?.entries ?? [])) parts.onLevelRaised();
     parts.forks.review();
     for (const message of ready.send) this.send(message);
     if (ready.write) parts.directory.wal.append(ready.write);
@@ -180,14 +181,6 @@ export class Loop implements LoopControl {
     if (stalled > this.#options.timing.electionTimeoutMs) this.input(() => raft.transfer());
   }
 
-  /** Excludes older versions, from the links and from the data directory (N9). */
-  levelRaised(): void {
-    const { level, directory, links } = this.parts;
-    this.#options.ports.log.info("level raised", { level: level.min });
-    directory.raiseLevel(level.min);
-    links.review();
-  }
-
   send(message: Message): void {
     const { members, digests, raft, fullDisk, snapshots, collector, links, forks } = this.parts;
     if (members.confusesMembers(message)) return;
@@ -213,21 +206,8 @@ export class Loop implements LoopControl {
     if (this.#stopping) return;
     this.#stopping = true;
     void backups?.close(); // early, because aborting an upload takes time
-    await this.finishRequests(() => void raft.transfer(), timeoutMs);
+    await finishRequests(this.parts, () => void raft.transfer(), timeoutMs);
     await this.#close();
-  }
-
-  finishRequests(handOver: () => void, timeoutMs: number): Promise<void> {
-    const { raft, links, writes, reads } = this.parts;
-    return finishRequests({
-      clock: this.#options.ports.clock,
-      raft,
-      links,
-      heartbeatIntervalMs: this.#options.timing.heartbeatIntervalMs,
-      handOver: () => this.input(handOver),
-      hasRequests: () => writes.count + reads.count > 0,
-      isStopped: () => this.#stopped,
-    }, timeoutMs);
   }
 
   async #close(): Promise<void> {

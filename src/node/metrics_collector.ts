@@ -4,19 +4,19 @@
  */
 
 import { Histogram, isWildcard, limits, locationText, RecentHistogram } from "../base/mod.ts";
-import type { Links } from "../peers/mod.ts";
-import type { NodeId, Raft, Role } from "../raft/mod.ts";
-import type { DataDirectory } from "../storage/mod.ts";
-import type { BackupStatus, NodeStatus } from "../wire/mod.ts";
+import type { NodeId, Role } from "../raft/mod.ts";
+import type { NodeStatus } from "../wire/mod.ts";
 import type { Applier } from "./applier.ts";
-import type { ClusterLevel } from "./cluster_level.ts";
+import type { Backups } from "./backups/backups.ts";
 import type { ClusterTime } from "./cluster_time.ts";
+import type { NodeContext } from "./context.ts";
 import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
 import type { Forks } from "./forks.ts";
+import type { FullDisk } from "./full_disk.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import type { Members } from "./members/members.ts";
-import { type NodeOptions, ownLocation } from "./options.ts";
+import { ownLocation } from "./options.ts";
 import type { Reads } from "./reads.ts";
 import { Resources } from "./resources.ts";
 import type { Scrubber } from "./scrubber.ts";
@@ -25,12 +25,8 @@ import { failures } from "./writes/submission.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./types.ts";
 import type { Writes } from "./writes/writes.ts";
 
-export type MetricsCollectorOptions = {
-  readonly node: NodeOptions;
+type Context = NodeContext & {
   readonly tickMs: number;
-  readonly directory: DataDirectory;
-  readonly links: Links;
-  readonly raft: Raft;
   readonly applier: Applier;
   readonly writes: Writes;
   readonly reads: Reads;
@@ -38,15 +34,12 @@ export type MetricsCollectorOptions = {
   readonly scrubber: Scrubber;
   readonly members: Members;
   readonly book: AddressBook;
-  readonly level: ClusterLevel;
   readonly time: ClusterTime;
   readonly drain: Drain;
   readonly digests: Digests;
   readonly forks: Forks;
-  readonly isDiskFull: () => boolean;
-  readonly outage: () => Failure | null;
-  readonly lacksVoters: () => boolean;
-  readonly backup: () => BackupStatus | undefined;
+  readonly fullDisk: FullDisk;
+  readonly backups: Backups | undefined;
 };
 
 /** Recent percentiles cover the last one to two periods of this length. */
@@ -59,7 +52,7 @@ const PLANNED = [failures.drained(null), failures.leaving(null), failures.joinin
 export class NodeMetricsCollector {
   /** Set by what serves the clients, which starts later. */
   clients: (() => ClientsStatus) | undefined;
-  readonly #options: MetricsCollectorOptions;
+  readonly #context: Context;
   readonly #resources: Resources;
   readonly #startedAt: number;
   readonly #startedAtWall: number;
@@ -78,20 +71,20 @@ export class NodeMetricsCollector {
   #leader: NodeId | null = null;
   #leaderChanges = 0;
 
-  constructor(options: MetricsCollectorOptions) {
-    this.#options = options;
-    this.#resources = new Resources(options.node);
-    this.#startedAt = this.#periodStartedAt = options.node.ports.clock.now();
-    this.#startedAtWall = options.node.ports.clock.wallTime();
-    this.#tickDueAt = this.#startedAt + options.tickMs;
-    this.#recentSyncMs = new RecentHistogram(options.directory.wal.meters.syncMs);
+  constructor(context: Context) {
+    this.#context = context;
+    this.#resources = new Resources(context.node);
+    this.#startedAt = this.#periodStartedAt = context.clock.now();
+    this.#startedAtWall = context.clock.wallTime();
+    this.#tickDueAt = this.#startedAt + context.tickMs;
+    this.#recentSyncMs = new RecentHistogram(context.directory.wal.meters.syncMs);
   }
 
   /**
    * Called by the node's timer. Its delay is the delay of everything that waits for the event loop.
    */
   ticked(nowMs: number): void {
-    const { tickMs } = this.#options;
+    const { tickMs } = this.#context;
     this.#loopDelayMs.observe(Math.max(0, nowMs - this.#tickDueAt));
     // The timer keeps its rhythm but skips missed ticks (see the Clock port).
     const nextDueAt = this.#tickDueAt + tickMs;
@@ -112,7 +105,7 @@ export class NodeMetricsCollector {
    * they soon become something else.
    */
   reviewRole(): void {
-    const { node, raft } = this.#options;
+    const { node, raft } = this.#context;
     const { role, leader } = raft;
     if ((role === this.#logged.role && leader === this.#logged.leader) || role === "candidate") {
       return;
@@ -136,7 +129,7 @@ export class NodeMetricsCollector {
    * so the question starts a probe.
    */
   probedStatus(): NodeStatus {
-    const { wal } = this.#options.directory;
+    const { wal } = this.#context.directory;
     const { state, syncedAgoMs } = wal.status();
     const status = { ...this.status(), ...this.#details() };
     if (state !== "open") return status;
@@ -146,7 +139,7 @@ export class NodeMetricsCollector {
 
   /** What only operators need. The node itself decides nothing by it. */
   #details(): Partial<NodeStatus> {
-    const { node, links, members, applier, lacksVoters } = this.#options;
+    const { node, links, members, applier, outage } = this.#context;
     const location = ownLocation(node);
     const fsyncP50Ms = this.#recentSyncMs.quantile(0.5, SYNCS_MIN);
     const ownQuotaBytes = members.ownQuota.bytes;
@@ -157,7 +150,7 @@ export class NodeMetricsCollector {
     });
     return {
       ...fsyncP50Ms !== undefined && { fsyncP50Ms },
-      ...lacksVoters() && { lacksVoters: true },
+      ...outage.lackOfVoters !== null && { lacksVoters: true },
       ...!isWildcard(location.host) && { location: locationText(location) },
       linksTo: members.ids.filter((id) => links.isUp(id)),
       linksFrom: members.ids.filter((id) => links.canReceiveFrom(id)),
@@ -173,18 +166,18 @@ export class NodeMetricsCollector {
   }
 
   status(): NodeStatus {
-    const { node, raft, applier: { kv }, level, members, time, drain, digests, isDiskFull } =
-      this.#options;
-    const { book, links, writes, reads } = this.#options;
-    const backup = this.#options.backup();
-    const damage = this.#options.scrubber.status;
-    const outage = this.#options.outage();
-    const { pendingSyncMs } = this.#options.directory.wal.status();
+    const { node, raft, applier: { kv }, level, members, time, drain, digests, fullDisk } =
+      this.#context;
+    const { book, links, writes, reads } = this.#context;
+    const backup = this.#context.backups?.status;
+    const damage = this.#context.scrubber.status;
+    const outage = this.#context.outage.failure;
+    const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
     const { clock } = node.ports;
     const { trouble, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
-    const { status: forks } = this.#options.forks;
+    const { status: forks } = this.#context.forks;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
     const fsyncP99Ms = this.#recentSyncMs.quantile(0.99);
     const loopDelayP99Ms = this.#recentLoopDelayMs.quantile(0.99);
@@ -206,7 +199,7 @@ export class NodeMetricsCollector {
       digest: kv.digest(),
       uptimeMs: Math.round(clock.now() - this.#startedAt),
       diskFreeBytes: this.#resources.diskFreeBytes,
-      diskFull: isDiskFull(),
+      diskFull: fullDisk.isFull,
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
@@ -229,9 +222,9 @@ export class NodeMetricsCollector {
 
   metrics(): NodeMetrics {
     const { node, directory: { wal }, links, raft, writes, reads, snapshots, time, digests } =
-      this.#options;
+      this.#context;
     const { ignored, elections, readRounds } = raft.status;
-    const { members, applier: { kv } } = this.#options;
+    const { members, applier: { kv } } = this.#context;
     const peers = members.ids.filter((id) => id !== node.self);
     return {
       status: { ...this.status(), ...this.#details() },

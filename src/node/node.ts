@@ -40,7 +40,7 @@ export class Node implements Replica {
     this.#clusterName = options.clusterName;
     this.#loop = new Loop(options, started);
     this.parts = this.#loop.parts;
-    this.inbox = new Inbox(this.id, this.#loop);
+    this.inbox = new Inbox(this.#loop);
     this.advances = this.#loop.advances;
     this.outages = this.parts.outage.changes;
     this.memberChanges = this.parts.members.changes;
@@ -115,7 +115,7 @@ export class Node implements Replica {
 
   backup(): Result<Backup, Failure> {
     const { raft, snapshots, members } = this.parts;
-    if (this.#loop.isStopped) return err(failures.stopping(raft.leader));
+    if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     const backup = snapshots.backup();
     if (backup !== null) {
       return ok({ ...backup, origin: members.origin ?? backup.clusterId });

@@ -1,7 +1,7 @@
 /** Whether this node serves clients, and if not, why. */
 
 import { ChangeNotifier } from "../base/mod.ts";
-import type { Raft } from "../raft/mod.ts";
+import type { NodeContext } from "./context.ts";
 import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
 import type { Forks } from "./forks.ts";
@@ -11,8 +11,7 @@ import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
-export type OutageParts = {
-  readonly raft: Raft;
+type Context = NodeContext & {
   readonly digests: Digests;
   readonly forks: Forks;
   readonly members: Members;
@@ -24,19 +23,17 @@ export type OutageParts = {
 export class Outage {
   /** Notifies its listeners when an outage begins or ends. */
   readonly changes = new ChangeNotifier();
-  readonly #parts: OutageParts;
-  readonly #needsTwoVoters: boolean;
+  readonly #context: Context;
   #objection: string | null = null;
 
-  constructor(parts: OutageParts, needsTwoVoters: boolean) {
-    this.#parts = parts;
-    this.#needsTwoVoters = needsTwoVoters;
-    parts.members.changes.listen(() => this.review());
+  constructor(context: Context) {
+    this.#context = context;
+    context.members.changes.listen(() => this.review());
   }
 
   /** The answer to every request, or null while the node serves clients. */
   get failure(): Failure | null {
-    const { raft: { leader }, digests, forks, members, drain } = this.#parts;
+    const { raft: { leader }, digests, forks, members, drain } = this.#context;
     const { verdict } = forks;
     if (verdict !== null) return { code: "dataWrong", effect: "none", reason: verdict, leader };
     const { divergedAt, differsFromLeaderAt } = digests;
@@ -64,8 +61,8 @@ export class Outage {
 
   /** Only clients are refused for this: the node must be able to admit the second voter. */
   get lackOfVoters(): Failure | null {
-    const { membership, leader } = this.#parts.raft;
-    if (!this.#needsTwoVoters || membership.voters.length !== 1) return null;
+    const { node, raft: { membership, leader } } = this.#context;
+    if (!node.needsTwoVoters || membership.voters.length !== 1) return null;
     return failures.joining(leader, "the cluster has one voter, and waits for a second one");
   }
 
@@ -73,8 +70,8 @@ export class Outage {
   review(): void {
     const { failure } = this;
     if (failure?.code === "dataWrong") {
-      this.#parts.reads.failAll(failure);
-      this.#parts.writes.disown();
+      this.#context.reads.failAll(failure);
+      this.#context.writes.disown();
     }
     this.changes.notify((failure ?? this.lackOfVoters) === null ? 0 : 1);
   }

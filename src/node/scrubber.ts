@@ -3,17 +3,12 @@
  * be found only at the next start, when the sound data in memory is gone.
  */
 
-import type { Clock, Log } from "../base/mod.ts";
 import type { Index } from "../raft/mod.ts";
-import { type Damage, type DataDirectory, describeFault, type Pause } from "../storage/mod.ts";
+import { type Damage, describeFault, type Pause } from "../storage/mod.ts";
 import type { DamageStatus } from "../wire/mod.ts";
+import type { NodeContext } from "./context.ts";
 
-export type ScrubberOptions = {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly directory: DataDirectory;
-  readonly needSnapshot: (index: Index) => void;
-};
+type Context = NodeContext & { readonly snapshots: { renew(index: Index): void } };
 
 /** The rest after a step is `share` times as long as the step, and at least `msMin`. */
 type Rest = { readonly share: number; readonly msMin: number };
@@ -28,7 +23,7 @@ const PIECE_REST_MS_MAX = 100;
 const REVIEW_MS = 500;
 
 export class Scrubber {
-  readonly #options: ScrubberOptions;
+  readonly #context: Context;
   /** By path, so there is at most one for each file. */
   readonly #unrepaired = new Map<string, Damage>();
   #found = 0;
@@ -40,9 +35,9 @@ export class Scrubber {
   readonly #sleepers = new Set<() => void>();
   #isClosed = false;
 
-  constructor(options: ScrubberOptions) {
-    this.#options = options;
-    this.#passAt = options.clock.now() + BETWEEN_PASSES.msMin;
+  constructor(context: Context) {
+    this.#context = context;
+    this.#passAt = context.clock.now() + BETWEEN_PASSES.msMin;
   }
 
   get status(): DamageStatus | undefined {
@@ -52,12 +47,12 @@ export class Scrubber {
       found: this.#found,
       unrepaired: this.#unrepaired.size,
       reason: open === undefined ? this.#last.text : describeFault(open.fault),
-      agoMs: Math.round(this.#options.clock.now() - this.#last.at),
+      agoMs: Math.round(this.#context.clock.now() - this.#last.at),
     };
   }
 
   tick(): void {
-    const { clock, directory } = this.#options;
+    const { clock, directory } = this.#context;
     if (clock.now() < this.#reviewAt) return;
     this.#reviewAt = clock.now() + REVIEW_MS;
     if (!directory.checkPlace()) return;
@@ -67,7 +62,7 @@ export class Scrubber {
 
   /** A snapshot could not be sent, or has not arrived sound. */
   suspectSnapshot(): void {
-    const { scrub } = this.#options.directory;
+    const { scrub } = this.#context.directory;
     this.#run(
       "snapshots",
       () => this.#note(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
@@ -92,14 +87,14 @@ export class Scrubber {
   }
 
   async #pass(): Promise<void> {
-    const { clock, directory } = this.#options;
+    const { clock, directory } = this.#context;
     const startedAt = clock.now();
     await this.#note(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
     this.#passAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
   }
 
   async #note(findings: AsyncIterable<Damage>): Promise<void> {
-    const { clock, log, directory } = this.#options;
+    const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
       // If the whole directory is gone, the node stops and says that instead.
       if (this.#isClosed || !directory.checkPlace()) return;
@@ -114,7 +109,8 @@ export class Scrubber {
   }
 
   async #repair(): Promise<void> {
-    const { log, directory, needSnapshot } = this.#options;
+    const { log, directory, snapshots, input } = this.#context;
+    const needSnapshot = (index: Index) => input(() => snapshots.renew(index));
     for (const [path, damage] of this.#unrepaired) {
       if (this.#isClosed || !directory.checkPlace()) return;
       const pause = this.#pauses(BETWEEN_URGENT_PIECES);
@@ -125,7 +121,7 @@ export class Scrubber {
   }
 
   #pauses(rest: Rest): Pause {
-    const { clock } = this.#options;
+    const { clock } = this.#context;
     let resumedAt = clock.now();
     return async () => {
       if (this.#isClosed) return false;

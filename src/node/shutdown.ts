@@ -3,47 +3,41 @@
  * finishes the requests that it has accepted.
  */
 
-import { type Clock, sleep } from "../base/mod.ts";
-import type { Links } from "../peers/mod.ts";
-import { majority, type Raft } from "../raft/mod.ts";
+import { pollUntil, sleep } from "../base/mod.ts";
+import { majority } from "../raft/mod.ts";
+import type { NodeContext } from "./context.ts";
+import type { Reads } from "./reads.ts";
+import type { Writes } from "./writes/writes.ts";
 
-export type ShutdownOptions = {
-  readonly clock: Clock;
-  readonly raft: Raft;
-  readonly links: Links;
-  readonly heartbeatIntervalMs: number;
-  /** Starts the transfer of leadership to another node. No effect on a follower. */
-  readonly handOver: () => void;
-  /** Whether writes or reads are open. */
-  readonly hasRequests: () => boolean;
-  /** Whether the node has stopped meanwhile because of an error. */
-  readonly isStopped: () => boolean;
-};
+export type ShutdownContext = NodeContext & { readonly writes: Writes; readonly reads: Reads };
 
 const POLL_MS = 5;
 
-/** Resolves when no request is open and all messages are sent, or after `timeoutMs`. */
-export async function finishRequests(options: ShutdownOptions, timeoutMs: number): Promise<void> {
-  const { clock, heartbeatIntervalMs, handOver } = options;
-  const giveUpAt = clock.now() + timeoutMs;
-  const wasLeader = canHandOver(options);
-  handOver();
-  await untilIdle(options, giveUpAt);
+/**
+ * Resolves when no request is open and all messages are sent, or after `timeoutMs`. `handOver` starts
+ * the transfer of leadership, and has no effect on a follower.
+ */
+export async function finishRequests(
+  context: ShutdownContext,
+  handOver: () => void,
+  timeoutMs: number,
+): Promise<void> {
+  const { clock, node, links, writes, reads, input, isStopped } = context;
+  const polling = { pollMs: POLL_MS, deadlineAt: clock.now() + timeoutMs };
+  const isBusy = () => canHandOver(context) || writes.count + reads.count > 0 || links.busy;
+  const untilIdle = () => pollUntil(clock, () => !isBusy() || isStopped(), polling);
+  const wasLeader = canHandOver(context);
+  input(handOver);
+  await untilIdle();
   if (!wasLeader) return;
   // Other nodes forward writes to this node until they know the new leader. This node must still
   // refuse them: if it closed the links instead, the outcome of those writes would be unknown.
-  await sleep(clock, 2 * heartbeatIntervalMs);
-  await untilIdle(options, giveUpAt);
-}
-
-async function untilIdle(options: ShutdownOptions, giveUpAt: number): Promise<void> {
-  const { clock, links, hasRequests, isStopped } = options;
-  const isBusy = () => canHandOver(options) || hasRequests() || links.busy;
-  while (isBusy() && clock.now() < giveUpAt && !isStopped()) await sleep(clock, POLL_MS);
+  await sleep(clock, 2 * node.timing.heartbeatIntervalMs);
+  await untilIdle();
 }
 
 /** Whether this node leads and a majority is reachable, so that another node can take over. */
-function canHandOver({ raft, links }: ShutdownOptions): boolean {
+function canHandOver({ raft, links }: NodeContext): boolean {
   const { voters } = raft.membership;
   const up = voters.filter(({ id }) => links.isUp(id));
   return raft.role === "leader" && up.length >= majority(voters.length);

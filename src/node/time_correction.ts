@@ -10,29 +10,14 @@
  * time was set back (`cluster_time.ts`). So following wrong clocks can only make lifetimes longer.
  */
 
-import { type Clock, err, limits, type Log, ok, type Result, sleep } from "../base/mod.ts";
-import {
-  type Command,
-  correctTimeCommand,
-  doubtfulMs,
-  type KvState,
-  type Outcome,
-} from "../kv/mod.ts";
-import type { NodeId, Raft } from "../raft/mod.ts";
-import type { NodeStatus } from "../wire/mod.ts";
+import { err, limits, ok, pollUntil, type Result, sleep } from "../base/mod.ts";
+import { correctTimeCommand, doubtfulMs } from "../kv/mod.ts";
 import { agreedMs, CLOCK_SKEW_MS, CLOCKS_WAIT_MS, type ClusterTime } from "./cluster_time.ts";
+import type { ClusterView } from "./cluster_view.ts";
+import type { NodeContext } from "./context.ts";
 import type { Failure } from "./types.ts";
 
-export type TimeCorrectionOptions = {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly self: NodeId;
-  readonly raft: Raft;
-  readonly time: ClusterTime;
-  readonly state: () => KvState;
-  readonly ask: (member: NodeId, timeoutMs: number) => Promise<NodeStatus | undefined>;
-  readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
-};
+type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
 /** How often the leader compares the clocks while it may have to correct, and while it seems so. */
 const REVIEW_MS = 5_000;
@@ -43,26 +28,26 @@ const SUSPECT_REVIEW_MS = 500;
  */
 const LONG_STOP_MS = 600_000;
 const HOLD_MS = 20_000;
-const MOVE_WAIT_MS = 50;
+const POLL_MS = 50;
 
 const DISAGREED =
   "No majority of the voters has answered with clocks that agree; synchronise them.";
 const BUSY = "Another change of cluster time is under way; try again.";
 
 export class TimeCorrection {
-  readonly #options: TimeCorrectionOptions;
+  readonly #context: Context;
   #isBusy = false;
   /** The corrections that are under way. Between their steps, cluster time is still wrong. */
   #correcting = 0;
   #reviewed = { term: 0, at: -Infinity };
 
-  constructor(options: TimeCorrectionOptions) {
-    this.#options = options;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   /** Whether something that has expired at `expiresMs` must stay, because the time may be wrong. */
   holds(expiresMs: number): boolean {
-    const { raft, time, state } = this.#options;
+    const { raft, time, state } = this.#context;
     if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
     return [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []].some((
       { fromMs, toMs },
@@ -70,7 +55,7 @@ export class TimeCorrection {
   }
 
   tick(): void {
-    const { clock, raft, time, state } = this.#options;
+    const { clock, raft, time, state } = this.#context;
     if (raft.role !== "leader" || !time.isKnown || this.#isBusy) return;
     const deadlineAt = clock.now() + limits.requestTimeoutMs;
     if (time.jump !== null) return void this.#alone(this.#noteJump(deadlineAt));
@@ -89,7 +74,7 @@ export class TimeCorrection {
    * be up to date. With `isUnasked`, it goes only as far as the leader may by itself.
    */
   async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
-    const { clock, log, time, state, execute } = this.#options;
+    const { clock, log, time, state, execute } = this.#context;
     const wantedMs = await this.#correctionByClocks();
     if (wantedMs === null) return err(DISAGREED);
     let doneMs = 0;
@@ -100,7 +85,7 @@ export class TimeCorrection {
         if (byMs === 0) return ok(doneMs);
         if (clock.now() >= deadlineAt) return err(BUSY);
         if (state().timeSetting.move !== null) {
-          await sleep(clock, MOVE_WAIT_MS);
+          await sleep(clock, POLL_MS);
           continue;
         }
         const outcome = await execute(
@@ -112,9 +97,8 @@ export class TimeCorrection {
         log.warn("cluster time set to the clocks", { byMs });
         doneMs += byMs;
         // A follower gets the outcome before it has applied the command.
-        while (state().applied < outcome.value.revision && clock.now() < deadlineAt) {
-          await sleep(clock, MOVE_WAIT_MS);
-        }
+        const { revision } = outcome.value;
+        await pollUntil(clock, () => state().applied >= revision, { pollMs: POLL_MS, deadlineAt });
       }
     } finally {
       this.#correcting--;
@@ -126,7 +110,7 @@ export class TimeCorrection {
    * because each concerns other items.
    */
   #nextStepMs(offMs: number, isUnasked: boolean): number {
-    const { time, state } = this.#options;
+    const { time, state } = this.#context;
     const { timeSetting } = state();
     const forwardMs = isUnasked ? Math.min(offMs, timeSetting.setBackMs) : offMs;
     if (forwardMs >= CLOCK_SKEW_MS) return forwardMs;
@@ -148,7 +132,7 @@ export class TimeCorrection {
 
   /** Whether this machine's clock says that the end of a jump has not come yet. */
   get #isSuspect(): boolean {
-    const { clock, state } = this.#options;
+    const { clock, state } = this.#context;
     return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
   }
 
@@ -160,12 +144,12 @@ export class TimeCorrection {
 
   /** Any command that this leader appends takes the jump into the log. */
   async #noteJump(deadlineAt: number): Promise<void> {
-    const { time, execute } = this.#options;
+    const { time, execute } = this.#context;
     if ((await execute({ checks: [], mutations: [] }, deadlineAt)).ok) time.forgetJump();
   }
 
   async #review(deadlineAt: number): Promise<void> {
-    const { clock, raft: { term } } = this.#options;
+    const { clock, raft: { term } } = this.#context;
     const corrected = await this.correct(deadlineAt, true);
     if (!corrected.ok && corrected.error === BUSY) return;
     this.#reviewed = { term, at: clock.now() };
@@ -173,9 +157,9 @@ export class TimeCorrection {
 
   /** What must be added to steady time to get the time on which a majority of the clocks agree. */
   async #correctionByClocks(): Promise<number | null> {
-    const { self, raft: { membership: { voters } }, time, ask } = this.#options;
+    const { self, raft: { membership: { voters } }, time, cluster } = this.#context;
     const answers = await Promise.all(
-      voters.map(({ id }) => id === self ? time.status : ask(id, CLOCKS_WAIT_MS)),
+      voters.map(({ id }) => id === self ? time.status : cluster.ask(id, CLOCKS_WAIT_MS)),
     );
     const corrections = answers.flatMap((status) => {
       const { wallTimeMs, clusterTimeMs, timeCorrectionMs = 0 } = status ?? {};

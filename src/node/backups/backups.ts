@@ -8,15 +8,14 @@
  */
 
 import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../../backup/mod.ts";
-import { type Clock, hex, limits, type Log, type Result } from "../../base/mod.ts";
-import { type Command, doubtfulMs, type Outcome } from "../../kv/mod.ts";
+import { hex, limits } from "../../base/mod.ts";
+import { doubtfulMs } from "../../kv/mod.ts";
 import { storedBook } from "../../members/mod.ts";
-import { memberIds, type NodeId, type Raft } from "../../raft/mod.ts";
+import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
-import type { Applier } from "../applier.ts";
-import { BackupMaker } from "./maker.ts";
+import { BackupMaker, type MakerContext } from "./maker.ts";
 import type { ClusterTime } from "../cluster_time.ts";
-import { lackOf } from "../cluster_view.ts";
+import { type ClusterView, lackOf } from "../cluster_view.ts";
 import {
   isNewer,
   readLastBackup,
@@ -24,27 +23,12 @@ import {
   recordedBackup,
   SETTINGS_LEVEL,
 } from "./last_backup.ts";
-import type { NodeOptions } from "../options.ts";
 import { Pace } from "../snapshots/pace.ts";
-import type { Snapshots } from "../snapshots/snapshots.ts";
-import type { Failure } from "../types.ts";
 
-export type BackupsOptions = {
-  readonly node: NodeOptions;
-  readonly plan: BackupPlan;
-  /** The id that follows from the name of the cluster. */
-  readonly cluster: Uint8Array;
-  /** Null while the cluster is being founded. Until then, nothing is done. */
-  readonly origin: () => string | null;
-  readonly raft: Raft;
-  readonly applier: Applier;
+type Context = MakerContext & {
   readonly time: ClusterTime;
-  readonly snapshots: Snapshots;
-  /** The status of this node. */
-  readonly status: () => NodeStatus;
-  readonly ask: (member: NodeId) => Promise<NodeStatus | undefined>;
-  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
-  readonly execute: (command: Command, deadlineAt: number) => Promise<Result<Outcome, Failure>>;
+  readonly cluster: ClusterView;
+  readonly collector: { status(): NodeStatus };
 };
 
 /** How often a node looks at the status of others. */
@@ -62,9 +46,9 @@ type Task = { readonly id: string; readonly by: NodeId; readonly since: number }
 type Job = NonNullable<BackupStatus["job"]>;
 
 export class Backups {
-  readonly #options: BackupsOptions;
-  readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #context: Context;
+  readonly #plan: BackupPlan;
+  /** The id that follows from the name of the cluster. */
   readonly #clusterId: string;
   readonly #keeper: Keeper;
   readonly #maker: BackupMaker;
@@ -88,13 +72,11 @@ export class Backups {
   #problem: string | undefined;
   #retryAt = 0;
 
-  constructor(options: BackupsOptions) {
-    const { node: { ports, clusterName: cluster }, plan, snapshots, linearize } = options;
-    const { clock, hash, log } = ports;
-    this.#options = options;
-    this.#clock = clock;
-    this.#log = log;
-    this.#clusterId = hex(options.cluster);
+  constructor(context: Context, plan: BackupPlan) {
+    const { clock, log, directory, node: { ports: { hash }, clusterName: cluster } } = context;
+    this.#context = context;
+    this.#plan = plan;
+    this.#clusterId = hex(directory.identity.cluster);
     this.#pace = new Pace(clock);
     const pause = () => this.#pause();
     this.#keeper = new Keeper({
@@ -102,21 +84,20 @@ export class Backups {
       hash,
       log,
       cluster,
-      origin: () => options.origin() as string,
+      origin: () => context.origin() as string,
       sharedId: this.#clusterId,
       originIn: ({ head, records }) => storedBook(records, hex(head.cluster))?.origin,
       pause,
     });
     const nowMs = () => this.#nowMs();
-    const parts = { clock, log, keeper: this.#keeper, snapshots, linearize };
-    this.#maker = new BackupMaker({ ...parts, hash: options.node.ports.hash, nowMs, pause });
+    this.#maker = new BackupMaker(context, { keeper: this.#keeper, nowMs, pause });
   }
 
   get status(): BackupStatus {
     const last = this.#last;
-    const isLeader = this.#options.raft.role === "leader";
+    const isLeader = this.#context.raft.role === "leader";
     return {
-      everyMs: this.#options.plan.everyMs,
+      everyMs: this.#plan.everyMs,
       ...last !== undefined && { last },
       ...this.#job !== undefined && { job: this.#job },
       ...isLeader && this.#task !== undefined && { task: { id: this.#task.id, by: this.#task.by } },
@@ -125,7 +106,7 @@ export class Backups {
   }
 
   tick(): void {
-    const now = this.#clock.now();
+    const now = this.#context.clock.now();
     if (this.#closed || this.#isLooking || now < this.#lookAt) return;
     this.#lookAt = now + LOOK_INTERVAL_MS;
     this.#isLooking = true;
@@ -135,10 +116,10 @@ export class Backups {
   /** Ends a backup that is being made, and waits briefly until its parts are removed. */
   close(): Promise<void> {
     this.#closed = true;
-    this.#options.plan.store.interrupt?.();
+    this.#plan.store.interrupt?.();
     return this.#closing ??= new Promise((resolve) => {
       if (!this.#job?.isRunning) return resolve();
-      const timer = this.#clock.after(CLOSE_TIMEOUT_MS, resolve);
+      const timer = this.#context.clock.after(CLOSE_TIMEOUT_MS, resolve);
       void this.#making?.finally(() => {
         timer.cancel();
         resolve();
@@ -147,8 +128,8 @@ export class Backups {
   }
 
   async #look(): Promise<void> {
-    const { raft, node: { self } } = this.#options;
-    if (raft.leader === null || this.#options.origin() === null) return;
+    const { raft, self } = this.#context;
+    if (raft.leader === null || this.#context.origin() === null) return;
     if (raft.role === "leader") return await this.#lead();
     this.#task = undefined;
     this.#problem = undefined;
@@ -158,8 +139,8 @@ export class Backups {
   }
 
   async #ask(member: NodeId): Promise<NodeStatus | undefined> {
-    const { ask, node: { self }, status } = this.#options;
-    const answer = member === self ? status() : await ask(member);
+    const { self, cluster, collector } = this.#context;
+    const answer = member === self ? collector.status() : await cluster.check(member);
     this.#learn(readLastBackup(answer?.backup?.last));
     return answer;
   }
@@ -172,11 +153,11 @@ export class Backups {
 
   /** Version 0.1.0 takes the backups that it finds for its own if the cluster has the same name. */
   #isOwn({ by, path }: LastBackup): boolean {
-    return by !== "" || (this.#options.origin() !== null && this.#keeper.hasOwnName(path));
+    return by !== "" || (this.#context.origin() !== null && this.#keeper.hasOwnName(path));
   }
 
   get #recorded(): LastBackup | undefined {
-    const recorded = recordedBackup(this.#options.applier.kv, this.#clusterId);
+    const recorded = recordedBackup(this.#context.state(), this.#clusterId);
     return recorded && this.#isOwn(recorded) ? recorded : undefined;
   }
 
@@ -187,13 +168,13 @@ export class Backups {
   }
 
   #nowMs(): number {
-    const { clusterTimeMs, wallTimeMs = 0 } = this.#options.time.status;
+    const { clusterTimeMs, wallTimeMs = 0 } = this.#context.time.status;
     return clusterTimeMs ?? wallTimeMs;
   }
 
   /** One start with clocks that are ahead would otherwise make all earlier backups too old to keep. */
   #doubtfulSince(atMs: number): number {
-    const { timeSetting } = this.#options.applier.kv;
+    const { timeSetting } = this.#context.state();
     const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
     return doubtfulMs({ ...timeSetting, jumps }, this.#nowMs());
   }
@@ -210,25 +191,25 @@ export class Backups {
     await this.#record();
     if (this.#task !== undefined) return await this.#supervise(this.#task);
     if (!this.#isDue) return;
-    const { raft } = this.#options;
+    const { raft } = this.#context;
     const all = await Promise.all(memberIds(raft.membership).map((id) => this.#ask(id)));
     if (raft.role !== "leader" || !this.#isDue) return;
     const nodes = all.filter((status) => status !== undefined);
     const running = nodes.find(({ backup }) => backup?.job?.isRunning);
     const by = running?.id ?? this.#choose(nodes);
     const id = running?.backup?.job?.id ?? `${raft.status.term}.${++this.#taskCount}`;
-    this.#task = { id, by, since: this.#clock.now() };
-    if (by === this.#options.node.self) this.#begin(id);
+    this.#task = { id, by, since: this.#context.clock.now() };
+    if (by === this.#context.self) this.#begin(id);
   }
 
   get #isDue(): boolean {
-    const { time } = this.#options;
+    const { time } = this.#context;
     // A jump of the time must be in the log first, or the chosen node would delete old backups by it.
     if (!time.isKnown || time.jump !== null) return false;
     const ageMs = this.#nowMs() - (this.#last?.atMs ?? 0);
     // The clocks of a cluster that was down may be set back.
-    const isDue = ageMs >= this.#options.plan.everyMs || ageMs < 0;
-    return isDue && this.#clock.now() >= this.#retryAt;
+    const isDue = ageMs >= this.#plan.everyMs || ageMs < 0;
+    return isDue && this.#context.clock.now() >= this.#retryAt;
   }
 
   /** Looks for backups from before the last start of all nodes. */
@@ -236,12 +217,12 @@ export class Backups {
     const newest = await this.#keeper.newest();
     this.#isSearched = true;
     if (newest.ok) this.#learn(newest.value && { ...newest.value, by: "" });
-    else this.#log.warn("backups not found", { reason: newest.error });
+    else this.#context.log.warn("backups not found", { reason: newest.error });
   }
 
   /** Prefers followers, then the node that made the last one, so that its directory has them all. */
   #choose(nodes: readonly NodeStatus[]): NodeId {
-    const { node: { self }, raft } = this.#options;
+    const { self, raft } = this.#context;
     const able = nodes.filter((status) =>
       status.id === self ||
       (status.backup !== undefined && lackOf(status, raft.commit - LAG_MAX) === null)
@@ -256,9 +237,9 @@ export class Backups {
   async #supervise(task: Task): Promise<void> {
     const { job } = (await this.#ask(task.by))?.backup ?? {};
     if (job?.id === task.id) {
-      if (job.isRunning) this.#task = { ...task, since: this.#clock.now() };
+      if (job.isRunning) this.#task = { ...task, since: this.#context.clock.now() };
       else this.#ended(task, job.problem);
-    } else if (this.#clock.now() > task.since + BEGIN_MS_MAX) {
+    } else if (this.#context.clock.now() > task.since + BEGIN_MS_MAX) {
       this.#ended(task, "it does not answer");
     }
   }
@@ -270,24 +251,24 @@ export class Backups {
       this.#failures = 0;
       this.#problem = undefined;
       // Whatever happens to clocks meanwhile, the next one is not due at once.
-      this.#retryAt = this.#clock.now() + this.#options.plan.everyMs / 2;
+      this.#retryAt = this.#context.clock.now() + this.#plan.everyMs / 2;
       return void this.#record();
     }
     this.#failed.add(by);
     this.#problem = `${by}: ${problem}`;
-    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** this.#failures++, this.#options.plan.everyMs);
-    this.#retryAt = this.#clock.now() + pauseMs;
+    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** this.#failures++, this.#plan.everyMs);
+    this.#retryAt = this.#context.clock.now() + pauseMs;
   }
 
   /** Stores what this leader has learned, if the cluster can. */
   async #record(): Promise<void> {
-    const { applier: { kv }, execute } = this.#options;
+    const { state, execute } = this.#context;
     const last = this.#learned;
-    if (last === undefined || kv.level < SETTINGS_LEVEL) return;
+    if (last === undefined || state().level < SETTINGS_LEVEL) return;
     if (!isNewer(last, this.#recorded)) return;
     // After a failure, the next look tries again.
     const command = recordBackupCommand(last, this.#clusterId);
-    await execute(command, this.#clock.now() + limits.requestTimeoutMs);
+    await execute(command, this.#context.clock.now() + limits.requestTimeoutMs);
   }
 
   // --- As the chosen node -----------------------------------------------------------------------
@@ -300,12 +281,12 @@ export class Backups {
 
   async #make(id: string): Promise<void> {
     const made = await this.#maker.make();
-    if (made.ok) this.#learn({ ...made.value, by: this.#options.node.self });
-    if (!this.#closed && this.#options.time.isKnown) {
+    if (made.ok) this.#learn({ ...made.value, by: this.#context.self });
+    if (!this.#closed && this.#context.time.isKnown) {
       await this.#maker.prune((atMs) => this.#doubtfulSince(atMs));
     }
     this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
     // Copying and checking take tens of MiB, which would stay with the process.
-    if (!this.#closed) this.#options.node.ports.process.returnMemory?.();
+    if (!this.#closed) this.#context.node.ports.process.returnMemory?.();
   }
 }

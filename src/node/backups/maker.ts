@@ -4,33 +4,32 @@
  */
 
 import { type Keeper, type StoredBackup, StoreError } from "../../backup/mod.ts";
-import { type Clock, err, type Hash, limits, type Log, type Result } from "../../base/mod.ts";
+import { err, type Hash, limits, type Result } from "../../base/mod.ts";
 import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
+import type { NodeContext } from "../context.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
-import type { Failure } from "../types.ts";
 
-export type BackupMakerOptions = {
-  readonly clock: Clock;
-  readonly hash: Hash;
-  readonly log: Log;
+export type MakerContext = NodeContext & { readonly snapshots: Snapshots };
+
+type BackupMakerOptions = {
   readonly keeper: Keeper;
-  readonly snapshots: Pick<Snapshots, "upToDate">;
-  readonly linearize: (deadlineAt: number) => Promise<Result<void, Failure>>;
   /** In cluster time. */
   readonly nowMs: () => number;
   readonly pause: () => Promise<void>;
 };
 
 export class BackupMaker {
+  readonly #context: MakerContext;
   readonly #options: BackupMakerOptions;
 
-  constructor(options: BackupMakerOptions) {
+  constructor(context: MakerContext, options: BackupMakerOptions) {
+    this.#context = context;
     this.#options = options;
   }
 
   /** The backup has all writes that were acknowledged before the call. */
   async make(): Promise<Result<StoredBackup, string>> {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.#context;
     const startedAt = clock.now();
     const saved = await this.#save();
     if (saved.ok) {
@@ -42,14 +41,16 @@ export class BackupMaker {
 
   /** Also after a failure, because a full disk may be the reason. */
   async prune(doubtfulSince: (atMs: number) => number): Promise<void> {
-    const { keeper, log, nowMs } = this.#options;
+    const { log } = this.#context;
+    const { keeper, nowMs } = this.#options;
     const pruned = await keeper.prune(nowMs(), doubtfulSince);
     if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
     else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
   }
 
   async #save(): Promise<Result<StoredBackup, string>> {
-    const { clock, keeper, linearize, nowMs, snapshots } = this.#options;
+    const { clock, linearize, snapshots } = this.#context;
+    const { keeper, nowMs } = this.#options;
     const atMs = nowMs();
     const current = await linearize(clock.now() + limits.requestTimeoutMs);
     if (!current.ok) return err(current.error.reason);
@@ -65,7 +66,7 @@ export class BackupMaker {
   }
 
   async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
-    for (const chunk of chunksOf(reader, this.#options.hash)) {
+    for (const chunk of chunksOf(reader, this.#context.node.ports.hash)) {
       yield chunk.slice(); // the stream reuses its buffer
       await this.#options.pause();
     }

@@ -3,16 +3,13 @@
  * the leader's install message. There is one transfer at a time, and a new one replaces it.
  */
 
-import { type Log, ok } from "../../base/mod.ts";
-import type { Install, NodeId } from "../../raft/mod.ts";
-import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
-import {
-  describeFault,
-  type SnapshotReceiver,
-  type SnapshotStore,
-  type StorageError,
-} from "../../storage/mod.ts";
+import { ok } from "../../base/mod.ts";
+import type { NodeId } from "../../raft/mod.ts";
+import type { SnapshotChunk } from "../../peers/mod.ts";
+import { describeFault, type SnapshotReceiver, type StorageError } from "../../storage/mod.ts";
 import type { Applier } from "../applier.ts";
+import type { NodeContext } from "../context.ts";
+import type { FullDisk } from "../full_disk.ts";
 
 type Transfer = {
   readonly from: NodeId;
@@ -23,31 +20,21 @@ type Transfer = {
   finishing: boolean;
 };
 
-export type SnapshotIntakeOptions = {
-  readonly self: NodeId;
-  readonly log: Log;
-  readonly store: SnapshotStore;
-  readonly send: (to: NodeId, ack: SnapshotAck) => void;
-  /** The term and commit index of this node. Older snapshots are not needed. */
-  readonly standing: () => { readonly term: number; readonly commit: number };
-  readonly deliver: (install: Install) => void;
-  readonly isDiskFull: () => boolean;
-  /** There was no space for a snapshot of this size. */
-  readonly onFull: (error: StorageError, sizeBytes: number) => void;
-  /** A snapshot of this level was received, and its mark will be appended to the log. */
-  readonly onLevel: (level: number) => void;
+export type IntakeContext = NodeContext & {
   readonly applier: Applier;
+  readonly fullDisk: FullDisk;
+  readonly onLevelRaised: () => void;
 };
 
 const NOT_STORED = "its disk is full";
 
 export class SnapshotIntake {
-  readonly #options: SnapshotIntakeOptions;
+  readonly #context: IntakeContext;
   #transfer: Transfer | null = null;
   #received = 0;
 
-  constructor(options: SnapshotIntakeOptions) {
-    this.#options = options;
+  constructor(context: IntakeContext) {
+    this.#context = context;
   }
 
   /** Snapshots received since the start. */
@@ -56,17 +43,17 @@ export class SnapshotIntake {
   }
 
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
-    const { term, commit } = this.#options.standing();
+    const { term, commit } = this.#context.raft;
     if (chunk.term < term) return;
     const { index } = chunk.snapshot.position;
-    const { isDiskFull, applier } = this.#options;
+    const { fullDisk, applier } = this.#context;
     const isOfUse = !applier.isRestoring && applier.needs(index);
     if (index <= commit && !(applier.isDiverged && isOfUse)) {
       // Not needed. Raft tells the leader this node's position.
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
-    if (isDiskFull() && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
+    if (fullDisk.isFull && !isOfUse) return this.#refuse(from, chunk, NOT_STORED);
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;
@@ -91,9 +78,9 @@ export class SnapshotIntake {
     if (current?.from === from && current.attempt === chunk.attempt) return current;
     if (current?.finishing) return null; // its file is being verified; the sender will try again
     this.suspend();
-    const { store, isDiskFull } = this.#options;
+    const { directory: { snapshots: store }, fullDisk } = this.#context;
     const { snapshot, sizeBytes, attempt } = chunk;
-    const inMemory = isDiskFull();
+    const inMemory = fullDisk.isFull;
     const receiver = inMemory
       ? ok(store.receiveInMemory(snapshot, sizeBytes))
       : store.receive(snapshot, sizeBytes);
@@ -110,29 +97,40 @@ export class SnapshotIntake {
     const finished = await transfer.receiver.finish();
     if (this.#transfer === transfer) this.#transfer = null;
     if (!finished.ok) return this.#failed(from, chunk, finished.error);
-    this.#options.onLevel(finished.value.level);
+    // The mark of this snapshot will be appended to the log, so older versions must be excluded first.
+    if (this.#context.level.raise(finished.value.level)) this.#context.onLevelRaised();
     if (transfer.inMemory) {
-      this.#options.applier.restore(chunk.snapshot);
+      this.#context.applier.restore(chunk.snapshot);
       return this.#refuse(from, chunk, NOT_STORED); // it is sent again until there is space
     }
     this.#received++;
-    this.#options.log.info("snapshot received", { from, index: chunk.snapshot.position.index });
+    this.#context.log.info("snapshot received", { from, index: chunk.snapshot.position.index });
     this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
     this.#deliver(from, chunk);
   }
 
+  /**
+   * Gives Raft the stored snapshot. Raft ignores it if this node's log is as new, but it may replace a
+   * wrong state. Then the log must start at it, too.
+   */
   #deliver(from: NodeId, { term, snapshot }: SnapshotChunk): void {
-    this.#options.deliver({ kind: "install", from, to: this.#options.self, term, snapshot });
+    const { self, raft, applier, input } = this.#context;
+    const replacesState = applier.isDiverged && snapshot.position.index <= raft.commit;
+    input(() => {
+      raft.step({ kind: "install", from, to: self, term, snapshot });
+      if (replacesState) raft.compact(snapshot);
+    });
+    if (replacesState) applier.restore(snapshot);
   }
 
   #failed(from: NodeId, chunk: SnapshotChunk, error: StorageError): void {
     this.#refuse(from, chunk, describeFault(error));
-    if (error.code === "full") this.#options.onFull(error, chunk.sizeBytes);
+    if (error.code === "full") this.#context.fullDisk.becameFull(error, chunk.sizeBytes);
   }
 
   #refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {
     this.suspend();
-    this.#options.log.warn("snapshot not received", { from, reason });
+    this.#context.log.warn("snapshot not received", { from, reason });
     this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
   }
 
@@ -141,7 +139,7 @@ export class SnapshotIntake {
     chunk: SnapshotChunk,
     answer: { done: boolean; offset: number; refused?: string },
   ): void {
-    this.#options.send(to, {
+    this.#context.links.send(to, {
       kind: "snapshotAck",
       term: chunk.term,
       position: chunk.snapshot.position,

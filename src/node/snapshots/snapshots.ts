@@ -4,40 +4,25 @@
  */
 
 import { assert, DiskError, err, hex, type Result, sleep } from "../../base/mod.ts";
-import type { Links, SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
-import { type Index, type Install, isVoter, type NodeId, type Raft } from "../../raft/mod.ts";
+import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
+import { type Index, type Install, isVoter, type NodeId } from "../../raft/mod.ts";
 import {
   type DataDirectory,
   describeFault,
+  describeStorageError,
   snapshotFrames,
   type SnapshotReader,
   type StorageError,
 } from "../../storage/mod.ts";
-import type { Applier } from "../applier.ts";
+import type { Scrubber } from "../scrubber.ts";
 import type { Backup, SnapshotMetrics } from "../types.ts";
-import type { NodeOptions } from "../options.ts";
 import { pauseWhenBusy } from "./pace.ts";
-import { SnapshotIntake } from "./intake.ts";
+import { type IntakeContext, SnapshotIntake } from "./intake.ts";
 import { isSnapshotDue } from "./schedule.ts";
 import { SnapshotSender } from "./sender.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
-export type SnapshotsOptions = {
-  readonly node: NodeOptions;
-  readonly directory: DataDirectory;
-  readonly links: Links;
-  readonly raft: Raft;
-  readonly applier: Applier;
-  readonly isDiskFull: () => boolean;
-  readonly onFull: (error: StorageError, bytes: number) => void;
-  /** A snapshot of this level was received. */
-  readonly onLevel: (level: number) => void;
-  /** Calls `act`, which changes Raft, and schedules a turn. */
-  readonly input: (act: () => void) => void;
-  readonly onFailure: (error: StorageError) => void;
-  /** The newest snapshot may be damaged. */
-  readonly onSuspect: () => void;
-};
+type Context = IntakeContext & { readonly scrubber: Scrubber };
 
 /**
  * After many deletions, log and snapshot are much larger than the state. An early snapshot frees
@@ -56,7 +41,7 @@ const UP_TO_DATE_MS_MAX = 600_000;
 const UP_TO_DATE_POLL_MS = 200;
 
 export class Snapshots {
-  readonly #options: SnapshotsOptions;
+  readonly #context: Context;
   readonly #snapshotter: Snapshotter;
   readonly #sender: SnapshotSender;
   readonly #intake: SnapshotIntake;
@@ -71,11 +56,10 @@ export class Snapshots {
   /** The last entry that a follower needed, and that could not be read from disk. */
   #unreadable: Index = 0;
 
-  constructor(options: SnapshotsOptions) {
-    const { node, directory, links, raft, applier, isDiskFull, onFull, onLevel, input } = options;
-    const { clock, log } = node.ports;
+  constructor(context: Context) {
+    const { node, clock, log, directory, links, raft, input } = context;
     const store = directory.snapshots;
-    this.#options = options;
+    this.#context = context;
     this.#newest = directory.recovered.snapshot.position.index;
     this.#bytes = snapshotBytes(directory);
     this.#snapshotter = new Snapshotter({ clock, log, store });
@@ -85,22 +69,11 @@ export class Snapshots {
       store,
       send: (to, chunk) => links.send(to, chunk),
       onFailure: (to) => input(() => raft.lost(to)),
-      onSuspect: options.onSuspect,
+      onSuspect: () => context.scrubber.suspectSnapshot(),
       isVoter: (id) => isVoter(raft.membership, id),
       timeoutMs: 5 * node.timing.electionTimeoutMs,
     });
-    this.#intake = new SnapshotIntake({
-      self: node.self,
-      log,
-      store,
-      send: (to, ack) => links.send(to, ack),
-      standing: () => raft.status,
-      isDiskFull,
-      onFull,
-      onLevel,
-      applier,
-      deliver: (install) => this.#deliver(install),
-    });
+    this.#intake = new SnapshotIntake(context);
   }
 
   get metrics(): SnapshotMetrics {
@@ -109,7 +82,7 @@ export class Snapshots {
 
   /** Starts a snapshot if enough entries have been applied since the last one. */
   takeWhenDue(): void {
-    const { applier, node, raft } = this.#options;
+    const { applier, node, raft } = this.#context;
     const { voters } = raft.membership;
     const rank = voters.findIndex(({ id }) => id === node.self);
     const due = this.#lacksEntry || isSnapshotDue({
@@ -123,7 +96,7 @@ export class Snapshots {
   }
 
   readonly #diskFreeBytes = (): number => {
-    const { directory, ports: { clock, disk } } = this.#options.node;
+    const { directory, ports: { clock, disk } } = this.#context.node;
     if (clock.now() >= this.#free.at + FREE_BYTES_KEPT_MS) {
       this.#free = { at: clock.now(), bytes: 0 };
       try {
@@ -137,11 +110,11 @@ export class Snapshots {
 
   /** The entry at `index` cannot be read, so a follower that needs it needs a snapshot after it. */
   replaceLog(index: Index, error: StorageError): void {
-    const { node, raft } = this.#options;
+    const { log, raft } = this.#context;
     if (index <= Math.max(this.#unreadable, raft.status.snapshot.index)) return;
     this.#unreadable = index;
     const reason = describeFault(error);
-    node.ports.log.warn("log cannot be read; a snapshot replaces it", { index, reason });
+    log.warn("log cannot be read; a snapshot replaces it", { index, reason });
   }
 
   /**
@@ -149,7 +122,7 @@ export class Snapshots {
    * position of the last one, and takes the place of its file.
    */
   renew(index: Index): void {
-    const { applier, raft, directory } = this.#options;
+    const { applier, raft, directory } = this.#context;
     const isMarkPending = raft.status.snapshot.index > directory.wal.status().mark.index;
     if (applier.applied >= Math.max(index, 1) && !isMarkPending && this.#mayTake()) {
       void this.#take();
@@ -157,14 +130,14 @@ export class Snapshots {
   }
 
   get #lacksEntry(): boolean {
-    return this.#unreadable > 0 && this.#unreadable > this.#options.raft.status.snapshot.index;
+    return this.#unreadable > 0 && this.#unreadable > this.#context.raft.status.snapshot.index;
   }
 
   /** Starts a snapshot early if log and snapshot are much larger than the state. */
   #takeEarly(): void {
-    const { applier, node } = this.#options;
+    const { applier, clock } = this.#context;
     const { bytes, entries } = applier.sinceSnapshot;
-    const now = node.ports.clock.now();
+    const now = clock.now();
     if (entries === 0 || now < this.#earlyAt + EARLY_INTERVAL_MS) return;
     if (!this.#isMostlyWaste(this.#bytes + bytes, applier.kv.sizeBytes)) return;
     if (!this.#mayTake()) return;
@@ -181,14 +154,14 @@ export class Snapshots {
   }
 
   #hasPlace(): boolean {
-    const { applier, raft } = this.#options;
+    const { applier, raft } = this.#context;
     return !applier.isRestoring && !applier.isDiverged && raft.status.applied === applier.applied;
   }
 
   /** A snapshot that is sent to a client; null while the state has no place in the log. */
   backup(): Omit<Backup, "origin"> | null {
     if (!this.#hasPlace()) return null;
-    const { applier, directory, node, raft } = this.#options;
+    const { applier, clock, directory, node, raft } = this.#context;
     const ref = raft.snapshotAt(applier.applied);
     const image = applier.kv.freeze();
     const head = { cluster: directory.identity.cluster, ref, level: image.level };
@@ -197,14 +170,14 @@ export class Snapshots {
       clusterId: hex(head.cluster),
       revision: image.applied,
       frames: snapshotFrames(node.ports.hash, head, image),
-      pause: pauseWhenBusy(node.ports.clock, () => applier.applied),
+      pause: pauseWhenBusy(clock, () => applier.applied),
       close: () => image.close(),
     };
   }
 
   /** A snapshot with everything that is applied now. Its reader must be closed. */
   async upToDate(): Promise<Result<SnapshotReader, string>> {
-    const { applier, directory: { snapshots }, node: { ports: { clock } } } = this.#options;
+    const { applier, directory: { snapshots }, clock } = this.#context;
     const { applied } = applier;
     const giveUpAt = clock.now() + UP_TO_DATE_MS_MAX;
     while (clock.now() < giveUpAt) {
@@ -223,7 +196,7 @@ export class Snapshots {
   }
 
   #isMostlyWaste(keptBytes: number, neededBytes: number): boolean {
-    const { snapshotBytes } = this.#options.node.storage;
+    const { snapshotBytes } = this.#context.node.storage;
     return keptBytes > KEPT_TO_STATE_MAX * neededBytes + KEPT_PART_MIN * snapshotBytes;
   }
 
@@ -236,12 +209,12 @@ export class Snapshots {
     this.#newest = index;
     // Deleting the previous snapshot frees its file and the log between the two.
     const freedBytes = this.#bytes + this.#logBytes;
-    this.#bytes = snapshotBytes(this.#options.directory);
+    this.#bytes = snapshotBytes(this.#context.directory);
     this.#logBytes = 0;
     const isWaste = this.#isMostlyWaste(freedBytes, this.#bytes) && await this.#isReadable(index);
     const bound = isWaste ? index : previous;
-    const retired = await this.#options.directory.retire(bound);
-    if (!retired.ok) this.#options.onFailure(retired.error);
+    const retired = await this.#context.directory.retire(bound);
+    if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
   }
 
   /**
@@ -250,7 +223,7 @@ export class Snapshots {
    * after this check.
    */
   async #isReadable(index: Index): Promise<boolean> {
-    const { directory: { snapshots }, node: { ports: { clock } } } = this.#options;
+    const { directory: { snapshots }, clock } = this.#context;
     const newest = snapshots.latest();
     if (newest?.position.index !== index) return false;
     const opened = snapshots.open(newest.position);
@@ -272,7 +245,7 @@ export class Snapshots {
    * Starts a transfer only if there is a link, because a transfer fails only after a long timeout.
    */
   send(install: Install): void {
-    const { links, raft, input } = this.#options;
+    const { links, raft, input } = this.#context;
     if (links.isUp(install.to)) this.#sender.start(install);
     else input(() => raft.lost(install.to));
   }
@@ -282,7 +255,7 @@ export class Snapshots {
    * this takes one. The node asks again.
    */
   provide(to: NodeId, index: Index): void {
-    const { directory, node, raft, applier } = this.#options;
+    const { directory, node, raft, applier } = this.#context;
     if (raft.role !== "leader" || applier.isDiverged) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {
@@ -294,21 +267,6 @@ export class Snapshots {
         snapshot: newest,
       });
     } else if (applier.applied >= index && this.#mayTake()) void this.#take();
-  }
-
-  /**
-   * A snapshot of the leader is stored. Raft ignores it if this node's log is as new, but it may replace
-   * a wrong state. Then the log must start at it, too.
-   */
-  #deliver(install: Install): void {
-    const { raft, applier, input } = this.#options;
-    const { snapshot } = install;
-    const replacesState = applier.isDiverged && snapshot.position.index <= raft.commit;
-    input(() => {
-      raft.step(install);
-      if (replacesState) raft.compact(snapshot);
-    });
-    if (replacesState) applier.restore(snapshot);
   }
 
   onChunk(from: NodeId, chunk: SnapshotChunk): void {
@@ -336,7 +294,7 @@ export class Snapshots {
 
   /** Returns whether the snapshot is durable. */
   async #take(): Promise<boolean> {
-    const { raft, applier, input } = this.#options;
+    const { raft, applier, input } = this.#context;
     this.#logBytes = applier.sinceSnapshot.bytes;
     const ref = raft.snapshotAt(applier.applied);
     const image = applier.kv.freeze();

@@ -4,37 +4,24 @@
  * same way. `Submission.settle` returns the answer to the client or to the other node.
  */
 
-import { type Clock, err, type Histogram, limits, type Result } from "../../base/mod.ts";
+import { err, type Histogram, limits, type Result } from "../../base/mod.ts";
 import { checkCommand, encodeCommand, type Outcome, stampCommand } from "../../kv/mod.ts";
-import type { Forward, ForwardReply, Links } from "../../peers/mod.ts";
-import type { Entry, Index, NodeId, Raft } from "../../raft/mod.ts";
+import type { Forward, ForwardReply } from "../../peers/mod.ts";
+import type { Entry, Index, NodeId } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
+import type { NodeContext } from "../context.ts";
 import { forwardedWrites } from "./forwarded_writes.ts";
+import type { FullDisk } from "../full_disk.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
 import type { Reply } from "./reply.ts";
 import { failures, type Submission } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
-export type WritesOptions = {
-  readonly clock: Clock;
-  readonly time: ClusterTime;
-  readonly raft: Raft;
-  readonly links: Links;
-  /** The number of starts with this data directory. */
-  readonly boot: number;
-  /** The highest level that this node supports. */
-  readonly levelMax: number;
-  /** Why this leader cannot store writes because of full disks, or null. */
-  readonly diskFull: () => string | null;
-  /** Whether this node's state is wrong. Then the outcomes of commands would be wrong too. */
-  readonly isDiverged: () => boolean;
-  /** See `Outage.lackOfVoters`. */
-  readonly lacksVoters: () => boolean;
-};
+type Context = NodeContext & { readonly time: ClusterTime; readonly fullDisk: FullDisk };
 
 export class Writes {
-  readonly #options: WritesOptions;
+  readonly #context: Context;
   readonly #proposals = new Proposals();
   readonly #pending: PendingWrites;
   /** A leader that has refused writes because it does not lead. It is asked again after a tick. */
@@ -42,9 +29,9 @@ export class Writes {
   /** Since when writes wait to be sent together with an acknowledgement. */
   #gatheringSince: number | null = null;
 
-  constructor(options: WritesOptions) {
-    this.#options = options;
-    this.#pending = new PendingWrites(options.boot);
+  constructor(context: Context) {
+    this.#context = context;
+    this.#pending = new PendingWrites(context.directory.identity.boot);
   }
 
   /** The number of writes whose outcome is open. */
@@ -62,7 +49,7 @@ export class Writes {
     { command, outcomeBytesMax = 0, deadlineAt }: Omit<Submission, "settle">,
   ): Promise<Result<Outcome, Failure>> {
     // In the log, a command beyond the limits would stop every node that applies it.
-    const problem = checkCommand(command, this.#options.levelMax);
+    const problem = checkCommand(command, this.#context.level.max);
     if (problem !== null) return Promise.resolve(err(failures.invalid(problem, this.#leader)));
     return new Promise((answer) => {
       const submission: Submission = {
@@ -85,7 +72,8 @@ export class Writes {
    * will soon send the leader an acknowledgement, they are forwarded together with it. Called at
    * the end of each turn, and when this node has stored entries.
    */
-  dispatch(self: NodeId): void {
+  dispatch(): void {
+    const { self, clock, links } = this.#context;
     const leader = this.#leader;
     if (this.#pending.waiting === 0 || leader === null || leader === this.#refusedBy) return;
     if (leader === self) {
@@ -93,7 +81,6 @@ export class Writes {
       if (this.#pending.waiting > 0) this.#refusedBy = self; // it is handing leadership over
       return;
     }
-    const { clock, links } = this.#options;
     // A leader without a link to this node could not answer, so the outcome would be unknown.
     if (!links.canReceiveFrom(leader) || this.#isGathering()) return;
     // Earlier forwards may be unanswered. Waiting for their answers would double the size of
@@ -107,12 +94,12 @@ export class Writes {
   }
 
   onForward(from: NodeId, forward: Forward): void {
-    const { clock, links, levelMax } = this.#options;
+    const { clock, links, level, outage } = this.#context;
     const { id } = forward;
     const directory = links.directoryOf(from);
     const submissions = forwardedWrites(forward, {
       nowMs: clock.now(),
-      levelMax,
+      levelMax: level.max,
       send: (replies) => {
         // A new member with the same name uses the same ids (N10).
         if (links.directoryOf(from) !== directory) return;
@@ -120,7 +107,7 @@ export class Writes {
       },
     });
     // The sender may count as a voter by an entry that this leader has lost in a power failure.
-    if (this.#options.lacksVoters()) submissions.forEach(({ settle }) => settle("notLeader"));
+    if (outage.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
 
@@ -147,7 +134,7 @@ export class Writes {
   }
 
   tick(): void {
-    const now = this.#options.clock.now();
+    const now = this.#context.clock.now();
     this.#refusedBy = null;
     this.#proposals.expire(now, this.#leader);
     this.#pending.expire(now, this.#leader);
@@ -161,10 +148,10 @@ export class Writes {
 
   /** Whether writes should still wait. Limited, so that clients need not wait for a slow disk. */
   #isGathering(): boolean {
-    const now = this.#options.clock.now();
+    const now = this.#context.clock.now();
     this.#gatheringSince ??= now;
     const endsAt = this.#gatheringSince + limits.forwardGatherMsMax;
-    if (this.#options.raft.isStoring && now < endsAt) return true;
+    if (this.#context.raft.isStoring && now < endsAt) return true;
     this.#gatheringSince = null;
     return false;
   }
@@ -177,9 +164,10 @@ export class Writes {
 
   /** Appends commands to this node's log. Otherwise says why none of them was appended. */
   #append(submissions: readonly Submission[]): Reply | null {
-    const { time, raft, diskFull, isDiverged } = this.#options;
+    const { time, raft, fullDisk, isDiverged } = this.#context;
+    // With a wrong state, the outcomes of the commands would be wrong too.
     if (raft.role !== "leader" || isDiverged()) return "notLeader";
-    const full = diskFull();
+    const full = fullDisk.refusal;
     if (full !== null) return err(failures.diskFull(full, this.#leader));
     if (!this.#proposals.hasRoom()) return err(failures.overloaded("proposals", this.#leader));
     if (!time.isKnown) return "notLeader";
@@ -198,6 +186,6 @@ export class Writes {
   }
 
   get #leader(): NodeId | null {
-    return this.#options.raft.leader;
+    return this.#context.raft.leader;
   }
 }

@@ -31,9 +31,9 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
   {
     name: "autopilot-one-voter-serves",
     story: "The founder acknowledges writes before another replica stores them.",
-    ...of("node/parts.ts"),
-    find: "options.needsTwoVoters ?? false",
-    replace: "false",
+    ...of("node/outage.ts"),
+    find: "!node.needsTwoVoters",
+    replace: "true",
   },
   {
     name: "quota-forgotten-by-snapshots",

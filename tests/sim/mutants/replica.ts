@@ -13,11 +13,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "applied-taken-for-stored",
     story: "A leader treats entries that a follower with a full disk has applied as stored.",
     ...of("node/full_disk.ts"),
-    find: "    if (!this.#options.links.isBusy(from)) this",
-    replace: `    const { self: to, raft } = this.#options;
+    find: "    if (!this.#context.links.isBusy(from)) this",
+    replace: `    const { self: to, raft } = this.#context;
     const { term } = raft.status;
     raft.step({ kind: "accepted", from, to, term, matched: applied as Index });
-    if (!this.#options.links.isBusy(from)) this`,
+    if (!this.#context.links.isBusy(from)) this`,
   },
   {
     name: "forward-sent-again",
@@ -94,13 +94,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "wrong-data-unnoticed",
     story: "A node goes on although a majority has other data.",
     ...of("node/digests.ts"),
-    find: "    if (right === own) return onChange();",
-    replace: '    if (right !== "") return onChange();',
+    find: "    if (right === own) return outage.review();",
+    replace: '    if (right !== "") return outage.review();',
   },
   {
     name: "wrong-data-kept",
     story: "A node with wrong data ignores the snapshot that should replace it.",
-    ...of("node/snapshots/snapshots.ts"),
+    ...of("node/snapshots/intake.ts"),
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
   },
@@ -109,13 +109,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story: "Cluster time jumps with the clock of the leader's machine.",
     ...of("node/cluster_time.ts"),
     find: "    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));",
-    replace: "    return Math.max(appliedMs, this.#options.clock.wallTime());",
+    replace: "    return Math.max(appliedMs, this.#context.clock.wallTime());",
   },
   {
     name: "old-node-gets-new-command",
     story: "A node of an older version receives a command that it cannot read.",
     ...of("node/loop.ts"),
-    find: "if (parts.level.appended(ready.write?.entries ?? [])) this.levelRaised();",
+    find: "if (parts.level.appended(ready.write?.entries ?? [])) parts.onLevelRaised();",
     replace: "",
   },
   {
@@ -361,8 +361,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     file: "src/node/writes/writes.ts",
     net: "tests/node/writes/invalid_commands_test.ts",
     expects: /invariant S1 broken: unreadable command/,
-    find: "checkCommand(command, this.#options.levelMax);",
+    find: "checkCommand(command, this.#context.level.max);",
     replace:
-      'this.#options.raft.role === "leader" ? null : checkCommand(command, this.#options.levelMax);',
+      'this.#context.raft.role === "leader" ? null : checkCommand(command, this.#context.level.max);',
   },
 ];
