@@ -5,13 +5,12 @@
 
 import * as z from "zod";
 import { EMPTY, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
-import type { Caller, Service, Written } from "../../service/mod.ts";
-import { type HttpError, refusal } from "../http/errors.ts";
-import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
-import { jsonBody, pauseIfLong } from "../http/json_body.ts";
+import type { Service, WantedStep, Written } from "../../service/mod.ts";
+import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
+import { refusal } from "../http/errors.ts";
+import { idempotencyHeader } from "../http/idempotency.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import type { Request } from "../http/request.ts";
-import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
+import { REPLAYED, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -22,19 +21,18 @@ import {
   textParameter,
   WRITE_ERRORS,
 } from "../http/route.ts";
-import type { Target } from "../http/target.ts";
 
 const JSON_HEADERS = { "Content-Type": "application/json" };
 const FORM = 'It must be JSON as {"key": "value"}, all values texts.';
 const TEXT = "text/plain; charset=utf-8";
 const DONE: Response = { status: 200, headers: { "Content-Type": TEXT }, body: "" };
 
-/** Only for the OpenAPI document; `pairsOf` parses it. */
+/** It only serves the OpenAPI document; `stepsOf` parses the body. */
 const textsSchema = () => z.record(z.string(), z.string());
 const key = textParameter("The rest of the path, percent-decoded; it is text.", "greeting");
 
 export const distkvRoutes: readonly Route[] = [
-  {
+  defineRoute({
     method: "GET",
     path: "/key/{key}",
     id: "readText",
@@ -42,90 +40,58 @@ export const distkvRoutes: readonly Route[] = [
     description:
       "As distkv's example had it: the value of a key as text; empty when there is none.",
     permission: "read",
-    handle: getText,
     key,
     responses: success("The key with its value.", json(textsSchema)),
     errors: [...READ_ERRORS, "badTarget", "keyEmpty", "keyTooLong", "valueNotText"],
-  },
-  {
+    async run({ service, caller, key }) {
+      const name = fromUtf8(key);
+      if (!name.ok) return err(refusal("badTarget", "The key is not UTF-8."));
+      const answer = await service.read(caller, key, { consistency: "linearizable" });
+      if (!answer.ok) return answer;
+      const { item } = answer.value;
+      const value = item?.value ?? EMPTY;
+      const writer = new JsonWriter(service);
+      if (!await writer.isText(value)) return err(NO_TEXT);
+      await writer.raw(`{${JSON.stringify(name.value)}:`).text(value);
+      const body = await writer.raw("}").finish();
+      const revision = String(item?.revision ?? 0);
+      return ok({ status: 200, headers: { ...JSON_HEADERS, "Keva-Revision": revision }, body });
+    },
+  }),
+  defineRoute({
     method: "POST",
     path: "/key",
     id: "transactText",
     summary: "Check, read and change many keys at once",
     description: "As distkv's example had it: stores texts under keys, all of them or none.",
     permission: "write",
-    handle: putTexts,
     headers: idempotencyHeader,
-    body: { type: "application/json", schema: z.lazy(textsSchema), example: { greeting: "hello" } },
+    body: { schema: z.lazy(textsSchema), example: { greeting: "hello" }, parse: stepsOf },
     responses: success("They are stored.", TEXT_CONTENT),
     errors: [
       ...[...WRITE_ERRORS, ...IDEMPOTENCY_ERRORS],
       ...["keyEmpty", "keyTooLong", "bodyInvalid", "valueTooLarge", "quotaExceeded"] as const,
     ],
-  },
-  {
+    async run({ service, caller, body: steps, options }) {
+      const answer = await service.transact(caller, { checks: [], steps, elseSteps: [] }, options);
+      return mapOk(answer, (written) => done(written, service));
+    },
+  }),
+  defineRoute({
     method: "DELETE",
     path: "/key/{key}",
     id: "deleteText",
     summary: "Remove the item under a key",
     description: "As distkv's example had it: removes a key, whether it is there or not.",
     permission: "write",
-    handle: deleteText,
     key,
     headers: idempotencyHeader,
     responses: success("It is not there any more.", TEXT_CONTENT),
     errors: [...WRITE_ERRORS, ...IDEMPOTENCY_ERRORS, "badTarget", "keyEmpty", "keyTooLong"],
-  },
+    run: async ({ service, caller, key, options }) =>
+      mapOk(await service.delete(caller, key, options), (written) => done(written, service)),
+  }),
 ];
-
-async function getText(
-  _request: Request,
-  service: Service,
-  caller: Caller,
-  { key }: Target,
-): Promise<Response> {
-  const name = fromUtf8(key);
-  if (!name.ok) return problemResponse(refusal("badTarget", "The key is not UTF-8."));
-  const answer = await service.read(caller, key, { consistency: "linearizable" });
-  if (!answer.ok) return problemResponse(answer.error);
-  const { item } = answer.value;
-  const value = item?.value ?? EMPTY;
-  const writer = new JsonWriter(service);
-  if (!await writer.isText(value)) return problemResponse(NO_TEXT);
-  await writer.raw(`{${JSON.stringify(name.value)}:`).text(value);
-  const body = await writer.raw("}").finish();
-  const revision = String(item?.revision ?? 0);
-  return { status: 200, headers: { ...JSON_HEADERS, "Keva-Revision": revision }, body };
-}
-
-async function putTexts(request: Request, service: Service, caller: Caller): Promise<Response> {
-  const once = idempotencyKeyOf(request);
-  const { body: json } = request;
-  const body = await jsonBody(json, service);
-  if (!body.ok) return problemResponse(refusal("bodyInvalid", `${body.error} ${FORM}`));
-  const pairs = pairsOf(body.value);
-  if (!pairs.ok) return problemResponse(pairs.error);
-  const steps = pairs.value.map(([key, value]) => ({
-    kind: "put" as const,
-    key: utf8(key),
-    value: utf8(value),
-    contentType: TEXT,
-  }));
-  await pauseIfLong(json, service);
-  const transaction = { checks: [], steps, elseSteps: [] };
-  const answer = await service.transact(caller, transaction, once);
-  return answer.ok ? done(answer.value, service) : problemResponse(answer.error);
-}
-
-async function deleteText(
-  request: Request,
-  service: Service,
-  caller: Caller,
-  { key }: Target,
-): Promise<Response> {
-  const answer = await service.delete(caller, key, idempotencyKeyOf(request));
-  return answer.ok ? done(answer.value, service) : problemResponse(answer.error);
-}
 
 /**
  * At level 1, other nodes of the cluster may have a version that does not send this header on these
@@ -141,13 +107,22 @@ const NO_TEXT = refusal(
   "The value is not UTF-8; read it at /v1/storage/key/, which gives bytes.",
 );
 
-/** Not by `textsSchema`, because Zod drops the key `__proto__`. */
-function pairsOf(value: unknown): Result<[string, string][], HttpError> {
+/** It does not use `textsSchema`, because Zod drops the key `__proto__`. */
+function stepsOf(json: Result<unknown, string>): Parsed<WantedStep[]> {
+  if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
+  const { value } = json;
   const isMap = typeof value === "object" && value !== null && !Array.isArray(value);
   const pairs = isMap ? Object.entries(value) : [];
   const isText = pairs.every((pair) =>
     pair.every((part) => typeof part === "string" && part.isWellFormed())
   );
-  if (isMap && isText && pairs.length > 0) return ok(pairs as [string, string][]);
-  return err(refusal("bodyInvalid", FORM));
+  if (!isText || pairs.length === 0) return err(refusal("bodyInvalid", FORM));
+  return ok(
+    pairs.map(([key, text]) => ({
+      kind: "put",
+      key: utf8(key),
+      value: utf8(text),
+      contentType: TEXT,
+    })),
+  );
 }

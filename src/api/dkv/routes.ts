@@ -5,13 +5,12 @@
 
 import * as z from "zod";
 import { err, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts";
-import type { Caller, Service } from "../../service/mod.ts";
+import type { ClusterView } from "../../wire/mod.ts";
 import { grpcStatus } from "../grpc/status.ts";
+import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { explain, type HttpError, refusal } from "../http/errors.ts";
-import { jsonBody } from "../http/json_body.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import type { Request } from "../http/request.ts";
-import { jsonResponse, jsonText, type Response } from "../http/response.ts";
+import { jsonText, type Response } from "../http/response.ts";
 import {
   json,
   READ_ERRORS,
@@ -20,7 +19,6 @@ import {
   textParameter,
   WRITE_ERRORS,
 } from "../http/route.ts";
-import type { Target } from "../http/target.ts";
 
 /** In the JSON of proto3, an absent field is empty, and unknown fields are ignored. */
 const pairSchema = z.lazy(() =>
@@ -52,23 +50,22 @@ export const dkvProblemSchema = () =>
   });
 
 export const dkvRoutes: readonly Route[] = [
-  {
+  jsonRoute({
     method: "POST",
     path: "/v0/kv",
     id: "putV0",
     summary: "Store an item under a key",
     description: "As dkv had it: stores a value, both in base64.",
     permission: "write",
-    handle: putPair,
     body: {
-      type: "application/json",
       schema: pairSchema,
       example: { key: "aGVsbG8=", value: "d29ybGQ=" },
+      parse: pairOf,
     },
-    responses: success(
-      "It is stored.",
-      json(() => z.strictObject({ message: z.literal("success") })),
-    ),
+    answer: {
+      description: "It is stored.",
+      schema: () => z.strictObject({ message: z.literal("success") }),
+    },
     errors: [
       ...WRITE_ERRORS,
       "keyEmpty",
@@ -78,15 +75,18 @@ export const dkvRoutes: readonly Route[] = [
       "quotaExceeded",
     ],
     problem: dkvProblem,
-  },
-  {
+    async run({ service, caller, body }) {
+      const put = await service.put(caller, { ...body, contentType: "" });
+      return put.ok ? ok({ message: "success" } as const) : put;
+    },
+  }),
+  defineRoute({
     method: "GET",
     path: "/v0/kv/key/{key}",
     id: "readV0",
     summary: "The item under a key",
     description: "As dkv had it: the value of a key, both in base64.",
     permission: "read",
-    handle: getPair,
     key: textParameter("The key in base64.", "aGVsbG8="),
     responses: success(
       "The value.",
@@ -94,56 +94,38 @@ export const dkvRoutes: readonly Route[] = [
     ),
     errors: [...READ_ERRORS, "badTarget", "keyEmpty", "keyTooLong", "keyMissing"],
     problem: dkvProblem,
-  },
-  {
+    async run({ service, caller, key: encoded }) {
+      const key = bytesOf(latin1Text(encoded));
+      if (key === null) return err(refusal("badTarget", "The key is not base64."));
+      const answer = await service.read(caller, key, { consistency: "linearizable" });
+      if (!answer.ok) return answer;
+      const { item } = answer.value;
+      if (item === null) return err(refusal("keyMissing", "There is no value for this key."));
+      const writer = new JsonWriter(service).raw(`{"key":"${key.toBase64()}","value":`);
+      await writer.base64(item.value);
+      return ok({ status: 200, headers: JSON_HEADERS, body: await writer.raw("}").finish() });
+    },
+  }),
+  jsonRoute({
     method: "GET",
     path: "/v0/cluster/status",
     id: "clusterStatusV0",
     summary: "Every member's view",
     description: "As dkv had it: the members of the cluster.",
     permission: "inspect",
-    handle: nodesStatus,
-    responses: success("The members.", json(nodesAnswer)),
+    answer: { description: "The members.", schema: nodesAnswer },
     errors: [],
     problem: dkvProblem,
-  },
+    run: async ({ service, caller }) => mapOk(await service.admin.clusterStatus(caller), nodesOf),
+  }),
 ];
 
 const FORM = 'It must be JSON as {"key": "aGVsbG8=", "value": "d29ybGQ="}.';
 const JSON_HEADERS = { "Content-Type": "application/json" };
 
-async function putPair(request: Request, service: Service, caller: Caller): Promise<Response> {
-  const pair = pairOf(await jsonBody(request.body, service));
-  if (!pair.ok) return dkvProblem(pair.error);
-  const put = await service.put(caller, { ...pair.value, contentType: "" });
-  return put.ok ? jsonResponse({ message: "success" }) : dkvProblem(put.error);
-}
-
-async function getPair(
-  _request: Request,
-  service: Service,
-  caller: Caller,
-  target: Target,
-): Promise<Response> {
-  const key = bytesOf(latin1Text(target.key));
-  if (key === null) return dkvProblem(refusal("badTarget", "The key is not base64."));
-  const answer = await service.read(caller, key, { consistency: "linearizable" });
-  if (!answer.ok) return dkvProblem(answer.error);
-  const { item } = answer.value;
-  if (item === null) return dkvProblem(refusal("keyMissing", "There is no value for this key."));
-  const writer = new JsonWriter(service).raw(`{"key":"${key.toBase64()}","value":`);
-  await writer.base64(item.value);
-  return { status: 200, headers: JSON_HEADERS, body: await writer.raw("}").finish() };
-}
-
-async function nodesStatus(
-  _request: Request,
-  service: Service,
-  caller: Caller,
-): Promise<Response> {
-  const status = await service.admin.clusterStatus(caller);
-  if (!status.ok) return dkvProblem(status.error);
-  const { answeredBy: nodeId, members } = status.value;
+function nodesOf(
+  { answeredBy: nodeId, members }: ClusterView,
+): z.infer<ReturnType<typeof nodesAnswer>> {
   const nodes = members.map(({ id, peerAddress, reachable, status }) => ({
     id,
     address: peerAddress,
@@ -157,7 +139,7 @@ async function nodesStatus(
     nodes.filter((node) => node !== leader).map((node) => [node.id, named(node)]),
   );
   const cluster = { leader: leader === undefined ? null : named(leader), followers };
-  return jsonResponse({ nodeId, cluster, nodes });
+  return { nodeId, cluster, nodes };
 }
 
 /** An error in the form of dkv's gRPC gateway. */

@@ -1,15 +1,13 @@
 /** The status of the members, their upgrade, and the keys by which they know each other. */
 
 import * as z from "zod";
-import { type Caller, MEMBER_ROLES, type Service } from "../../service/mod.ts";
+import { MEMBER_ROLES } from "../../service/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
-import type { Request } from "../http/request.ts";
-import { type Response, resultResponse } from "../http/response.ts";
-import { json, RECORD_ERRORS, type Route, success } from "../http/route.ts";
+import { jsonRoute } from "../http/define_route.ts";
+import { RECORD_ERRORS, type Route } from "../http/route.ts";
 
 const text = z.string();
 const count = z.int().min(0);
-
 const ms = z.number();
 
 const requestCounts = () => z.looseObject({ errors: count, durations: z.array(count) });
@@ -116,19 +114,18 @@ const keysAnswer = () =>
   });
 
 export const clusterRoutes: readonly Route[] = [
-  {
+  jsonRoute({
     method: "GET",
     path: "/v1/cluster/status",
     id: "clusterStatus",
     summary: "Every member's view",
     description: "How each member is, as it says itself.",
     permission: "inspect",
-    handle: async (_request, service, caller) =>
-      resultResponse(await service.admin.clusterStatus(caller)),
-    responses: success("The members.", json(clusterAnswer)),
+    answer: { description: "The members.", schema: clusterAnswer },
     errors: [],
-  },
-  {
+    run: ({ service, caller }) => service.admin.clusterStatus(caller),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/upgrade/finish",
     id: "finishUpgrade",
@@ -137,15 +134,14 @@ export const clusterRoutes: readonly Route[] = [
       "Raises the level of the cluster to that of the new version, once all nodes have " +
       "it. They cannot return to the old version afterwards.",
     permission: "admin",
-    handle: async (_request, service, caller) =>
-      resultResponse(await service.admin.finishUpgrade(caller)),
-    responses: success(
-      "The level.",
-      json(() => z.strictObject({ level: count, pending: z.array(text) })),
-    ),
+    answer: {
+      description: "The level.",
+      schema: () => z.strictObject({ level: count, pending: z.array(text) }),
+    },
     errors: [...RECORD_ERRORS, "upgradeIncomplete"],
-  },
-  {
+    run: ({ service, caller }) => service.admin.finishUpgrade(caller),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/clock/sync",
     id: "syncClock",
@@ -154,39 +150,36 @@ export const clusterRoutes: readonly Route[] = [
       "Sets the time by which items expire to the one on which the clocks of a majority of the " +
       "voters agree. No lifetime gets shorter.",
     permission: "admin",
-    handle: async (_request, service, caller) =>
-      resultResponse(await service.admin.syncClock(caller)),
-    responses: success(
-      "By how much it was changed.",
-      json(() => z.strictObject({ byMs: z.number() })),
-    ),
+    answer: {
+      description: "By how much it was changed.",
+      schema: () => z.strictObject({ byMs: z.number() }),
+    },
     errors: [...RECORD_ERRORS, "upgradeIncomplete", "clockRefused"],
-  },
-  {
+    run: ({ service, caller }) => service.admin.syncClock(caller),
+  }),
+  jsonRoute({
     method: "GET",
     path: "/v1/cluster/keys",
     id: "keys",
     summary: "The keys that this node knows others by",
     description: "By which keys this node knows the others, and what its links make of them.",
     permission: "inspect",
-    handle: (_request, service, caller) => resultResponse(service.admin.keys(caller)),
-    responses: success("The keys.", json(keysAnswer)),
+    answer: { description: "The keys.", schema: keysAnswer },
     errors: [],
-  },
-  {
+    run: ({ service, caller }) => service.admin.keys(caller),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/cluster/keys/reload",
     id: "reloadKeys",
     summary: "Read the keys of nodes anew, on this node",
     description: "Reads the files with the keys of nodes anew, on this node.",
     permission: "admin",
-    handle: reloadKeys,
-    responses: success("The keys as they are now.", json(keysAnswer)),
+    answer: { description: "The keys as they are now.", schema: keysAnswer },
     errors: ["keysAbsent", "keysInvalid"],
-  },
+    async run({ service, caller }) {
+      const reloaded = await service.admin.reloadKeys(caller);
+      return reloaded.ok ? service.admin.keys(caller) : reloaded;
+    },
+  }),
 ];
-
-async function reloadKeys(_request: Request, service: Service, caller: Caller): Promise<Response> {
-  const reloaded = await service.admin.reloadKeys(caller);
-  return resultResponse(reloaded.ok ? service.admin.keys(caller) : reloaded);
-}

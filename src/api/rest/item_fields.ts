@@ -2,9 +2,9 @@
 
 import { leaseText } from "../../base/mod.ts";
 import type { Item } from "../../service/mod.ts";
-import { flagParameter } from "./parameters.ts";
+import { flag } from "./parameters.ts";
 
-export const versions = flagParameter(
+export const versions = flag(
   "Also the revision at which an item was created, and its version: the number of its writes.",
 );
 

@@ -1,4 +1,7 @@
-/** GET, PUT, POST and DELETE of one key. Most requests go here, so this code is kept fast. */
+/**
+ * GET, PUT, POST and DELETE of one key. Most requests go here, so these handlers do
+ * without `defineRoute`, which looks at every declared parameter.
+ */
 
 import * as z from "zod";
 import { err, leaseText, ok, type Result } from "../../base/mod.ts";
@@ -13,6 +16,7 @@ import type {
   Written,
 } from "../../service/mod.ts";
 import { conditionHeaders, entityTag, namesRevision, writeConditions } from "./conditions.ts";
+import { parseParameters } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
 import { versionFields, versions } from "./item_fields.ts";
@@ -25,11 +29,9 @@ import {
   ttl,
 } from "./lifetime.ts";
 import {
-  base64urlParameter,
+  base64url,
+  choice,
   consistency,
-  flagOf,
-  invalid,
-  readOptions,
   revision,
   REVISION_ERRORS,
   timeout,
@@ -53,7 +55,7 @@ const key = textParameter(
   "The rest of the path, percent-decoded to bytes; a slash need not be encoded.",
   "greeting",
 );
-const key64 = base64urlParameter("The key", "Z3JlZXRpbmc");
+const key64 = base64url("The key", "Z3JlZXRpbmc");
 const writeHeaders = { ...conditionHeaders, ...idempotencyHeader };
 const done = { done: z.literal("true"), revision: z.int().min(0) };
 const writeErrors = [
@@ -62,6 +64,8 @@ const writeErrors = [
   ...["encodingUnsupported", "notImplemented"] as const,
 ];
 const lease = leaseParameter("The lease at whose end the item is deleted");
+const missing = choice("The status where there is no item.", ["204", "404"]);
+const readParameters = { consistency, missing, revision, versions, timeout, key64 };
 
 const put = {
   path: KEY_PATH,
@@ -92,18 +96,7 @@ export const keyRoutes: readonly Route[] = [
     permission: "read",
     handle: readKey,
     key,
-    query: {
-      consistency,
-      missing: {
-        description: "The status where there is no item.",
-        schema: { type: "string", enum: ["204", "404"], default: "204" },
-        example: "404",
-      },
-      revision,
-      versions,
-      timeout,
-      key64,
-    },
+    query: readParameters,
     headers: conditionHeaders,
     responses: {
       200: { description: "The value.", content: { "*/*": null } },
@@ -252,14 +245,11 @@ function missingResponse(status: 204 | 404, consistency: Consistency): Response 
 
 function readQuery(parameters: Parameters, service: Service): Result<ReadQuery, HttpError> {
   if (parameters.size === 0) return ok(LINEARIZABLE);
-  const options = readOptions(parameters, service);
-  if (!options.ok) return options;
-  const missing = parameters.get("missing") ?? "204";
-  if (missing !== "204" && missing !== "404") return invalid("missing", missing, "204 or 404");
-  const versions = flagOf(parameters, "versions");
-  if (!versions.ok) return versions;
-  const missingStatus = missing === "404" ? 404 : 204;
-  return ok({ options: options.value, missingStatus, versions: versions.value });
+  const query = parseParameters(readParameters, parameters, service);
+  if (!query.ok) return query;
+  const { consistency, missing, revision, versions, timeout } = query.value;
+  const options = { consistency, revision, ...timeout };
+  return ok({ options, missingStatus: missing === "404" ? 404 : 204, versions });
 }
 
 function writeOptions(
@@ -267,7 +257,7 @@ function writeOptions(
   parameters: Parameters,
   service: Service,
 ): Result<WriteOptions, HttpError> {
-  const refused = refusedHeader(request);
+  const refused = checkContentHeaders(request);
   if (refused !== null) return err(refused);
   const timeout = timeoutOf(parameters, service);
   if (!timeout.ok) return timeout;
@@ -279,7 +269,7 @@ function writeOptions(
 }
 
 /** Refuses headers that say that the body is not the value itself: they cannot be obeyed. */
-export function refusedHeader(request: Request): HttpError | null {
+export function checkContentHeaders(request: Request): HttpError | null {
   if (request.header("content-range") !== null) {
     return refusal("notImplemented", "A part of a value cannot be written.");
   }

@@ -7,18 +7,18 @@
 import { limits, ok, parseLeaseText, type Result } from "../../base/mod.ts";
 import type { LeaseId, Lifetime } from "../../service/mod.ts";
 import type { HttpError } from "../http/errors.ts";
-import { invalid, wrong } from "./parameters.ts";
+import { invalidParameter, notAllowed, optional } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
 import type { ParameterDoc, ParameterDocs } from "../http/route.ts";
 import { type Parameters, quote } from "../http/target.ts";
 
 export const EXPIRES = "Keva-Expires";
 
-export const ttl: ParameterDoc = {
+export const ttl = optional({
   description: "The item goes by itself after so many seconds; excludes Keva-Expires.",
   schema: { type: "number", minimum: 0.001, maximum: limits.ttlMsMax / 1000 },
   example: 30,
-};
+}, ttlMsOf);
 
 export const expiresHeader: ParameterDocs = {
   [EXPIRES]: {
@@ -28,7 +28,7 @@ export const expiresHeader: ParameterDocs = {
   },
 };
 
-/** Of a write that names a lease. */
+/** A write that names a lease can fail with these. */
 export const LEASE_ERRORS = ["leaseMissing", "leaseLimit", "upgradeIncomplete"] as const;
 
 export function leaseParameter(what: string): ParameterDoc {
@@ -51,27 +51,29 @@ export function lifetimeOf(
   const expires = request.header("keva-expires");
   const lease = parameters.get("lease");
   if (lease !== undefined) {
-    if (ttl !== undefined || expires !== null) return wrong("lease excludes ttl and Keva-Expires.");
-    const id = leaseIdOf("lease", lease);
+    if (ttl !== undefined || expires !== null) {
+      return invalidParameter("lease excludes ttl and Keva-Expires.");
+    }
+    const id = leaseIdOf(lease, "lease");
     return id.ok ? ok({ lifetime: { lease: id.value } }) : id;
   }
   if (ttl !== undefined) {
-    if (expires !== null) return wrong("ttl and Keva-Expires exclude each other.");
+    if (expires !== null) return invalidParameter("ttl and Keva-Expires exclude each other.");
     const afterMs = ttlMsOf(ttl);
     return afterMs.ok ? ok({ lifetime: { afterMs: afterMs.value } }) : afterMs;
   }
   if (expires === null) return ok({});
   if (TIME.test(expires)) return ok({ lifetime: { atMs: Number(expires) } });
-  return wrong(`Keva-Expires is ${quote(expires)}; it must be milliseconds since 1970.`);
+  return invalidParameter(`Keva-Expires is ${quote(expires)}; it must be milliseconds since 1970.`);
 }
 
-export function ttlMsOf(seconds: string): Result<number, HttpError> {
+function ttlMsOf(seconds: string): Result<number, HttpError> {
   const ttlMs = SECONDS.test(seconds) ? Math.round(Number(seconds) * 1000) : 0;
   if (ttlMs > 0 && ttlMs <= limits.ttlMsMax) return ok(ttlMs);
-  return invalid("ttl", seconds, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
+  return notAllowed("ttl", seconds, `seconds from 0.001 to ${limits.ttlMsMax / 1000}`);
 }
 
-export function leaseIdOf(name: string, text: string): Result<LeaseId, HttpError> {
+export function leaseIdOf(text: string, name: string): Result<LeaseId, HttpError> {
   const id = parseLeaseText(text);
-  return id === null ? invalid(name, text, "1 to 16 hexadecimal digits") : ok(id);
+  return id === null ? notAllowed(name, text, "1 to 16 hexadecimal digits") : ok(id);
 }

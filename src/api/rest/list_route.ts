@@ -8,37 +8,27 @@
  */
 
 import * as z from "zod";
-import { EMPTY, limits, ok, type Result } from "../../base/mod.ts";
-import type {
-  Caller,
-  ListAnswer,
-  Listed,
-  ListRequest,
-  PastOptions,
-  Service,
-} from "../../service/mod.ts";
+import { EMPTY, limits, ok } from "../../base/mod.ts";
+import type { ListAnswer, Listed } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
-import type { HttpError } from "../http/errors.ts";
+import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
+import { type Response, UNBUFFERED } from "../http/response.ts";
+import { json, READ_ERRORS, type Route, success } from "../http/route.ts";
 import { itemFields, versionFields, versions } from "./item_fields.ts";
 import {
-  bytesOf,
-  bytesParameters,
+  base64url,
+  bytes,
   consistency,
-  flagOf,
-  flagParameter,
-  invalid,
-  prefix,
-  readOptions,
+  flag,
+  invalidParameter,
+  notAllowed,
+  optional,
+  prefixParameters,
   revision,
   REVISION_ERRORS,
   timeout,
-  wrong,
 } from "./parameters.ts";
-import type { Request } from "../http/request.ts";
-import { problemResponse, type Response, UNBUFFERED } from "../http/response.ts";
-import { json, READ_ERRORS, type Route, success } from "../http/route.ts";
-import type { Parameters, Target } from "../http/target.ts";
 
 const count = z.int().min(0);
 
@@ -62,7 +52,26 @@ const page = () =>
     next64: z.string().optional(),
   });
 
-export const listRoute: Route = {
+const LIMIT = /^[1-9][0-9]{0,8}$/;
+
+const limit = optional(
+  {
+    description: "So many items at most on the page.",
+    schema: {
+      type: "integer",
+      minimum: 1,
+      maximum: limits.listItemsMax,
+      default: limits.listItemsMax,
+    },
+    example: 10,
+  },
+  (text, name) =>
+    LIMIT.test(text) && Number(text) <= limits.listItemsMax
+      ? ok(Number(text))
+      : notAllowed(name, text, `1 to ${limits.listItemsMax}`),
+);
+
+export const listRoute: Route = defineRoute({
   method: "GET",
   path: "/v1/storage/keys",
   id: "list",
@@ -71,28 +80,18 @@ export const listRoute: Route = {
     "For one state on all pages, send the revision of the first with the others. As " +
     "application/x-ndjson, where Accept prefers it, each line is an item.",
   permission: "read",
-  handle: listKeys,
   query: {
-    ...prefix,
-    ...bytesParameters("start", "From this key on.", { text: "a", base64url: "YQ" }),
-    ...bytesParameters("end", "Up to this key, without it.", { text: "z", base64url: "eg" }),
-    ...bytesParameters("after", "Behind this key, in the order that is asked for.", {
-      text: "a",
-      base64url: "YQ",
-    }),
-    limit: {
-      description: "So many items at most on the page.",
-      schema: {
-        type: "integer",
-        minimum: 1,
-        maximum: limits.listItemsMax,
-        default: limits.listItemsMax,
-      },
-      example: 10,
-    },
-    reverse: flagParameter("From the last key to the first."),
-    values: flagParameter("Values too; excludes keys_only."),
-    keys_only: flagParameter("Keys and nothing else; excludes values and versions."),
+    ...prefixParameters,
+    start: bytes("From this key on.", "a"),
+    start64: base64url("start", "YQ"),
+    end: bytes("Up to this key, without it.", "z"),
+    end64: base64url("end", "eg"),
+    after: bytes("Behind this key, in the order that is asked for.", "a"),
+    after64: base64url("after", "YQ"),
+    limit,
+    reverse: flag("From the last key to the first."),
+    values: flag("Values too; excludes keys_only."),
+    keys_only: flag("Keys and nothing else; excludes values and versions."),
     versions,
     revision,
     consistency,
@@ -100,9 +99,23 @@ export const listRoute: Route = {
   },
   responses: success("A page.", { ...json(page), "application/x-ndjson": null }),
   errors: [...READ_ERRORS, ...REVISION_ERRORS],
-};
+  async run({ request, service, caller, query, options }) {
+    const { prefix = EMPTY, start, end, after, reverse, limit = limits.listItemsMax } = query;
+    const { values, keys_only: keysOnly, versions, consistency, revision } = query;
+    if (keysOnly && (values || versions)) {
+      return invalidParameter(
+        `${values ? "values" : "versions"} and keys_only exclude each other.`,
+      );
+    }
+    const lines = new Accept(request.header("accept")).prefers(NDJSON_NAMES, JSON_TYPE);
+    const list = { prefix, start, end, after, reverse, limit, values };
+    const answer = await service.list(caller, list, { ...options, consistency, revision });
+    if (!answer.ok) return answer;
+    const detail = { keysOnly, values, versions };
+    return ok(await pageResponse(answer.value, { detail, lines, writer: new JsonWriter(service) }));
+  },
+});
 
-const LIMIT = /^[1-9][0-9]{0,8}$/;
 const NDJSON = "application/x-ndjson";
 const JSON_TYPE = "application/json";
 /** Clients use all of these names for NDJSON. */
@@ -115,24 +128,6 @@ const NDJSON_NAMES = [
 
 /** How much of each item the page contains. */
 type Detail = { readonly keysOnly: boolean; readonly values: boolean; readonly versions: boolean };
-type Asked = { readonly list: ListRequest; readonly detail: Detail; readonly read: PastOptions };
-
-async function listKeys(
-  request: Request,
-  service: Service,
-  caller: Caller,
-  { parameters }: Target,
-): Promise<Response> {
-  const asked = askedFor(parameters, service);
-  if (!asked.ok) return problemResponse(asked.error);
-  const lines = new Accept(request.header("accept")).prefers(NDJSON_NAMES, JSON_TYPE);
-  const { list, detail, read } = asked.value;
-  const answer = await service.list(caller, list, read);
-  if (!answer.ok) return problemResponse(answer.error);
-  const writer = new JsonWriter(service);
-  return await pageResponse(answer.value, { detail, lines, writer });
-}
-
 type Page = { readonly detail: Detail; readonly lines: boolean; readonly writer: JsonWriter };
 
 async function pageResponse(
@@ -167,60 +162,4 @@ function fieldsOf({ key, item }: Listed, detail: Detail): Record<string, unknown
     bytes: item.value.length,
     ...detail.values && { value: item.value },
   };
-}
-
-function askedFor(parameters: Parameters, service: Service): Result<Asked, HttpError> {
-  const detail = detailOf(parameters);
-  if (!detail.ok) return detail;
-  const list = listRequest(parameters, detail.value.values);
-  if (!list.ok) return list;
-  const read = readOptions(parameters, service);
-  return read.ok ? ok({ list: list.value, detail: detail.value, read: read.value }) : read;
-}
-
-function listRequest(
-  parameters: Parameters,
-  values: boolean,
-): Result<ListRequest, HttpError> {
-  const prefix = bytesOf(parameters, "prefix");
-  if (!prefix.ok) return prefix;
-  const start = bytesOf(parameters, "start");
-  if (!start.ok) return start;
-  const end = bytesOf(parameters, "end");
-  if (!end.ok) return end;
-  const after = bytesOf(parameters, "after");
-  if (!after.ok) return after;
-  const reverse = flagOf(parameters, "reverse");
-  if (!reverse.ok) return reverse;
-  const limit = limitOf(parameters);
-  if (!limit.ok) return limit;
-  return ok({
-    prefix: prefix.value ?? EMPTY,
-    start: start.value,
-    end: end.value,
-    after: after.value,
-    reverse: reverse.value,
-    limit: limit.value,
-    values,
-  });
-}
-
-function limitOf(parameters: Parameters): Result<number, HttpError> {
-  const text = parameters.get("limit") ?? String(limits.listItemsMax);
-  const limit = LIMIT.test(text) ? Number(text) : 0;
-  if (limit > 0 && limit <= limits.listItemsMax) return ok(limit);
-  return invalid("limit", text, `1 to ${limits.listItemsMax}`);
-}
-
-function detailOf(parameters: Parameters): Result<Detail, HttpError> {
-  const values = flagOf(parameters, "values");
-  if (!values.ok) return values;
-  const keysOnly = flagOf(parameters, "keys_only");
-  if (!keysOnly.ok) return keysOnly;
-  const versions = flagOf(parameters, "versions");
-  if (!versions.ok) return versions;
-  if (keysOnly.value && (values.value || versions.value)) {
-    return wrong(`${values.value ? "values" : "versions"} and keys_only exclude each other.`);
-  }
-  return ok({ keysOnly: keysOnly.value, values: values.value, versions: versions.value });
 }

@@ -1,35 +1,13 @@
 /** The members of the cluster: list, watch, invite, remove, replace, move. */
 
 import * as z from "zod";
-import { ok, type Result, type Secret, utf8 } from "../../base/mod.ts";
-import {
-  type Caller,
-  MEMBER_EVENTS,
-  MEMBER_ROLES,
-  type MemberRequest,
-  type Service,
-} from "../../service/mod.ts";
-import { asOfHeader, asOfIn } from "./as_of.ts";
-import type { HttpError } from "../http/errors.ts";
-import { timeout, timeoutOf, wrong } from "./parameters.ts";
+import { ok, type Secret, utf8 } from "../../base/mod.ts";
+import { type Caller, MEMBER_EVENTS, MEMBER_ROLES, type Service } from "../../service/mod.ts";
+import { jsonRoute, mapOk, type Parsed, type QueryParameter } from "../http/define_route.ts";
 import type { Request } from "../http/request.ts";
-import {
-  EVENT_HEADERS,
-  jsonText,
-  problemResponse,
-  type Response,
-  resultResponse,
-} from "../http/response.ts";
-import {
-  type Handler,
-  json,
-  type ParameterDocs,
-  RECORD_ERRORS,
-  type Route,
-  success,
-  textParameter,
-} from "../http/route.ts";
-import type { Parameters } from "../http/target.ts";
+import { EVENT_HEADERS, jsonText, problemResponse, type Response } from "../http/response.ts";
+import { RECORD_ERRORS, type Route, success, textParameter } from "../http/route.ts";
+import { anyText, asOfHeader, required, timeout } from "./parameters.ts";
 
 const text = z.string();
 
@@ -51,14 +29,27 @@ const list = () =>
 const invited = { name: text, invitation: text, expiresMs: z.number() };
 const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
 
-const query: ParameterDocs = {
-  name: { ...textParameter("The name of the member.", "host4"), required: true },
-  timeout,
+const name = required(anyText("The name of the member.", "host4"), "the name of the member");
+
+// The service refuses these two if they are missing or invalid, and says what it allows.
+const count: QueryParameter<number> = {
+  ...textParameter("How many nodes it admits.", "2"),
+  required: true,
+  parse(parameters) {
+    const digits = parameters.get("count") ?? "";
+    return ok(/^\d+$/.test(digits) ? Number(digits) : NaN);
+  },
 };
+const to: QueryParameter<string> = {
+  ...textParameter("The addresses for other nodes and for clients.", "host4:379,host4:380"),
+  required: true,
+  parse: (parameters) => ok(parameters.get("to") ?? ""),
+};
+
 const errors = [...RECORD_ERRORS, "upgradeIncomplete", "memberRefused"] as const;
 
 export const memberRoutes: readonly Route[] = [
-  {
+  jsonRoute({
     method: "GET",
     path: "/v1/members",
     id: "listMembers",
@@ -66,11 +57,11 @@ export const memberRoutes: readonly Route[] = [
     description: "Members, leader and open invitations, as far as this node knows them. It asks " +
       "no other node, so this also works without a majority.",
     permission: "inspect",
-    handle: (_request, service, caller) => resultResponse(service.members.list(caller)),
-    responses: success("The members.", json(list)),
+    answer: { description: "The members.", schema: list },
     errors: ["joining", "stopping", "dataWrong"],
-  },
-  {
+    run: ({ service, caller }) => service.members.list(caller),
+  }),
+  jsonRoute({
     method: "GET",
     path: "/v1/members/endpoints",
     id: "listEndpoints",
@@ -78,13 +69,13 @@ export const memberRoutes: readonly Route[] = [
     description: "Their addresses as far as this node knows them. It needs no permission, so " +
       "that every client can continue at another node.",
     permission: "own",
-    handle: (_request, service) => resultResponse(service.members.endpoints()),
-    responses: success(
-      "The addresses, as host:port.",
-      json(() => z.strictObject({ cluster: text, endpoints: z.array(text) })),
-    ),
+    answer: {
+      description: "The addresses, as host:port.",
+      schema: () => z.strictObject({ cluster: text, endpoints: z.array(text) }),
+    },
     errors: ["joining", "dataWrong"],
-  },
+    run: ({ service }) => service.members.endpoints(),
+  }),
   {
     method: "GET",
     path: "/v1/members/watch",
@@ -98,7 +89,7 @@ export const memberRoutes: readonly Route[] = [
     responses: success("Events, without an end.", { "text/event-stream": null }),
     errors: ["joining", "stopping", "dataWrong"],
   },
-  {
+  jsonRoute({
     method: "POST",
     path: "/v1/members",
     id: "inviteMember",
@@ -106,15 +97,17 @@ export const memberRoutes: readonly Route[] = [
     description: "Makes an invitation for keva join. It is valid once and for 15 minutes, and " +
       "replaces earlier ones for the name. Its text is in this answer and nowhere else.",
     permission: "admin",
-    handle: change(async (members, caller, request) =>
-      revealed(await members.invite(caller, request))
-    ),
-    query,
+    query: { name, timeout },
     headers: asOfHeader,
-    responses: success("The invitation.", json(() => z.strictObject(invited))),
+    answer: {
+      description: "The invitation.",
+      schema: () => z.strictObject(invited),
+    },
     errors,
-  },
-  {
+    run: async ({ service, caller, query: { name }, options }) =>
+      revealInvitation(await service.members.invite(caller, { ...options, name })),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/members/invitation",
     id: "inviteMembers",
@@ -123,33 +116,30 @@ export const memberRoutes: readonly Route[] = [
       "Makes an invitation for keva join with which the nodes choose their names. It is " +
       "valid for 15 minutes, and replaces the earlier one of this kind. Its name is empty.",
     permission: "admin",
-    handle: unnamedChange(async (members, caller, request, parameters) => {
-      const digits = parameters.get("count") ?? "";
-      const count = /^\d+$/.test(digits) ? Number(digits) : NaN;
-      return revealed(await members.inviteSeveral(caller, { ...request, count }));
-    }),
-    query: {
-      count: { ...textParameter("How many nodes it admits.", "2"), required: true },
-      timeout,
-    },
+    query: { count, timeout },
     headers: asOfHeader,
-    responses: success("The invitation.", json(() => z.strictObject(invited))),
+    answer: {
+      description: "The invitation.",
+      schema: () => z.strictObject(invited),
+    },
     errors,
-  },
-  {
+    run: async ({ service, caller, query: { count }, options }) =>
+      revealInvitation(await service.members.inviteSeveral(caller, { ...options, count })),
+  }),
+  jsonRoute({
     method: "DELETE",
     path: "/v1/members/invitation",
     id: "withdrawInvitation",
     summary: "Withdraw the invitation for a number of nodes",
     description: "Nodes that have joined with it stay. Safe to repeat.",
     permission: "admin",
-    handle: unnamedChange((members, caller, request) => members.withdraw(caller, request)),
     query: { timeout },
     headers: asOfHeader,
-    responses: success("The members.", json(list)),
+    answer: { description: "The members.", schema: list },
     errors,
-  },
-  {
+    run: ({ service, caller, options }) => service.members.withdraw(caller, options),
+  }),
+  jsonRoute({
     method: "DELETE",
     path: "/v1/members",
     id: "removeMember",
@@ -157,13 +147,17 @@ export const memberRoutes: readonly Route[] = [
     description: "Refused if writes would stop. If `isComplete` is false, the removal is stored " +
       "and the leader finishes it later. Safe to repeat.",
     permission: "admin",
-    handle: change((members, caller, request) => members.remove(caller, request)),
-    query,
+    query: { name, timeout },
     headers: asOfHeader,
-    responses: success("The voters that remain.", json(() => z.strictObject(removed))),
+    answer: {
+      description: "The voters that remain.",
+      schema: () => z.strictObject(removed),
+    },
     errors: [...errors, "memberUnknown"],
-  },
-  {
+    run: ({ service, caller, query: { name }, options }) =>
+      service.members.remove(caller, { ...options, name }),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/members/replace",
     id: "replaceMember",
@@ -171,65 +165,35 @@ export const memberRoutes: readonly Route[] = [
     description: "Refused while the member is up, or is itself a successor that has not run yet. " +
       "The new node gets the same name.",
     permission: "admin",
-    handle: change(async (members, caller, request) =>
-      revealed(await members.replace(caller, request))
-    ),
-    query,
+    query: { name, timeout },
     headers: asOfHeader,
-    responses: success("The invitation.", json(() => z.strictObject({ ...invited, ...removed }))),
+    answer: {
+      description: "The invitation.",
+      schema: () => z.strictObject({ ...invited, ...removed }),
+    },
     errors: [...errors, "memberUnknown"],
-  },
-  {
+    run: async ({ service, caller, query: { name }, options }) =>
+      revealInvitation(await service.members.replace(caller, { ...options, name })),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/members/move",
     id: "moveMember",
     summary: "Record the new address of a member",
     description: "For clusters without keys. The member must already run at the new address.",
     permission: "admin",
-    handle: change((members, caller, request, parameters) =>
-      members.move(caller, { ...request, to: parameters.get("to") ?? "" })
-    ),
-    query: {
-      ...query,
-      to: {
-        ...textParameter("The addresses for other nodes and for clients.", "host4:379,host4:380"),
-        required: true,
-      },
-    },
-    responses: success("The members.", json(list)),
+    query: { name, timeout, to },
+    answer: { description: "The members.", schema: list },
     errors: [...errors, "memberUnknown"],
-  },
+    run: ({ service, caller, query: { name, to }, options }) =>
+      service.members.move(caller, { ...options, name, to }),
+  }),
 ];
 
-type Change<Request> = (
-  members: Service["members"],
-  caller: Caller,
-  request: Request,
-  parameters: Parameters,
-) => Promise<Result<unknown, HttpError>>;
-
-function change(run: Change<MemberRequest>): Handler {
-  return unnamedChange((members, caller, request, parameters) => {
-    const name = parameters.get("name");
-    return name === undefined
-      ? Promise.resolve(wrong("name is missing: it is the name of the member."))
-      : run(members, caller, { ...request, name }, parameters);
-  });
-}
-
-function unnamedChange(run: Change<Omit<MemberRequest, "name">>): Handler {
-  return async (received, service, caller, { parameters }) => {
-    const options = timeoutOf(parameters, service);
-    if (!options.ok) return problemResponse(options.error);
-    const request = { ...options.value, ...asOfIn(received) };
-    return resultResponse(await run(service.members, caller, request, parameters));
-  };
-}
-
-function revealed(
-  answer: Result<{ readonly invitation: Secret }, HttpError>,
-): Result<unknown, HttpError> {
-  return answer.ok ? ok({ ...answer.value, invitation: answer.value.invitation.reveal() }) : answer;
+function revealInvitation<T extends { readonly invitation: Secret }>(
+  answer: Parsed<T>,
+): Parsed<Omit<T, "invitation"> & { readonly invitation: string }> {
+  return mapOk(answer, (value) => ({ ...value, invitation: value.invitation.reveal() }));
 }
 
 function watch({ method }: Request, service: Service, caller: Caller): Response {

@@ -1,30 +1,14 @@
 /** The tokens of clients: list, create, revoke, and invitations for them. */
 
 import * as z from "zod";
-import { err, ok, type Result } from "../../base/mod.ts";
-import type { Caller, NewToken, Service, ServiceError } from "../../service/mod.ts";
-import { asOfHeader, asOfIn } from "./as_of.ts";
-import { type HttpError, refusal } from "../http/errors.ts";
-import { jsonBody } from "../http/json_body.ts";
-import type { Request } from "../http/request.ts";
-import { jsonResponse, problemResponse, type Response, resultResponse } from "../http/response.ts";
-import {
-  json,
-  READ_ERRORS,
-  RECORD_ERRORS,
-  type Route,
-  success,
-  textParameter,
-  WRITE_ERRORS,
-} from "../http/route.ts";
-import type { Target } from "../http/target.ts";
-
-const BODY_BYTES_MAX = 4096;
+import type { NewToken } from "../../service/mod.ts";
+import { jsonRoute, mapOk, smallBody } from "../http/define_route.ts";
+import { READ_ERRORS, RECORD_ERRORS, type Route, WRITE_ERRORS } from "../http/route.ts";
+import { anyText, asOfHeader, required } from "./parameters.ts";
 
 const named = () => ({ name: z.string(), roles: z.array(z.string()).default([]) });
 
-const WANTED = {
-  type: "application/json",
+const tokenBody = smallBody({
   schema: z.lazy(() =>
     z.strictObject({
       ...named(),
@@ -33,16 +17,14 @@ const WANTED = {
     })
   ),
   example: { name: "ci", roles: ["deploy"] },
-  form: '{"name": "ci", "roles": ["deploy"]}; the roles may be left out',
-};
-const INVITED = {
-  type: "application/json",
+  form: 'as {"name": "ci", "roles": ["deploy"]}; the roles may be left out',
+});
+const invitationBody = smallBody({
   schema: z.lazy(() => z.strictObject({ ...named(), ttlMs: z.number().optional() })),
   example: { name: "ann", roles: ["ops"], ttlMs: 600_000 },
-  form: '{"name": "ann", "roles": ["ops"], "ttlMs": 600000}; only the name is needed',
-};
-const LOGIN = {
-  type: "application/json",
+  form: 'as {"name": "ann", "roles": ["ops"], "ttlMs": 600000}; only the name is needed',
+});
+const loginBody = smallBody({
   schema: z.lazy(() =>
     z.strictObject({
       name: z.string(),
@@ -56,8 +38,8 @@ const LOGIN = {
     nonce: "5f0c9a7e21b4d3c8a6e1f7b2094c5d3e",
   },
   form:
-    '{"name": "ann", "secret": "S", "nonce": "N"}; the nonce is 22 to 128 random letters, digits, - and _',
-};
+    'as {"name": "ann", "secret": "S", "nonce": "N"}; the nonce is 22 to 128 random letters, digits, - and _',
+});
 
 const token = () => ({
   name: z.string(),
@@ -72,10 +54,10 @@ const change = () => ({
   rulesOfName: z.array(z.string()).optional(),
 });
 const invitation = () => ({ ...token(), expiresMs: z.number(), author: z.string().optional() });
-const NEW_TOKEN = success(
-  "The token.",
-  json(() => z.strictObject({ ...token(), ...change(), token: z.string() })),
-);
+const newTokenAnswer = {
+  description: "The token.",
+  schema: () => z.strictObject({ ...token(), ...change(), token: z.string() }),
+};
 
 const CREATION_ERRORS = [
   ...RECORD_ERRORS,
@@ -83,21 +65,22 @@ const CREATION_ERRORS = [
 ];
 
 export const tokenRoutes: readonly Route[] = [
-  {
+  jsonRoute({
     method: "GET",
     path: "/v1/tokens",
     id: "listTokens",
     summary: "The tokens of clients, without their text",
     description: "Who has a token. The text of a token is told once, when it is made.",
     permission: "admin",
-    handle: listTokens,
-    responses: success(
-      "The tokens.",
-      json(() => z.strictObject({ tokens: z.array(z.strictObject(token())) })),
-    ),
+    answer: {
+      description: "The tokens.",
+      schema: () => z.strictObject({ tokens: z.array(z.strictObject(token())) }),
+    },
     errors: READ_ERRORS,
-  },
-  {
+    run: async ({ service, caller }) =>
+      mapOk(await service.admin.listTokens(caller), (tokens) => ({ tokens })),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/tokens",
     id: "createToken",
@@ -106,43 +89,51 @@ export const tokenRoutes: readonly Route[] = [
       "Makes a token. Its text is in this answer and nowhere else. With `prefixes`, the " +
       "same change adds rules by which it may read, watch and, unless `readOnly`, write these keys.",
     permission: "admin",
-    handle: createToken,
     headers: asOfHeader,
-    body: WANTED,
-    responses: NEW_TOKEN,
+    body: tokenBody,
+    answer: newTokenAnswer,
     errors: [...CREATION_ERRORS, "policyInvalid"],
-  },
-  {
+    run: async ({ service, caller, body, options }) =>
+      mapOk(await service.admin.createToken(caller, body, options), revealToken),
+  }),
+  jsonRoute({
     method: "DELETE",
     path: "/v1/tokens",
     id: "revokeToken",
     summary: "Let a token count no more",
     description: "Lets a token or an invitation for it count no more, on any node.",
     permission: "admin",
-    handle: revokeToken,
     headers: asOfHeader,
-    query: { name: { ...textParameter("The name or the id of the token.", "ci"), required: true } },
-    responses: success(
-      "It counts no more.",
-      json(() => z.strictObject({ name: z.string(), ...change() })),
-    ),
+    query: {
+      name: required(
+        anyText("The name or the id of the token.", "ci"),
+        "the name or the id of the token",
+      ),
+    },
+    answer: {
+      description: "It counts no more.",
+      schema: () => z.strictObject({ name: z.string(), ...change() }),
+    },
     errors: [...RECORD_ERRORS, "tokenMissing"],
-  },
-  {
+    run: ({ service, caller, query, options }) =>
+      service.admin.revokeToken(caller, query.name, options),
+  }),
+  jsonRoute({
     method: "GET",
     path: "/v1/tokens/invitations",
     id: "listUserInvitations",
     summary: "The open invitations for users",
     description: "The invitations that can still be used, without their secrets.",
     permission: "admin",
-    handle: listInvitations,
-    responses: success(
-      "The invitations.",
-      json(() => z.strictObject({ invitations: z.array(z.strictObject(invitation())) })),
-    ),
+    answer: {
+      description: "The invitations.",
+      schema: () => z.strictObject({ invitations: z.array(z.strictObject(invitation())) }),
+    },
     errors: READ_ERRORS,
-  },
-  {
+    run: async ({ service, caller }) =>
+      mapOk(await service.admin.listInvitations(caller), (invitations) => ({ invitations })),
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/tokens/invitations",
     id: "inviteUser",
@@ -150,18 +141,20 @@ export const tokenRoutes: readonly Route[] = [
     description: "Makes a secret that can be exchanged for a token once, by default within an " +
       "hour. It replaces an earlier one for the name, and is in this answer and nowhere else.",
     permission: "admin",
-    handle: inviteUser,
     headers: asOfHeader,
-    body: INVITED,
-    responses: success(
-      "The invitation.",
-      json(() =>
-        z.strictObject({ ...invitation(), ...change(), origin: z.string(), secret: z.string() })
-      ),
-    ),
+    body: invitationBody,
+    answer: {
+      description: "The invitation.",
+      schema: () =>
+        z.strictObject({ ...invitation(), ...change(), origin: z.string(), secret: z.string() }),
+    },
     errors: [...CREATION_ERRORS, "upgradeIncomplete"],
-  },
-  {
+    async run({ service, caller, body, options }) {
+      const invited = await service.admin.inviteUser(caller, body, options);
+      return mapOk(invited, (value) => ({ ...value, secret: value.secret.reveal() }));
+    },
+  }),
+  jsonRoute({
     method: "POST",
     path: "/v1/login",
     id: "logIn",
@@ -170,74 +163,14 @@ export const tokenRoutes: readonly Route[] = [
       "a repetition with the same nonce gets the same token, and any other is refused.",
     permission: "public",
     isChange: true,
-    handle: logIn,
-    body: LOGIN,
-    responses: NEW_TOKEN,
+    body: loginBody,
+    answer: newTokenAnswer,
     errors: [...WRITE_ERRORS, "recordsFull", "bodyInvalid", "loginRefused", "valueTooLarge"],
-  },
+    run: async ({ service, body }) => mapOk(await service.admin.logIn(body), revealToken),
+  }),
 ];
 
-async function listTokens(_request: Request, service: Service, caller: Caller): Promise<Response> {
-  const tokens = await service.admin.listTokens(caller);
-  return tokens.ok ? jsonResponse({ tokens: tokens.value }) : problemResponse(tokens.error);
-}
-
-async function createToken(request: Request, service: Service, caller: Caller): Promise<Response> {
-  const options = asOfIn(request);
-  const wanted = await bodyOf(request, service, WANTED);
-  if (!wanted.ok) return problemResponse(wanted.error);
-  return tokenResponse(await service.admin.createToken(caller, wanted.value, options));
-}
-
-async function listInvitations(_: Request, service: Service, caller: Caller): Promise<Response> {
-  const open = await service.admin.listInvitations(caller);
-  return open.ok ? jsonResponse({ invitations: open.value }) : problemResponse(open.error);
-}
-
-async function inviteUser(request: Request, service: Service, caller: Caller): Promise<Response> {
-  const options = asOfIn(request);
-  const wanted = await bodyOf(request, service, INVITED);
-  if (!wanted.ok) return problemResponse(wanted.error);
-  const invited = await service.admin.inviteUser(caller, wanted.value, options);
-  if (!invited.ok) return problemResponse(invited.error);
-  return jsonResponse({ ...invited.value, secret: invited.value.secret.reveal() });
-}
-
-async function logIn(request: Request, service: Service): Promise<Response> {
-  const given = await bodyOf(request, service, LOGIN);
-  if (!given.ok) return problemResponse(given.error);
-  return tokenResponse(await service.admin.logIn(given.value));
-}
-
 /** Nothing else may reveal the text of a token. */
-function tokenResponse(created: Result<NewToken, ServiceError>): Response {
-  if (!created.ok) return problemResponse(created.error);
-  return jsonResponse({ ...created.value, token: created.value.token.reveal() });
-}
-
-async function revokeToken(
-  request: Request,
-  service: Service,
-  caller: Caller,
-  { parameters }: Target,
-): Promise<Response> {
-  const name = parameters.get("name");
-  if (name === undefined) {
-    return problemResponse(
-      refusal("parameterInvalid", "name is missing: it is the name or the id of the token."),
-    );
-  }
-  return resultResponse(await service.admin.revokeToken(caller, name, asOfIn(request)));
-}
-
-async function bodyOf<T>(
-  { body }: Request,
-  service: Service,
-  { schema, form }: { readonly schema: z.ZodType<T>; readonly form: string },
-): Promise<Result<T, HttpError>> {
-  const json = body.length > BODY_BYTES_MAX ? null : await jsonBody(body, service);
-  const parsed = json?.ok ? schema.safeParse(json.value) : null;
-  return parsed?.success
-    ? ok(parsed.data)
-    : err(refusal("bodyInvalid", `It must be JSON as ${form}.`));
+function revealToken(created: NewToken): Omit<NewToken, "token"> & { readonly token: string } {
+  return { ...created, token: created.token.reveal() };
 }

@@ -4,16 +4,13 @@
  */
 
 import * as z from "zod";
-import type { Caller, Service, StepResult, TransactAnswer } from "../../service/mod.ts";
+import { err, ok } from "../../base/mod.ts";
+import type { Service, StepResult, TransactAnswer } from "../../service/mod.ts";
+import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
-import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
-import { jsonBody, pauseIfLong } from "../http/json_body.ts";
+import { idempotencyHeader } from "../http/idempotency.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { refusedHeader } from "./key_routes.ts";
-import { LEASE_ERRORS } from "./lifetime.ts";
-import { timeout, timeoutOf } from "./parameters.ts";
-import type { Request } from "../http/request.ts";
-import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
+import { REPLAYED, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -22,7 +19,9 @@ import {
   success,
   WRITE_ERRORS,
 } from "../http/route.ts";
-import type { Target } from "../http/target.ts";
+import { checkContentHeaders } from "./key_routes.ts";
+import { LEASE_ERRORS } from "./lifetime.ts";
+import { timeout } from "./parameters.ts";
 import { transactRequest } from "./txn_body.ts";
 import { transactionSchema } from "./txn_schema.ts";
 
@@ -51,7 +50,7 @@ const answer = () =>
     ])),
   });
 
-export const transactRoute: Route = {
+export const transactRoute: Route = defineRoute({
   method: "POST",
   path: "/v1/storage/txn",
   id: "transact",
@@ -59,11 +58,10 @@ export const transactRoute: Route = {
   description: "Does all steps of `then` where all checks hold, else all of `else`: as one " +
     "revision, or nothing at all. Bytes are text, or base64 under the same name with Base64.",
   permission: "write",
-  handle: transact,
+  check: checkContentHeaders,
   query: { timeout },
   headers: idempotencyHeader,
   body: {
-    type: "application/json",
     schema: transactionSchema,
     example: {
       checks: [{ check: "absent", key: "lock" }],
@@ -74,6 +72,8 @@ export const transactRoute: Route = {
       ],
       else: [{ op: "get", key: "lock" }, { op: "delete-range", prefix: "tmp/" }],
     },
+    parse: (json) =>
+      json.ok ? transactRequest(json.value) : err(refusal("bodyInvalid", json.error)),
   },
   responses: success("One of the branches was done.", json(answer)),
   errors: [
@@ -82,29 +82,13 @@ export const transactRoute: Route = {
     ...["bodyInvalid", "stepFailed", "valueTooLarge", "contentTypeInvalid"] as const,
     ...["encodingUnsupported", "notImplemented"] as const,
   ],
-};
+  async run({ service, caller, body, options }) {
+    const answer = await service.transact(caller, body, options);
+    return answer.ok ? ok(await transactionResponse(answer.value, service)) : answer;
+  },
+});
 
-async function transact(
-  request: Request,
-  service: Service,
-  caller: Caller,
-  { parameters }: Target,
-): Promise<Response> {
-  const refused = refusedHeader(request);
-  if (refused !== null) return problemResponse(refused);
-  const options = timeoutOf(parameters, service);
-  if (!options.ok) return problemResponse(options.error);
-  const once = { ...options.value, ...idempotencyKeyOf(request) };
-  const body = await jsonBody(request.body, service);
-  if (!body.ok) return problemResponse(refusal("bodyInvalid", body.error));
-  const wanted = transactRequest(body.value);
-  if (!wanted.ok) return problemResponse(wanted.error);
-  await pauseIfLong(request.body, service);
-  const answer = await service.transact(caller, wanted.value, once);
-  return answer.ok ? await transacted(answer.value, service) : problemResponse(answer.error);
-}
-
-async function transacted(
+async function transactionResponse(
   { revision, failedCheck, results, replayed }: TransactAnswer,
   service: Service,
 ): Promise<Response> {

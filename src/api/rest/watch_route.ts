@@ -9,7 +9,7 @@
  * it receives them starts again from the beginning.
  */
 
-import { EMPTY, ok, type Result } from "../../base/mod.ts";
+import { EMPTY, err, ok } from "../../base/mod.ts";
 import type {
   Caller,
   Cursor,
@@ -20,30 +20,24 @@ import type {
   WatchRequest,
 } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
-import { explain, type HttpError } from "../http/errors.ts";
+import { defineRoute, type Parsed } from "../http/define_route.ts";
+import { explain } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
+import type { Request } from "../http/request.ts";
+import { EVENT_HEADERS, type ResponseStream } from "../http/response.ts";
+import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
+import { quote } from "../http/target.ts";
 import { itemFields } from "./item_fields.ts";
 import {
-  bytesOf,
   consistency,
-  consistencyOf,
-  flagOf,
-  flagParameter,
-  prefix,
+  flag,
+  invalidParameter,
+  optional,
+  prefixParameters,
   REVISION,
-  wrong,
 } from "./parameters.ts";
-import type { Request } from "../http/request.ts";
-import {
-  EVENT_HEADERS,
-  problemResponse,
-  type Response,
-  type ResponseStream,
-} from "../http/response.ts";
-import { READ_ERRORS, type Route, success, textParameter } from "../http/route.ts";
-import { type Parameters, quote, type Target } from "../http/target.ts";
 
-export const watchRoute: Route = {
+export const watchRoute: Route = defineRoute({
   method: "GET",
   path: "/v1/storage/watch",
   id: "watch",
@@ -51,20 +45,19 @@ export const watchRoute: Route = {
   description: "Changes under a prefix as Server-Sent Events, in order and each once, until the " +
     "connection ends.",
   permission: "watch",
-  handle: watchKeys,
   query: {
-    ...prefix,
-    from: {
+    ...prefixParameters,
+    // It is checked only if there is no Last-Event-ID, which takes its place.
+    from: optional({
       description: "Begin with the changes of this revision.",
       schema: { type: "integer", minimum: 1 },
       example: 1,
-    },
-    initial: flagParameter("Begin with the items that there are."),
+    }, (text) => ok(text)),
+    initial: flag("Begin with the items that there are."),
     consistency: {
       ...consistency,
       description:
-        "linearizable begins after every write acknowledged before; stale asks no other " +
-        "node.",
+        "linearizable begins after every write acknowledged before; stale asks no other node.",
     },
   },
   headers: {
@@ -72,7 +65,24 @@ export const watchRoute: Route = {
   },
   responses: success("Events, without an end.", { "text/event-stream": null }),
   errors: [...READ_ERRORS, "keyTooLong"],
-};
+  async run({ request, service, caller, query: { prefix = EMPTY, from, initial, consistency } }) {
+    const lastEventId = request.header("last-event-id") || null;
+    const after = lastEventId === null ? startOf(from) : resumed(lastEventId);
+    if (!after.ok) return after;
+    const resumes = lastEventId !== null;
+    const watch = { prefix, initial, after: after.value, resumes, consistency };
+    // A client without an id reconnects to the same URL. With `from` in it, it would miss the items.
+    const idBeforeItems = from === undefined ? "" : "0";
+    const stream = new EventStream({ service, caller, request: watch, idBeforeItems });
+    const waits = waitsForLeader(request);
+    const refused = await stream.begin();
+    if (refused !== null && !(isRetryable(refused) && waits)) return err(refused);
+    const headers = initial || after.value !== undefined || refused !== null
+      ? EVENT_HEADERS
+      : { ...EVENT_HEADERS, "Keva-Revision": String(stream.revision) };
+    return ok({ status: 200, headers, body: null, stream });
+  },
+});
 
 /** Makes a browser reconnect after 1 s; its default is 3 s. */
 const RETRY_LINE = "retry: 1000\n";
@@ -82,30 +92,6 @@ const RETRY_LINE = "retry: 1000\n";
  */
 const WAITS_MAX = 2;
 const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
-
-async function watchKeys(
-  request: Request,
-  service: Service,
-  caller: Caller,
-  { parameters }: Target,
-): Promise<Response> {
-  const lastEventId = request.header("last-event-id");
-  const asked = watchRequest(parameters, lastEventId || null);
-  if (!asked.ok) return problemResponse(asked.error);
-  const { initial, after } = asked.value;
-  // A client without an id reconnects to the same URL. With `from` in it, it would miss the items.
-  const idBeforeItems = parameters.has("from") ? "0" : "";
-  const stream = new EventStream({ service, caller, request: asked.value, idBeforeItems });
-  const waits = waitsForLeader(request);
-  const refused = await stream.begin();
-  if (refused !== null && !(isRetryable(refused) && waits)) {
-    return problemResponse(refused);
-  }
-  const headers = initial || after !== undefined || refused !== null
-    ? EVENT_HEADERS
-    : { ...EVENT_HEADERS, "Keva-Revision": String(stream.revision) };
-  return { status: 200, headers, body: null, stream };
-}
 
 /**
  * `EventSource` does not reconnect after any status but 200, so its watch has to wait while there
@@ -246,38 +232,18 @@ function idText({ revision, position }: Cursor): string {
   return position === Infinity ? `${revision}` : `${revision}.${position}`;
 }
 
-function watchRequest(
-  parameters: Parameters,
-  lastEventId: string | null,
-): Result<WatchRequest, HttpError> {
-  const prefix = bytesOf(parameters, "prefix");
-  if (!prefix.ok) return prefix;
-  const initial = flagOf(parameters, "initial");
-  if (!initial.ok) return initial;
-  const consistency = consistencyOf(parameters);
-  if (!consistency.ok) return consistency;
-  const after = lastEventId === null ? startOf(parameters) : resumed(lastEventId);
-  if (!after.ok) return after;
-  return ok({
-    prefix: prefix.value ?? EMPTY,
-    initial: initial.value,
-    after: after.value,
-    resumes: lastEventId !== null,
-    consistency: consistency.value,
-  });
-}
-
 /** `from` is the first revision whose changes are sent. */
-function startOf(parameters: Parameters): Result<Cursor | undefined, HttpError> {
-  const from = parameters.get("from");
+function startOf(from: string | undefined): Parsed<Cursor | undefined> {
   if (from === undefined) return ok(undefined);
-  if (!REVISION.test(from)) return wrong(`from is ${quote(from)}; it must be a revision above 0.`);
+  if (!REVISION.test(from)) {
+    return invalidParameter(`from is ${quote(from)}; it must be a revision above 0.`);
+  }
   return ok({ revision: Number(from) - 1, position: Infinity });
 }
 
-function resumed(lastEventId: string): Result<Cursor, HttpError> {
+function resumed(lastEventId: string): Parsed<Cursor> {
   const parts = EVENT_ID.exec(lastEventId);
-  if (parts === null) return wrong("Last-Event-ID is not the id of a watch event.");
+  if (parts === null) return invalidParameter("Last-Event-ID is not the id of a watch event.");
   const [, revision, position] = parts;
   return ok({
     revision: Number(revision),

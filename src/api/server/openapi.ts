@@ -94,7 +94,8 @@ function parametersOf(docs: ParameterDocs, place: "query" | "header"): Json[] {
 }
 
 function parameterOf(name: string, place: string, doc: ParameterDoc): Json {
-  return { name, in: place, required: false, ...doc };
+  const { required = false, description, schema, example } = doc;
+  return { name, in: place, required, description, schema, example };
 }
 
 function bodyOf({ type, schema, example }: NonNullable<Route["body"]>): Json {

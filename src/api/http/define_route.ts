@@ -1,0 +1,175 @@
+/**
+ * Makes a route from a declaration of its parameters, body and answer. The same declaration parses
+ * the requests and describes them in the OpenAPI document, so the two cannot differ.
+ *
+ * Key, query and body are parsed in this order. The first error is the response, and `run` is only
+ * called with valid input.
+ */
+
+import type { output, ZodType } from "zod";
+import { err, ok, type Result } from "../../base/mod.ts";
+import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
+import { type HttpError, refusal } from "./errors.ts";
+import { jsonBody, pauseIfLong } from "./json_body.ts";
+import type { Request } from "./request.ts";
+import { jsonResponse, problemResponse, type Response } from "./response.ts";
+import { json, type ParameterDoc, type Route, success } from "./route.ts";
+import type { Parameters, Target } from "./target.ts";
+
+export type Parsed<T> = Result<T, HttpError>;
+
+/** `parse` gets all parameters, because some exclude each other. */
+export type QueryParameter<T> = ParameterDoc & {
+  readonly parse: (parameters: Parameters, name: string, service: Service) => Parsed<T>;
+};
+
+/** The values of the parameters have the types of the fields of `Query`. */
+type QueryParameters<Query> = { readonly [Name in keyof Query]: QueryParameter<Query[Name]> };
+
+/** Request headers by their names. One with `read` adds to the options of the call. */
+export type HeaderParameters = Readonly<
+  Record<string, ParameterDoc & { readonly read?: (request: Request) => CallOptions }>
+>;
+
+/** What `?timeout=` and the declared headers say, in the form that the service takes. */
+type CallOptions = RequestOptions & {
+  readonly idempotencyKey?: string;
+  readonly asOf?: string | undefined;
+  readonly keepAdmin?: boolean;
+};
+
+export type JsonBody<T> = {
+  readonly schema: ZodType;
+  readonly example: unknown;
+  /** A longer body is not decoded, and `parse` gets an error. Absent: the limit of the server. */
+  readonly bytesMax?: number;
+  /** It gets the decoded JSON, or a sentence that says why the body is none. */
+  readonly parse: (json: Result<unknown, string>) => Parsed<T>;
+};
+
+export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
+  /** Its headers can only be read before the first `await`, and not at all on a route with a body. */
+  readonly request: Request;
+  readonly service: Service;
+  readonly caller: Caller;
+  readonly key: Key;
+  readonly query: Query;
+  readonly body: Body;
+  readonly options: CallOptions;
+};
+
+type Declaration<Key, Query, Body, Answer> =
+  & Omit<Route, "handle" | "key" | "query" | "headers" | "body" | "responses">
+  & {
+    /** It is asked before anything is parsed, and returns why the request is refused, or null. */
+    readonly check?: (request: Request) => HttpError | null;
+    /** Without `parse`, `run` gets the bytes of the key. */
+    readonly key?: ParameterDoc & { readonly parse?: (key: Uint8Array) => Parsed<Key> };
+    readonly query?: QueryParameters<Query>;
+    readonly headers?: HeaderParameters;
+    readonly body?: JsonBody<Body>;
+    readonly run: (call: Call<Key, Query, Body>) => Parsed<Answer> | Promise<Parsed<Answer>>;
+  };
+
+/** The types in `wire/` are read-only at every depth, and those of schemas are not. */
+type DeepReadonly<T> = T extends object ? { readonly [Name in keyof T]: DeepReadonly<T[Name]> } : T;
+
+/** A route whose answer is sent as JSON. The type checker compares it with the schema. */
+export function jsonRoute<Schema extends ZodType, Query, Body, Key = Uint8Array>(
+  declaration: Declaration<Key, Query, Body, DeepReadonly<output<NoInfer<Schema>>>> & {
+    readonly answer: { readonly description: string; readonly schema: () => Schema };
+  },
+): Route {
+  const { answer, run, ...rest } = declaration;
+  return defineRoute<Query, Body, Key>({
+    ...rest,
+    responses: success(answer.description, json(answer.schema)),
+    run: async (call) => mapOk(await run(call), jsonResponse),
+  });
+}
+
+/** A route that makes its own response, because that has headers, is long, or is no JSON. */
+export function defineRoute<Query, Body, Key = Uint8Array>(
+  declaration: Declaration<Key, Query, Body, Response> & Pick<Route, "responses">,
+): Route {
+  const { body, ...rest } = declaration;
+  return {
+    ...rest,
+    ...body && { body: { type: "application/json", schema: body.schema, example: body.example } },
+    async handle(request, service, caller, target) {
+      const response = await parseAndRun(declaration, { request, service, caller }, target);
+      if (response.ok) return response.value;
+      return declaration.problem?.(response.error, request) ?? problemResponse(response.error);
+    },
+  };
+}
+
+async function parseAndRun<Key, Query, Body>(
+  declared: Declaration<Key, Query, Body, Response>,
+  { request, service, caller }: Pick<Call, "request" | "service" | "caller">,
+  target: Target,
+): Promise<Parsed<Response>> {
+  const refused = declared.check?.(request) ?? null;
+  if (refused !== null) return err(refused);
+  const key = declared.key?.parse?.(target.key) ?? ok(target.key as Key);
+  if (!key.ok) return key;
+  const query = parseParameters(declared.query, target.parameters, service);
+  if (!query.ok) return query;
+  const options = { ...(query.value as { timeout?: RequestOptions }).timeout };
+  for (const { read } of Object.values(declared.headers ?? {})) {
+    Object.assign(options, read?.(request));
+  }
+  const body = declared.body
+    ? await parseBody(declared.body, request.body, service)
+    : ok(undefined as Body);
+  if (!body.ok) return body;
+  const input = { key: key.value, query: query.value, body: body.value, options };
+  return await declared.run({ request, service, caller, ...input });
+}
+
+export function parseParameters<Query>(
+  declared: QueryParameters<Query> | undefined,
+  parameters: Parameters,
+  service: Service,
+): Parsed<Query> {
+  const query: Record<string, unknown> = {};
+  for (const [name, { parse }] of Object.entries<QueryParameter<unknown>>(declared ?? {})) {
+    const parsed = parse(parameters, name, service);
+    if (!parsed.ok) return parsed;
+    query[name] = parsed.value;
+  }
+  return ok(query as Query);
+}
+
+async function parseBody<T>(
+  { bytesMax = Infinity, parse }: JsonBody<T>,
+  bytes: Uint8Array,
+  service: Service,
+): Promise<Parsed<T>> {
+  const body = parse(
+    bytes.length > bytesMax ? err("It is too long.") : await jsonBody(bytes, service),
+  );
+  await pauseIfLong(bytes, service);
+  return body;
+}
+
+/** A body for which `schema` is the only check. Every error says "It must be JSON", and `form`. */
+export function smallBody<T>(
+  { schema, example, form, bytesMax = 4096 }: Omit<JsonBody<T>, "parse"> & {
+    readonly schema: ZodType<T>;
+    readonly form: string;
+  },
+): JsonBody<T> {
+  const parse = (json: Result<unknown, string>) => {
+    const parsed = json.ok ? schema.safeParse(json.value) : null;
+    return parsed?.success
+      ? ok(parsed.data)
+      : err(refusal("bodyInvalid", `It must be JSON ${form}.`));
+  };
+  return { schema, example, bytesMax, parse };
+}
+
+/** Converts the value of a result, and passes an error on. */
+export function mapOk<T, U>(result: Parsed<T>, convert: (value: T) => U): Parsed<U> {
+  return result.ok ? ok(convert(result.value)) : result;
+}
