@@ -1,7 +1,7 @@
 /** Failures of commands: exit codes and the text for the user. */
 
 import type { Command } from "@commander-js/extra-typings";
-import { DiskError, OutputError, printableText } from "../base/mod.ts";
+import { DiskError, err, ok, OutputError, printableText, type Result } from "../base/mod.ts";
 import { KevaError } from "../client/mod.ts";
 
 const KEY_ARGUMENTS = ["key", "prefix"];
@@ -27,6 +27,22 @@ export class QuietExit extends Error {
 /** For wrong arguments. */
 export function usageError(message: string): CommandError {
   return new CommandError(message, EXIT_USAGE);
+}
+
+/** The value of `result`. Its error ends the command. */
+export function orThrow<T>(result: Result<T, string>): T {
+  if (result.ok) return result.value;
+  throw new CommandError(result.error);
+}
+
+/** The opposite of {@link orThrow}, for a running node, which must not end because of a bad file. */
+export function resultOf<T>(read: () => T): Result<T, string> {
+  try {
+    return ok(read());
+  } catch (error) {
+    if (error instanceof CommandError) return err(error.message);
+    throw error;
+  }
 }
 
 /** The text for standard error and the exit code, for any exception of a command. */

@@ -1,8 +1,8 @@
 /** The types of the settings under `[backup]`, and of other long times. */
 
 import { ENDPOINT_FORM, ok, parseBackupLocation, parseEndpoint } from "../base/mod.ts";
-import { optionalSetting, type SettingType } from "./fields.ts";
-import { fault, mustBe, type Type, withDefault } from "./value_types.ts";
+import { optionalSetting, setting, type SettingType } from "./fields.ts";
+import { fault, mustBe, type Type } from "./value_types.ts";
 
 /** How long backups are kept: all, then one of each day, then one of each month. */
 export type Keep = { readonly allMs: number; readonly daysMs: number; readonly monthsMs: number };
@@ -81,6 +81,5 @@ function textSetting(
     read: (given) =>
       typeof given === "string" && isValid(given) ? ok(given) : mustBe(allowed, given),
   };
-  const about = { unit: "time", defaultValue: JSON.stringify(defaultValue), allowed };
-  return { ...withDefault(type, defaultValue), ...about };
+  return setting(type, defaultValue, { unit: "time", allowed });
 }

@@ -53,6 +53,12 @@ export function wholeSetting(
   return setting(type, defaultValue, { unit, allowed: `${min} to ${max}` });
 }
 
+/** A size without a default. `absent` describes what happens without it. */
+export function optionalBytes(absent: string, range: Range): SettingType<number | undefined> {
+  const about = { unit: "bytes", allowed: `${range.min} to ${range.max}` };
+  return optionalSetting(wholeNumber("a whole number of bytes", range), absent, about);
+}
+
 /** Seconds, which may have a fraction. Returns whole milliseconds. */
 export function seconds({ min, max }: Range): Type<number> {
   return {
@@ -213,7 +219,7 @@ export function nodeTables<T>(node: Type<T>): Type<T[]> {
 
 type About = Pick<SettingMeta, "unit" | "allowed">;
 
-function setting<T>(type: Type<T>, defaultValue: T, about: About): SettingType<T> {
+export function setting<T>(type: Type<T>, defaultValue: T, about: About): SettingType<T> {
   return {
     ...withDefault(type, defaultValue),
     ...about,

@@ -19,6 +19,7 @@ import {
   hostSetting,
   nameSetting,
   nodeTables,
+  optionalBytes,
   optionalName,
   optionalSetting,
   pathSetting,
@@ -110,21 +111,15 @@ const tables = {
       min: 100,
       max: 100_000_000,
     }),
-    history_bytes: optionalSetting(
-      wholeNumber("a whole number of bytes", { min: MIB, max: 4 * GIB }),
-      "32 MiB, and 256 MiB once etcd's API is used",
-      { unit: "bytes", allowed: `${MIB} to ${4 * GIB}` },
-    ),
-    memory_bytes: optionalSetting(
-      wholeNumber("a whole number of bytes", { min: 64 * MIB, max: 65_536 * GIB }),
-      "the limit of the control group, or of the machine",
-      { unit: "bytes", allowed: `${64 * MIB} to ${65_536 * GIB}` },
-    ),
-    quota_bytes: optionalSetting(
-      wholeNumber("a whole number of bytes", { min: MIB, max: 65_536 * GIB }),
-      "what fits into the memory",
-      { unit: "bytes", allowed: `${MIB} to ${65_536 * GIB}` },
-    ),
+    history_bytes: optionalBytes("32 MiB, and 256 MiB once etcd's API is used", {
+      min: MIB,
+      max: 4 * GIB,
+    }),
+    memory_bytes: optionalBytes("the limit of the control group, or of the machine", {
+      min: 64 * MIB,
+      max: 65_536 * GIB,
+    }),
+    quota_bytes: optionalBytes("what fits into the memory", { min: MIB, max: 65_536 * GIB }),
   }),
   backup: table({
     to: locationSetting("none, so that there are no scheduled backups"),

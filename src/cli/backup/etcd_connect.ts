@@ -6,6 +6,7 @@ import { parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { readTrust, type TrustOptions } from "../connect/credentials.ts";
+import { warn } from "../io/messages.ts";
 
 export type EtcdOptions = TrustOptions & {
   readonly endpoints?: string | undefined;
@@ -29,7 +30,7 @@ export async function connectEtcd(context: Context, options: EtcdOptions): Promi
   const parsed = parseEndpoints(withPorts.join(","), dialTls === undefined ? "http" : "https");
   if (!parsed.ok) throw usageError(parsed.error.replace("3801", String(PORT)));
   const endpoints = parsed.value.map(({ scheme, host, port, warning }): EtcdEndpoint => {
-    if (warning !== undefined) context.stderr.write(`keva: warning: ${warning}\n`);
+    if (warning !== undefined) warn(context, warning);
     const { network } = context.ports;
     const dial = scheme === "https" ? dialTls : network.dial.bind(network);
     if (dial === undefined) throw usageError(`https://${host}:${port} ${NEEDS_AUTHORITY}`);

@@ -30,11 +30,11 @@ import {
   unlessAborted,
 } from "../../base/mod.ts";
 import type { BackupConfig } from "../../config/mod.ts";
-import type { RestoreOptions, StartError } from "../../node/mod.ts";
+import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
+import { CommandError, explainError, orThrow, usageError } from "../error.ts";
 import { Counter } from "../io/counter.ts";
-import { CommandError, explainError, usageError } from "../error.ts";
 import { openInput } from "../io/input.ts";
 import { LeftBehindError } from "../io/interruption.ts";
 
@@ -157,18 +157,23 @@ function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T 
   throw left === undefined ? new CommandError(reason) : new LeftBehindError(reason, left);
 }
 
-/** Runs a restore with a counter. Its errors name the files that it could not remove. */
-export async function restoring<T>(
+type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
+  readonly signal: AbortSignal;
+};
+
+/** Makes a data directory, and shows the progress. Its errors name the files that it could not remove. */
+export async function restoreDirectory(
   context: Context,
-  signal: AbortSignal,
-  restore: (
-    options: Required<Pick<RestoreOptions, "pause" | "onLeft">>,
-  ) => Promise<Result<T, StartError>>,
-): Promise<T> {
+  backup: RestorableBackup,
+  { signal, ...request }: RestoreRequest,
+): Promise<RestoredNode> {
   const files: string[] = [];
   const onLeft = (path: string) => void files.push(path);
   try {
-    return valueOf(await withCounter(context, signal, ({ pause }) => restore({ pause, onLeft })));
+    const options = { ...request, ports: context.ports, onLeft };
+    return valueOf(
+      await withCounter(context, signal, ({ pause }) => restoreNode({ ...options, pause }, backup)),
+    );
   } catch (error) {
     if (files.length === 0) throw error;
     const left = `${listText(files)} could not be removed; do that before you try again`;
@@ -202,9 +207,8 @@ export async function placeFor(
   const store = await storeAt(context, place);
   interruptBy(signal, store);
   // Sooner than after the whole backup was made.
-  const names = await listFiles(store);
-  if (!names.ok) throw new CommandError(names.error);
-  if (name === "" || !names.value.includes(name)) return { store, name };
+  const names = orThrow(await listFiles(store));
+  if (name === "" || !names.includes(name)) return { store, name };
   throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
 }
 

@@ -6,15 +6,15 @@ import { Command } from "@commander-js/extra-typings";
 import { backupName, type LoadedBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
 import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { Counter, countOf, sizeText } from "../io/counter.ts";
 import { usageError } from "../error.ts";
-import { Interruption } from "../io/interruption.ts";
+import { backupTitle, loadStored, placeFor, saveStored } from "../backup/stored_backup.ts";
+import { connect } from "../connect/connect.ts";
+import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { interruptible } from "../io/interruption.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
-import { backupTitle, loadStored, placeFor, saveStored } from "../backup/stored_backup.ts";
 
 const EPILOGUE = `
 A backup contains items, tokens, policy and remembered requests as of one moment, after all writes that
@@ -74,13 +74,18 @@ export function backupCommand(context: Context) {
       const keva = await connect(context, options);
       // A node may be on the same machine, and its clients wait for answers.
       context.lowerPriority();
-      const interruption = new Interruption(context);
-      const { signal } = interruption;
       if (target === "-") {
-        await interruption.during("the output is incomplete", () => print(context, keva, signal));
+        await interruptible(
+          context,
+          "the output is incomplete",
+          (signal) => print(context, keva, signal),
+        );
       } else {
-        const saving = { target, signal };
-        await interruption.during("nothing was written", () => save(context, keva, saving));
+        await interruptible(
+          context,
+          "nothing was written",
+          (signal) => save(context, keva, { target, signal }),
+        );
       }
     });
   backup.addCommand(verifyCommand(context));

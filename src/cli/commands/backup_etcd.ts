@@ -5,12 +5,13 @@ import type { EtcdClient } from "../../api/mod.ts";
 import { backupName, foreignBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
 import { hex, limits, printableText, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { Counter, countOf, sizeText } from "../io/counter.ts";
-import { Interruption } from "../io/interruption.ts";
-import { timeoutOption } from "../io/options.ts";
 import { connectEtcd } from "../backup/etcd_connect.ts";
 import { CompactedError, EtcdReader } from "../backup/etcd_data.ts";
 import { type NewBackup, placeFor, saveStored } from "../backup/stored_backup.ts";
+import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { interruptible } from "../io/interruption.ts";
+import { warn } from "../io/messages.ts";
+import { timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
 Stop the programs that write to etcd first. The backup has all keys at one revision, with their
@@ -52,9 +53,7 @@ export function backupEtcdCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
       const etcd = await connectEtcd(context, options);
-      const interruption = new Interruption(context);
-      const { signal } = interruption;
-      await interruption.during("nothing was written", async () => {
+      await interruptible(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
             ...await placeFor(context, target, signal),
@@ -126,8 +125,4 @@ function warnOfWriters(context: Context, saved: number, now: number | null): voi
       : `etcd is at revision ${now} by now, and the backup lacks the changes after ${saved}; ` +
         "unless only leases have expired, stop its writers and make another backup",
   );
-}
-
-function warn({ stderr }: Context, text: string): void {
-  stderr.write(`keva: warning: ${text}\n`);
 }

@@ -1,18 +1,20 @@
 /** `keva ca`: the certificate authority of the cluster, and client certificates. */
 
-import { Argument, Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Argument, Command, Option } from "@commander-js/extra-typings";
 import { limits, printableText } from "../../base/mod.ts";
 import type { CertificateList, CertificateView, Rotation } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { connect } from "../connect/connect.ts";
+import { inform, reportPending } from "../io/messages.ts";
+import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { connect } from "../connect/connect.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_DEFAULT = 365;
+const DAYS_MAX = limits.clientCertificateMsMax / DAY_MS;
 
 const EPILOGUE = `
 A cluster has an authority if a node runs with tls.authority = "cluster". Such nodes make and renew
@@ -82,7 +84,9 @@ function issueCommand(context: Context) {
     .description("Makes a client certificate and its private key, and prints both as PEM.")
     .argument("<name>", "the name of the client, as the rules of the policy have it")
     .addOption(
-      new Option("--days <days>", "how long it is valid").argParser(days).default(DAYS_DEFAULT),
+      new Option("--days <days>", "how long it is valid").argParser(
+        wholeNumber(`It must be a whole number from 1 to ${DAYS_MAX}.`, { min: 1, max: DAYS_MAX }),
+      ).default(DAYS_DEFAULT),
     )
     .addOption(outOption("them"))
     .addOption(timeoutOption())
@@ -93,8 +97,8 @@ function issueCommand(context: Context) {
         const { publicKey, privateKey } = await context.ports.certificateSigner.newKey();
         const ttlMs = options.days * DAY_MS;
         const issued = await client.issueCertificate(name, publicKey, { ttlMs });
-        context.stderr.write(`keva: issued ${label(issued)}, valid until ${dayOf(issued)}\n`);
-        warnOfPending(context, issued.pending, "may not accept the certificate yet");
+        inform(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
+        reportPending(context, issued.pending, "may not accept the certificate yet");
         return issued.certificate + privateKey;
       });
     });
@@ -125,7 +129,7 @@ function revokeCommand(context: Context) {
       const client = await connect(context, options);
       const { revoked, pending } = await client.revokeCertificate(nameOrId);
       context.stdout.write(revokedText(revoked));
-      warnOfPending(context, pending, "may still accept the certificate");
+      reportPending(context, pending, "may still accept the certificate");
     });
 }
 
@@ -144,14 +148,8 @@ function rotateCommand(context: Context) {
         ? await client.finishRotation({ force: options.force === true })
         : await client.rotateAuthority();
       context.stdout.write(revokedText(rotation.revoked) + rotationText(rotation));
-      warnOfPending(context, rotation.pending, "may still use the former authority");
+      reportPending(context, rotation.pending, "may still use the former authority");
     });
-}
-
-function days(text: string): number {
-  const most = limits.clientCertificateMsMax / DAY_MS;
-  if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= most) return Number(text);
-  throw new InvalidArgumentError(`It must be a whole number from 1 to ${most}.`);
 }
 
 function listText(context: Context, { former, certificates }: CertificateList): string {
@@ -165,7 +163,7 @@ function listText(context: Context, { former, certificates }: CertificateList): 
     dayOf(one) + (one.expiresMs < nowMs ? " (expired)" : ""),
   ]);
   const head = ["NAME", "ID", "AUTHORITY", "EXPIRES"];
-  return table([head, ...rows].map((row) => row.map(printableText))) + note;
+  return table([head, ...rows]) + note;
 }
 
 function rotationText({ authority, former, isChanged }: Rotation): string {
@@ -177,12 +175,6 @@ function rotationText({ authority, former, isChanged }: Rotation): string {
   return `${isChanged ? "The new authority is" : "A rotation is under way already, to"} ${id}.\n` +
     'Give clients the output of "keva ca show" and new certificates. Then run ' +
     '"keva ca rotate --finish".\n';
-}
-
-function warnOfPending(context: Context, pending: readonly string[], what: string): void {
-  for (const node of pending.map(printableText)) {
-    context.stderr.write(`keva: ${node} has not confirmed the change, and ${what}\n`);
-  }
 }
 
 function revokedText(revoked: readonly CertificateView[]): string {

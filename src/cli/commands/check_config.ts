@@ -1,7 +1,7 @@
 /** `keva check-config`: checks a configuration and shows where each value comes from. */
 
 import { Command } from "@commander-js/extra-typings";
-import { readPolicyFiles, type SourcedRule } from "../../access/mod.ts";
+import { readPolicyFiles } from "../../access/mod.ts";
 import { checkStore } from "../../backup/mod.ts";
 import type { Expiry } from "../../base/mod.ts";
 import {
@@ -12,6 +12,9 @@ import {
   settings,
   trustWarnings,
 } from "../../config/mod.ts";
+import type { Context } from "../context.ts";
+import { CommandError, orThrow } from "../error.ts";
+import { storeAt } from "../backup/stored_backup.ts";
 import {
   chooseNode,
   type ConfigChoice,
@@ -22,17 +25,15 @@ import {
   reachable,
   readConfig,
 } from "../config/config_file.ts";
-import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
 import { checkNodeKeys } from "../config/node_keys.ts";
+import { readCredentials } from "../config/tls_files.ts";
+import { warn } from "../io/messages.ts";
 import {
   configFileOption,
   nodeIdentityOption,
   setOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { storeAt } from "../backup/stored_backup.ts";
-import { readCredentials } from "../config/tls_files.ts";
 import { table } from "../io/table.ts";
 
 const EPILOGUE = `
@@ -62,7 +63,7 @@ export function checkConfigCommand(context: Context) {
         ? await checkNode(context, chooseNode(context, loaded, options))
         : { text: "", warnings: [] };
       const warnings = [...loaded.warnings, ...node.warnings];
-      for (const warning of warnings) context.stderr.write(`keva: warning: ${warning}\n`);
+      for (const warning of warnings) warn(context, warning);
       const { length } = loaded.config.nodes;
       context.stdout.write(
         `${configPath(context, options)} is valid: ${length} ${
@@ -89,10 +90,10 @@ async function checkNode(
   chosen: Config,
 ): Promise<{ readonly text: string; readonly warnings: readonly string[] }> {
   const aboutFiles: string[] = [];
-  const warn = (warning: string) => void aboutFiles.push(warning);
-  const tls = chosen.tls && readCredentials(context, chosen.tls, warn);
-  const keys = checkNodeKeys(context, chosen, warn);
-  const rules = policyRules(context, chosen);
+  const collect = (warning: string) => void aboutFiles.push(warning);
+  const tls = chosen.tls && readCredentials(context, chosen.tls, collect);
+  const keys = checkNodeKeys(context, chosen, collect);
+  const rules = orThrow(readPolicyFiles(context.ports.disk, chosen.access.policy));
   const backups = await backupText(context, chosen);
   const { config, warnings } = await reachable(context, chosen);
   const faults = tls === undefined ? [] : await certificateWarnings(context, config, tls);
@@ -136,13 +137,6 @@ function expiryText({ ports: { clock } }: Context, expiry: Expiry | undefined): 
   return atMs > clock.wallTime()
     ? `its certificate is valid until ${text}`
     : `its certificate expired on ${text}, so clients refuse it`;
-}
-
-/** Throws {@link CommandError}. */
-function policyRules({ ports: { disk } }: Context, { access }: Config): readonly SourcedRule[] {
-  const rules = readPolicyFiles(disk, access.policy);
-  if (rules.ok) return rules.value;
-  throw new CommandError(rules.error);
 }
 
 function nodeTable({ config, origin }: LoadedConfig): string {

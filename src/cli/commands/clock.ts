@@ -1,11 +1,10 @@
 /** `keva clock`: compares the clocks of the machines with cluster time, and sets it to them. */
 
 import { Argument } from "@commander-js/extra-typings";
-import { printableText } from "../../base/mod.ts";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { spanText } from "../../diagnosis/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { connect } from "../connect/connect.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -39,7 +38,7 @@ export function clockCommand(context: Context) {
 
 function describe({ members }: ClusterStatus): string {
   const rows = members.map(({ id, status }) => [
-    printableText(id),
+    id,
     timeText(status?.wallTimeMs),
     timeText(status?.clusterTimeMs),
   ]);

@@ -2,12 +2,13 @@
 
 import { DiskError, type DiskFile, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { type Consistency, type KevaClient, KevaError } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { Counter, countOf } from "../io/counter.ts";
 import { CommandError, usageError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
+import { Counter, countOf } from "../io/counter.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
+import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { PatientOutput } from "../io/patient_output.ts";
 
@@ -49,7 +50,7 @@ export function exportCommand(context: Context) {
         await sink.finish();
         counter.clear();
         if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
-          context.stderr.write(`keva: warning: ${noSuchPrefix(text)}\n`);
+          warn(context, noSuchPrefix(text));
         }
         context.stderr.write(`exported ${countOf(counter.items)} as of revision ${revision}\n`);
       } catch (error) {
@@ -94,21 +95,20 @@ type Job = {
 type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
 
 /** Leases are not exported. Without a time, the key of a lock would block it forever after an import. */
-function leaseEnds({ ports, stderr }: Context, keva: KevaClient): LeaseEnd {
+function leaseEnds(context: Context, keva: KevaClient): LeaseEnd {
   let known: Promise<ReadonlyMap<string, number> | null> | undefined;
   const read = async () => {
     try {
       return new Map((await keva.leases()).map(({ id, expiresMs }) => [id, expiresMs]));
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      const reason = printableText(error.message);
-      stderr.write(`keva: warning: items with a lease are written as permanent: ${reason}\n`);
+      warn(context, `items with a lease are written as permanent: ${error.message}`);
       return null;
     }
   };
   return async (id) => {
     const ends = await (known ??= read());
-    return ends === null ? {} : { expiresMs: ends.get(id) ?? ports.clock.wallTime() };
+    return ends === null ? {} : { expiresMs: ends.get(id) ?? context.ports.clock.wallTime() };
   };
 }
 

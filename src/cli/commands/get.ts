@@ -1,21 +1,21 @@
 /** `keva get`: prints a value. */
 
-import { Option } from "@commander-js/extra-typings";
 import { printedKey, terminalText } from "../../base/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
-import { printItems, textLine } from "./list.ts";
 import {
   clientCommand,
+  consistencyOption,
   jsonOption,
   pastRevisionOption,
   readOptions,
   timeoutOption,
   versionsOption,
 } from "../io/options.ts";
+import { printItems, textLine } from "./list.ts";
 
 const EPILOGUE = `
 The value is written to standard output unchanged, without an added line end. If the key does not
@@ -34,13 +34,7 @@ export function getCommand(context: Context) {
     .summary("print the value of a key")
     .description("Prints the value of a key, as of the last acknowledged write.")
     .argument("<key>", "the key")
-    .addOption(
-      new Option(
-        "--consistency <guarantee>",
-        "stale: read from one node only, which may lag behind",
-      )
-        .choices(["linearizable", "stale"] as const).default("linearizable" as const),
-    )
+    .addOption(consistencyOption())
     .option("--prefix", "print a line for each item whose key begins with KEY")
     .addOption(jsonOption("print value (in base64), content type and revision as JSON"))
     .addOption(pastRevisionOption())

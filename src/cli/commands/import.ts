@@ -1,17 +1,18 @@
 /** `keva import`: stores items from lines of JSON. */
 
+import { Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
-import { Option } from "@commander-js/extra-typings";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { Counter, countOf } from "../io/counter.ts";
 import { CommandError, explainError, usageError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
+import { Counter, countOf } from "../io/counter.ts";
 import { ENCODINGS, ItemReader } from "../io/foreign_items.ts";
 import { openInput } from "../io/input.ts";
 import { type ItemLine, LINE_BYTES_MAX } from "../io/item_line.ts";
 import { type JsonValue, jsonValues } from "../io/json_values.ts";
 import { linesOf } from "../io/lines.ts";
+import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumber } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -61,7 +62,7 @@ export function importCommand(context: Context) {
       const client = await connect(context, options);
       const reader = new ItemReader(options.encoding, (warning) => {
         counter.clear();
-        context.stderr.write(`keva: warning: ${warning}\n`);
+        warn(context, warning);
       });
       const importing = new Importing(client, { parallel: options.parallel, counter, reader });
       await importing.run(jsonValues(lines, LINE_BYTES_MAX));

@@ -8,7 +8,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { isLoopback, limits, listText, printableText } from "../../base/mod.ts";
 import { type Config, usualDirectory } from "../../config/mod.ts";
-import { restoreNode } from "../../node/mod.ts";
 import {
   checkUnused,
   describeStorageError,
@@ -18,8 +17,17 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
+import { restorable, restoreDirectory } from "../backup/stored_backup.ts";
+import {
+  chooseNode,
+  CONFIG_FILE,
+  openFirstLog,
+  readConfig,
+  workingDirectory,
+} from "../config/config_file.ts";
+import { ownKey } from "../config/node_keys.ts";
 import { countOf } from "../io/counter.ts";
-import { Interruption } from "../io/interruption.ts";
+import { interruptible } from "../io/interruption.ts";
 import {
   addressOption,
   afterRevisionOption,
@@ -29,13 +37,6 @@ import {
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
-import {
-  chooseNode,
-  CONFIG_FILE,
-  openFirstLog,
-  readConfig,
-  workingDirectory,
-} from "../config/config_file.ts";
 import { admitsLogins, prepareCluster, printInvitations } from "../setup/first_access.ts";
 import { readInitNote, writeInitNote } from "../setup/init_note.ts";
 import { firstHost, freePorts, USUAL_PORTS } from "../setup/new_address.ts";
@@ -46,6 +47,7 @@ import {
   claim,
   givenName,
   inUse,
+  locationOf,
   newConfig,
   type NewNode,
   type NewNodeFlags,
@@ -56,9 +58,7 @@ import {
   serveText,
   usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../config/node_keys.ts";
 import { refuseRunningNode, refuseStoppedNode } from "../setup/other_nodes.ts";
-import { restorable, restoring } from "../backup/stored_backup.ts";
 import { runNode } from "./serve.ts";
 
 const EPILOGUE = `
@@ -251,27 +251,23 @@ function restore(
   config: Config,
   { from, afterRevision }: Wish & { from: string },
 ): Promise<string> {
-  const { self: { identity, address, ...ports }, cluster, workingDirectory: directory } = config;
-  const interruption = new Interruption(context);
-  return interruption.during("nothing was restored", async () => {
-    const { signal } = interruption;
+  const { self, cluster, workingDirectory: directory } = config;
+  return interruptible(context, "nothing was restored", async (signal) => {
     const backup = await restorable(context, {
       argument: from,
       config: config.backup,
       signal,
       directory,
     });
-    const { size, revision } = await restoring(context, signal, (hooks) =>
-      restoreNode({
-        ports: context.ports,
-        self: identity,
-        clusterName: cluster.name,
-        members: [{ id: identity, location: { ...ports, host: address } }],
-        asConfigured: true,
-        afterRevision,
-        directory,
-        ...hooks,
-      }, backup));
+    const { size, revision } = await restoreDirectory(context, backup, {
+      self: self.identity,
+      clusterName: cluster.name,
+      members: [{ id: self.identity, location: locationOf(self) }],
+      asConfigured: true,
+      afterRevision,
+      directory,
+      signal,
+    });
     return `It has the ${
       countOf(size)
     } of the backup, and its revisions continue after ${revision}.`;

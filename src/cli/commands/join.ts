@@ -3,10 +3,13 @@
 import { Command } from "@commander-js/extra-typings";
 import { limits, ok, type Result, type Timer } from "../../base/mod.ts";
 import { listenHost, type LoadedConfig } from "../../config/mod.ts";
+import { toleranceText } from "../../diagnosis/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
 import { joinCluster, type JoinError } from "../../node/mod.ts";
 import { mayHaveJoined } from "../../storage/mod.ts";
+import type { Context, RunningNode } from "../context.ts";
+import { CommandError, usageError } from "../error.ts";
 import {
   chooseNode,
   CONFIG_FILE,
@@ -15,9 +18,18 @@ import {
   reachable,
   readConfig,
 } from "../config/config_file.ts";
-import type { Context, RunningNode } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { ownKey } from "../config/node_keys.ts";
 import { readInvitation } from "../io/input.ts";
+import {
+  addressOption,
+  locationOption,
+  seedOption,
+  setOption,
+  timeoutOption,
+  withSeeds,
+  workingDirectoryOption,
+} from "../io/options.ts";
+import { writeTextFile } from "../io/text_file.ts";
 import { checkJoinConfig, hasKeys, joinSettings } from "../setup/join_config.ts";
 import {
   DRAFT_FILE,
@@ -33,6 +45,7 @@ import {
   checkFlags,
   checkStart,
   givenName,
+  locationOf,
   newConfig,
   type NewNode,
   type NewNodeFlags,
@@ -41,19 +54,7 @@ import {
   serveText,
   usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../config/node_keys.ts";
-import {
-  addressOption,
-  locationOption,
-  seedOption,
-  setOption,
-  timeoutOption,
-  withSeeds,
-  workingDirectoryOption,
-} from "../io/options.ts";
 import { runNode } from "./serve.ts";
-import { writeTextFile } from "../io/text_file.ts";
-import { toleranceText } from "../../diagnosis/mod.ts";
 
 const EPILOGUE = `
 "keva init" and "keva member invite" print the invitation. The node gets the data from the leader, and
@@ -225,7 +226,7 @@ async function apply(
   checkJoinConfig(config, invitation);
   checkFlags(config, joining, configFile);
   await checkStart(context, config);
-  const location = { ...config.self, host: config.self.address };
+  const location = locationOf(config.self);
   const joined = await joinCluster({
     ports: { ...context.ports, log: context.openLog(config.log) },
     invitation: { ...invitation, name },

@@ -5,6 +5,7 @@ import { fingerprint, isComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { createKey, KEY_FILE, readKey } from "../config/key_file.ts";
+import { warn } from "../io/messages.ts";
 
 const EPILOGUE = `
 The private key is written to DIR/node.key, which only its owner can read (mode 0600). An existing
@@ -35,8 +36,9 @@ export function keygenCommand(context: Context) {
         throw usageError("--comment must be one line of at most 255 visible characters");
       }
       const path = `${out}/${KEY_FILE}`;
-      const warn = (warning: string) => context.stderr.write(`keva: warning: ${warning}\n`);
-      const pair = check ? readKey(context, path, warn) : await createKey(context, out, path);
+      const pair = check
+        ? readKey(context, path, (warning) => warn(context, warning))
+        : await createKey(context, out, path);
       const key = { bytes: pair.key, comment };
       const { stdout, stderr, ports } = context;
       stdout.write(`${publicKeyLine(key)}\n`);

@@ -3,9 +3,10 @@
 import { Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type KeysView } from "../../client/mod.ts";
-import { connectEach, type ConnectOptions } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError, explainError } from "../error.ts";
+import { connectEach, type ConnectOptions } from "../connect/connect.ts";
+import { inform } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -60,7 +61,7 @@ function reloadCommand(context: Context) {
     .addHelpText("after", RELOAD_EPILOGUE)
     .action(async (options) => {
       const { failures, gaps } = await each(context, options, (client) => client.reloadKeys());
-      for (const gap of gaps) context.stderr.write(`keva: ${gap}\n`);
+      for (const gap of gaps) inform(context, gap);
       failWith(failures);
     });
 }
@@ -108,9 +109,8 @@ function describe(view: KeysView, endpoint: string): string {
   const down = (view.links ?? []).filter(({ up }) => !up).map(({ node, trouble }) =>
     `  no link to ${node}: ${trouble ?? "no connection yet"}`
   );
-  const safe = [["NODE", "STATE", "KEY"], ...rows].map((row) => row.map(printableText));
   const lines = [...down, ...refused].map((line) => `${printableText(line)}\n`);
-  return `${heading}\n${table(safe)}${lines.join("")}\n`;
+  return `${heading}\n${table([["NODE", "STATE", "KEY"], ...rows])}${lines.join("")}\n`;
 }
 
 /** Missing keys: other nodes without a key in use, or this node's own key. */

@@ -5,6 +5,7 @@ import { printableText, printedKey } from "../../base/mod.ts";
 import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
 import { anyAborted, untilSignal } from "../io/interruption.ts";
 import { harmlessJson } from "../io/json_line.ts";
 import {
@@ -18,7 +19,6 @@ import {
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { connect } from "../connect/connect.ts";
 
 const EPILOGUE = `
 Example, in which the item exists as long as the last command runs, and up to 30 seconds more:
@@ -139,7 +139,7 @@ function revoke(context: Context) {
 function leaseTable(leases: readonly Lease[], nowMs: number): string {
   if (leases.length === 0) return "There are no leases.\n";
   const rows = leases.map(({ id, ttlMs, expiresMs }) => [
-    printableText(id),
+    id,
     `${ttlMs / 1000} s`,
     `${Math.max(0, Math.round((expiresMs - nowMs) / 1000))} s`,
   ]);

@@ -1,14 +1,15 @@
 /** `keva list`: prints keys in order. */
 
-import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Option } from "@commander-js/extra-typings";
 import { printedKey, printedValue } from "../../base/mod.ts";
 import type { Listed } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { connect } from "../connect/connect.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import {
   clientCommand,
+  consistencyOption,
   jsonOption,
   pastRevisionOption,
   readOptions,
@@ -37,15 +38,13 @@ export function listCommand(context: Context) {
     .option("--start <key>", "begin with this key")
     .option("--end <key>", "end before this key")
     .option("--reverse", "print the last key first")
-    .addOption(new Option("--limit <count>", "the maximum number of keys").argParser(countFrom))
-    .option("--values", "print the values too")
     .addOption(
-      new Option(
-        "--consistency <guarantee>",
-        "stale: read from one node only, which may lag behind",
-      )
-        .choices(["linearizable", "stale"] as const).default("linearizable" as const),
+      new Option("--limit <count>", "the maximum number of keys").argParser(
+        wholeNumber("It must be a whole number above 0.", { min: 1 }),
+      ),
     )
+    .option("--values", "print the values too")
+    .addOption(consistencyOption())
     .addOption(
       jsonOption("print a line of JSON for each item, keys and values in base64"),
     )
@@ -85,11 +84,4 @@ export async function printItems(
 export function textLine({ key, value }: Listed): string {
   const name = printedKey(key);
   return value === undefined ? `${name}\n` : `${name} ${printedValue(value)}\n`;
-}
-
-function countFrom(text: string): number {
-  const complaint = "It must be a whole number above 0.";
-  const count = wholeNumber(complaint)(text);
-  if (count > 0) return count;
-  throw new InvalidArgumentError(complaint);
 }

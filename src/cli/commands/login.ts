@@ -10,13 +10,14 @@ import { hex, printableText, utf8 } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { readInvitation } from "../io/input.ts";
-import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
 import { overridingSource } from "../connect/configured_nodes.ts";
 import { givenTrust, trusting, type TrustOptions } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
 import { isOfOtherAuthority, update } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
+import { readInvitation } from "../io/input.ts";
+import { inform, warn } from "../io/messages.ts";
+import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
 "keva init" and "keva token invite" print invitations. Each works once. If this command fails or is
@@ -175,9 +176,9 @@ function report(context: Context, { name, cluster, user, authority }: Profile): 
     `${printableText(`Logged in to ${cluster} as ${user}. The current profile is ${name}.`)}\n`,
   );
   if (authority === "") {
-    context.stderr.write("keva: warning: the cluster has no TLS, so the token is sent in clear\n");
+    warn(context, "the cluster has no TLS, so the token is sent in clear");
   }
   const source = overridingSource(context, name);
   if (source === undefined) return;
-  context.stderr.write(`keva: ${source} wins over it here, unless you give --profile ${name}\n`);
+  inform(context, `${source} wins over it here, unless you give --profile ${name}`);
 }

@@ -3,10 +3,12 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { limits, listText, locationText, printableText } from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
+import { toleranceText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { Interruption } from "../io/interruption.ts";
+import { connect } from "../connect/connect.ts";
+import { interruptible } from "../io/interruption.ts";
+import { harmlessJson } from "../io/json_line.ts";
 import {
   clientCommand,
   jsonOption,
@@ -16,7 +18,6 @@ import {
 } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { toleranceText } from "../../diagnosis/mod.ts";
 import { ofKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
@@ -100,11 +101,10 @@ function listCommand(context: Context) {
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {
       const client = await connect(context, options);
-      const text = options.json ? jsonLine : listTable;
+      const text = options.json ? harmlessJson : listTable;
       if (!options.watch) return context.stdout.write(text(await client.members()));
-      const interruption = new Interruption(context);
-      await interruption.during("the watch has ended", async () => {
-        for await (const update of client.watchMembers({ signal: interruption.signal })) {
+      await interruptible(context, "the watch has ended", async (signal) => {
+        for await (const update of client.watchMembers({ signal })) {
           const events = update.events.map(({ id, kind }) => `${printableText(`${id} ${kind}`)}\n`);
           context.stdout.write(options.json ? text(update) : `${events.join("")}${text(update)}\n`);
           if (context.stdout.closed) return;
@@ -254,9 +254,5 @@ function listTable({ leader, members, invitations }: MemberList): string {
       { name, count },
     ) => [count === undefined ? name : `(any ${count})`, "invited", "-", "-", "-"]),
   ];
-  return table(rows.map((row) => row.map(printableText)));
-}
-
-function jsonLine(list: MemberList): string {
-  return `${JSON.stringify(list)}\n`;
+  return table(rows);
 }

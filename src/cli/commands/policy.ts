@@ -3,10 +3,11 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import type { PolicyChange, PolicyRule, PolicyVerdict, PolicyView } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
+import { reportPending } from "../io/messages.ts";
 import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -149,18 +150,13 @@ function testCommand(context: Context) {
 
 function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {
   context.stdout.write(`${what} ${printableText(rule)}\n`);
-  for (const node of pending) {
-    context.stderr.write(
-      `keva: ${printableText(node)} has not confirmed the change, ` +
-        "and may still use the old rules\n",
-    );
-  }
+  reportPending(context, pending, "may still use the old rules");
 }
 
 function describe({ inForce, rules }: PolicyView): string {
   if (!inForce) return "There is no policy: every client with access may do everything.\n";
   if (rules.length === 0) return "The policy has no rules: no client may do anything.\n";
-  const rows = rules.map(({ rule, source }) => [rule, source].map(printableText));
+  const rows = rules.map(({ rule, source }) => [rule, source]);
   return table([["RULE", "FROM"], ...rows]);
 }
 

@@ -5,14 +5,15 @@ import { printableText } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { jsonOption, profileOption } from "../io/options.ts";
-import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
 import { profileTrust } from "../connect/connect.ts";
 import { givenTrust, type Trust } from "../connect/credentials.ts";
 import { certificatesIn, certificatesText } from "../connect/login_invitation.ts";
 import { isAmong, update } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
+import { inform } from "../io/messages.ts";
+import { jsonOption, profileOption } from "../io/options.ts";
+import { table } from "../io/table.ts";
+import { ofKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless
@@ -66,15 +67,15 @@ function listCommand(context: Context) {
       const { current } = profiles;
       const all = profiles.names().map((name) => {
         const read = profiles.read(name);
-        if (!read.ok) context.stderr.write(`keva: ${printableText(read.error)}\n`);
+        if (!read.ok) inform(context, read.error);
         const { cluster = "-", user = "-", endpoints = [] } = read.ok ? read.value : {};
         return { name, isCurrent: name === current, cluster, user, endpoints };
       });
       if (options.json) return context.stdout.write(`${JSON.stringify(all)}\n`);
       if (all.length === 0) return context.stdout.write("There are no profiles.\n");
-      const rows = all.map(({ name, isCurrent, cluster, user, endpoints }) =>
-        [isCurrent ? `${name} *` : name, cluster, user, endpoints.join(",")].map(printableText)
-      );
+      const rows = all.map((
+        { name, isCurrent, cluster, user, endpoints },
+      ) => [isCurrent ? `${name} *` : name, cluster, user, endpoints.join(",")]);
       context.stdout.write(table([["NAME", "CLUSTER", "USER", "ENDPOINTS"], ...rows]));
     });
 }

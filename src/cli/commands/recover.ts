@@ -7,7 +7,7 @@ import { Command } from "@commander-js/extra-typings";
 import { pathIn, SUFFIX } from "../../backup/mod.ts";
 import { DiskError, listText, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
-import { openRecovery, type RecoveredState, type Recovery, restoreNode } from "../../node/mod.ts";
+import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
 import {
   checkRestorable,
   describeStorageError,
@@ -15,20 +15,20 @@ import {
   writeDurably,
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { countOf, sizeText } from "../io/counter.ts";
 import { CommandError, usageError } from "../error.ts";
-import { givenFile } from "../io/given_path.ts";
-import { Interruption } from "../io/interruption.ts";
-import { readTextFile } from "../io/text_file.ts";
-import { CONFIG_FILE } from "../config/config_file.ts";
-import { KEY_FILE } from "../config/key_file.ts";
 import {
   backupOf,
   type NewBackup,
   placeFor,
-  restoring,
+  restoreDirectory,
   saveStored,
 } from "../backup/stored_backup.ts";
+import { CONFIG_FILE } from "../config/config_file.ts";
+import { KEY_FILE } from "../config/key_file.ts";
+import { countOf, sizeText } from "../io/counter.ts";
+import { givenFile } from "../io/given_path.ts";
+import { interruptible } from "../io/interruption.ts";
+import { readTextFile } from "../io/text_file.ts";
 
 const EPILOGUE = `
 For a cluster that can never have a majority again, because too many nodes have lost their data. Stop the
@@ -70,19 +70,17 @@ export function recoverCommand(context: Context) {
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
       const recovery = opened.value;
       try {
-        const loading = new Interruption(context);
-        const loaded = await loading.during(
+        const loaded = await interruptible(
+          context,
           "nothing was recovered",
-          () => load(context, recovery, loading.signal),
+          (signal) => load(context, recovery, signal),
         );
         report(context, recovery, loaded);
         const name = clusterName ?? await askName(context);
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
         }
-        const interruption = new Interruption(context);
-        await interruption.during("nothing was recovered", async () => {
-          const { signal } = interruption;
+        await interruptible(context, "nothing was recovered", async (signal) => {
           const old = recovery.found[0].path;
           const node = recovery.found[0].id || (recovery.voterIds[0] as string);
           if (file === undefined) {
@@ -285,25 +283,22 @@ async function toDirectory(
   recovered: RecoveredState,
   single: SingleNode,
 ): Promise<void> {
-  const { ports, stdout } = context;
   const { directory, cluster, node, signal } = single;
   // This comes first, so that a directory with complete data never lacks them.
   const carried = await carryOver(context, single);
-  const restored = await restoring(context, signal, (hooks) =>
-    restoreNode({
-      ports,
-      self: node,
-      clusterName: cluster,
-      members: [{ id: node }],
-      asConfigured: true,
-      directory,
-      ...hooks,
-    }, backupOf(context, recovered)));
+  const restored = await restoreDirectory(context, backupOf(context, recovered), {
+    self: node,
+    clusterName: cluster,
+    members: [{ id: node }],
+    asConfigured: true,
+    directory,
+    signal,
+  });
   const path = printableText(directory);
   const start = ownConfig(context, directory, node) === undefined
     ? `If keva.toml lists other nodes, remove them. Then start ${node} with`
     : `Start it on the machine of ${node}: keva serve`;
-  stdout.write(
+  context.stdout.write(
     `Recovered ${
       countOf(restored.size)
     } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +

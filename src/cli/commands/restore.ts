@@ -5,13 +5,14 @@
 import { Command } from "@commander-js/extra-typings";
 import { listText, printableText } from "../../base/mod.ts";
 import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
-import { type RestoredNode, restoreNode } from "../../node/mod.ts";
-import { chooseNode, joinedConfig, readConfig } from "../config/config_file.ts";
+import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
-import { countOf } from "../io/counter.ts";
-import { Interruption } from "../io/interruption.ts";
+import { restorable, restoreDirectory } from "../backup/stored_backup.ts";
+import { chooseNode, joinedConfig, readConfig } from "../config/config_file.ts";
 import { hasKey } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
+import { countOf } from "../io/counter.ts";
+import { interruptible } from "../io/interruption.ts";
 import {
   afterRevisionOption,
   configFileOption,
@@ -19,7 +20,7 @@ import {
   setOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { restorable, restoring } from "../backup/stored_backup.ts";
+import { locationOf } from "../setup/new_node.ts";
 
 const EPILOGUE = `
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
@@ -56,31 +57,24 @@ export function restoreCommand(context: Context) {
     .action(async (path, given) => {
       const options = { ...given, ...joinedConfig(context, given) };
       const config = chooseNode(context, readConfig(context, options), options);
-      const interruption = new Interruption(context);
-      await interruption.during("nothing was restored", async () => {
-        const { signal } = interruption;
-        const stored = {
+      await interruptible(context, "nothing was restored", async (signal) => {
+        const directory = config.workingDirectory;
+        const backup = await restorable(context, {
           argument: path,
           config: config.backup,
           signal,
-          directory: config.workingDirectory,
-        };
-        const backup = await restorable(context, stored);
-        const restored = await restoring(context, signal, (hooks) =>
-          restoreNode({
-            ports: context.ports,
-            self: config.self.identity,
-            clusterName: config.cluster.name,
-            members: config.nodes.map((node) => ({
-              id: node.identity,
-              location: { ...node, host: node.address },
-            })),
-            isOfJoinedNode: isOfJoinedNode(config),
-            asConfigured: options.asConfigured === true,
-            afterRevision: options.afterRevision,
-            directory: config.workingDirectory,
-            ...hooks,
-          }, backup));
+          directory,
+        });
+        const restored = await restoreDirectory(context, backup, {
+          self: config.self.identity,
+          clusterName: config.cluster.name,
+          members: config.nodes.map((node) => ({ id: node.identity, location: locationOf(node) })),
+          isOfJoinedNode: isOfJoinedNode(config),
+          asConfigured: options.asConfigured === true,
+          afterRevision: options.afterRevision,
+          directory,
+          signal,
+        });
         context.stdout.write(resultText(context, config, restored));
       });
     });

@@ -1,9 +1,11 @@
 /** `keva serve`: runs one node of a cluster in the foreground. */
 
-import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
+import type { Context, RunningNode, StartOptions } from "../context.ts";
+import { CommandError, EXIT_FAILED } from "../error.ts";
 import {
   type ConfigChoice,
   configPath,
@@ -11,21 +13,21 @@ import {
   openFirstLog,
   reachable,
 } from "../config/config_file.ts";
-import type { Context, RunningNode, StartOptions } from "../context.ts";
-import { cuttableNetwork } from "./dev/cuts.ts";
-import { CommandError, EXIT_FAILED } from "../error.ts";
 import { keyFiles, nodeKeys } from "../config/node_keys.ts";
-import { ownNode } from "../connect/own_node.ts";
 import { Reloader } from "../config/reloader.ts";
 import { nodeTls } from "../config/tls_files.ts";
+import { ownNode } from "../connect/own_node.ts";
+import { onSignals } from "../io/interruption.ts";
 import {
   configFileOption,
   nodeIdentityOption,
   seedOption,
   setOption,
+  wholeNumber,
   withSeeds,
   workingDirectoryOption,
 } from "../io/options.ts";
+import { cuttableNetwork } from "./dev/cuts.ts";
 
 const EPILOGUE = `
 The node reloads its authorised keys (see "keva keygen --help"), certificate and policy files when
@@ -59,7 +61,7 @@ export function serveCommand(context: Context) {
     .option(
       "--permanent-exit-code <code>",
       "exit with this instead of 1 if starting again cannot help, as after a removal",
-      exitCode,
+      wholeNumber("An exit code is a number from 0 to 255.", { max: 255 }),
     )
     .addOption(new Option("--cuts <path>", "the file with the cut links of keva dev").hideHelp())
     .addOption(
@@ -234,23 +236,16 @@ function stopRequest(
     resolve(reason);
   };
   let signals = 0;
-  const listeners = (["SIGINT", "SIGTERM"] as const).map((name) =>
-    context.onSignal(name, () => {
-      if (++signals > 1) context.exit(EXIT_FAILED);
-      request(name);
-    })
-  );
+  const stopListening = onSignals(context, ["SIGINT", "SIGTERM"], (name) => {
+    if (++signals > 1) context.exit(EXIT_FAILED);
+    request(name);
+  });
   if (untilStdinEnds) void context.stdin.ended().then(() => request("standard input ended"));
   return {
     requested: promise,
     dispose: () => {
       timer?.cancel();
-      for (const remove of listeners) remove();
+      stopListening();
     },
   };
-}
-
-function exitCode(text: string): number {
-  if (/^\d+$/.test(text) && Number(text) <= 255) return Number(text);
-  throw new InvalidArgumentError("An exit code is a number from 0 to 255.");
 }

@@ -3,12 +3,12 @@
 import { printableText } from "../../base/mod.ts";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
-import { Assessment } from "../reports/assessment.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
 import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
+import { Assessment } from "../reports/assessment.ts";
 
 const EPILOGUE = `
 The exit code is 1 if there is no leader, or if a node is unreachable, lacks a link with another one,
@@ -44,23 +44,7 @@ export function statusCommand(context: Context) {
 }
 
 function describe(status: ClusterStatus, assessment: Assessment): string {
-  const heading = [
-    [
-      ...[
-        "NODE",
-        "VERSION",
-        "ROLE",
-        "TERM",
-        "COMMIT",
-        "APPLIED",
-        "LAG",
-        "FSYNC",
-        "DELAY",
-        "LEADER",
-      ],
-      ...["REACHABLE", "CLIENTS"],
-    ],
-  ];
+  const heading = "NODE VERSION ROLE TERM COMMIT APPLIED LAG FSYNC DELAY LEADER REACHABLE CLIENTS";
   const rows = status.members.map((member) => {
     const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
     const [fsync, delay] = [milliseconds(fsyncP99Ms), milliseconds(loopDelayP99Ms)];
@@ -75,11 +59,11 @@ function describe(status: ClusterStatus, assessment: Assessment): string {
       member.clientAddress,
     ];
   });
-  const safe = [...heading, ...rows].map((row) => row.map(printableText));
+  const nodes = table([heading.split(" "), ...rows]);
   // Without a leader, a node may not know the level yet.
   const level = assessment.leader === null ? undefined : upgradeState(status.members).level;
   const name = `${printableText(status.cluster)}${level === undefined ? "" : ` (level ${level})`}`;
-  return `Cluster ${name}, as ${printableText(status.answeredBy)} sees it:\n\n${table(safe)}` +
+  return `Cluster ${name}, as ${printableText(status.answeredBy)} sees it:\n\n${nodes}` +
     assessment.notes.map((note) => `\n${note}\n`).join("");
 }
 

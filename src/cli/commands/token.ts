@@ -8,15 +8,17 @@ import {
   type TokenChange,
   type TokenView,
 } from "../../client/mod.ts";
-import { clientOf, connect, findTarget } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
+import { clientOf, connect, findTarget } from "../connect/connect.ts";
+import { describeCluster } from "../connect/invited_cluster.ts";
+import { loginInvitationText } from "../connect/login_invitation.ts";
+import { harmlessJson } from "../io/json_line.ts";
+import { inform, reportPending } from "../io/messages.ts";
 import { clientCommand, jsonOption, secondsFrom, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
-import { describeCluster } from "../connect/invited_cluster.ts";
-import { loginInvitationText } from "../connect/login_invitation.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
@@ -82,7 +84,7 @@ function createCommand(context: Context) {
       const client = await connect(context, options);
       await printSecret(context, out, async () => {
         const created = await client.createToken(name, role, { prefixes, readOnly });
-        if (out === undefined) note(context, "store the token now; it cannot be shown again");
+        if (out === undefined) inform(context, "store the token now; it cannot be shown again");
         report(context, created, CREATED);
         return `${printableText(created.token)}\n`;
       });
@@ -132,13 +134,13 @@ function listCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const tokens = options.invited ? [] : await client.tokens();
-      if (options.json && !options.invited) return context.stdout.write(jsonLine(tokens));
+      if (options.json && !options.invited) return context.stdout.write(harmlessJson(tokens));
       const invitations = await client.userInvitations().catch((error) => {
         // A node of an earlier version.
         if (error instanceof KevaError && error.code === "routeUnknown") return [];
         throw error;
       });
-      if (options.json) return context.stdout.write(jsonLine(invitations));
+      if (options.json) return context.stdout.write(harmlessJson(invitations));
       const now = context.ports.clock.wallTime();
       const tables = [
         ...tokens.length > 0 ? [tokenTable(tokens, now)] : [],
@@ -166,15 +168,11 @@ function revokeCommand(context: Context) {
     });
 }
 
-function jsonLine(value: unknown): string {
-  return `${JSON.stringify(value)}\n`;
-}
-
 function tokenTable(tokens: readonly TokenView[], now: number): string {
   const rows = tokens.map((
     token,
   ) => [...cellsOf(token), duration(now - token.createdAtMs) ?? "new"]);
-  return table([["NAME", "ID", "ROLES", "AGE"], ...rows].map((row) => row.map(printableText)));
+  return table([["NAME", "ID", "ROLES", "AGE"], ...rows]);
 }
 
 function invitationTable(invitations: readonly OpenInvitation[], now: number): string {
@@ -184,7 +182,7 @@ function invitationTable(invitations: readonly OpenInvitation[], now: number): s
     one.author ?? "-",
   ]);
   const head = ["INVITED", "ID", "ROLES", "LEFT", "BY"];
-  return table([head, ...rows].map((row) => row.map(printableText)));
+  return table([head, ...rows]);
 }
 
 function cellsOf({ name, id, roles }: TokenView): string[] {
@@ -212,13 +210,7 @@ const REVOKED = {
 
 function report(context: Context, change: TokenChange, words: typeof CREATED): void {
   const { rules = [], rulesOfName = [], pending } = change;
-  for (const rule of rules) note(context, `${words.rule}: ${rule}`);
-  for (const rule of rulesOfName) note(context, `${words.ruleOfName}: ${rule}`);
-  for (const node of pending) {
-    note(context, `${node} has not confirmed the change, and ${words.pending}`);
-  }
-}
-
-function note(context: Context, text: string): void {
-  context.stderr.write(`keva: ${printableText(text)}\n`);
+  for (const rule of rules) inform(context, `${words.rule}: ${rule}`);
+  for (const rule of rulesOfName) inform(context, `${words.ruleOfName}: ${rule}`);
+  reportPending(context, pending, words.pending);
 }

@@ -1,14 +1,14 @@
 /** `keva ui`: opens the web page, logged in with the credentials of the command line. */
 
-import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Option } from "@commander-js/extra-typings";
 import type { PageProxy } from "../../api/mod.ts";
 import { limits, NetworkError } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
+import { clientOf, fetchOf, findTarget, type Target } from "../connect/connect.ts";
 import { anyAborted, untilSignal } from "../io/interruption.ts";
-import { clientCommand, timeoutOption } from "../io/options.ts";
-import { clientOf, findTarget, type Target } from "../connect/connect.ts";
+import { clientCommand, timeoutOption, wholeNumber } from "../io/options.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;
 const LINE_FEED = 0x0a;
@@ -29,7 +29,7 @@ export function uiCommand(context: Context) {
     .description("Opens the web page of the cluster in a browser, logged in as you.")
     .addOption(
       new Option("--port <number>", "the port on this machine (default: a free one)")
-        .argParser(portFrom),
+        .argParser(wholeNumber("It must be a number from 0 to 65535.", { max: 65_535 })),
     )
     .option("--no-open", "only print the link")
     .addOption(timeoutOption())
@@ -61,12 +61,11 @@ async function checkAccess(context: Context, target: Target, signal: AbortSignal
 
 async function listen(context: Context, target: Target, port: number): Promise<PageProxy> {
   const { servePageProxy } = await import("../../api/mod.ts");
-  const { trust, guard = (send) => send } = target;
   try {
     return await servePageProxy({
       ...context.ports,
       ...target,
-      fetch: guard(trust?.fetch ?? context.fetch),
+      fetch: fetchOf(context, target),
       log: context.openLog({ level: "warn", format: "text" }),
       port,
     });
@@ -102,9 +101,4 @@ async function serve(
 
 async function onEnter({ stdin }: Context, run: () => void): Promise<void> {
   for await (const chunk of stdin.chunks()) if (chunk.includes(LINE_FEED)) run();
-}
-
-function portFrom(text: string): number {
-  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
-  throw new InvalidArgumentError("It must be a number from 0 to 65535.");
 }

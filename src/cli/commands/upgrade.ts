@@ -4,8 +4,9 @@ import { Argument } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
-import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
+import { connect } from "../connect/connect.ts";
+import { inform } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -36,9 +37,7 @@ export function upgradeCommand(context: Context) {
       }
       const { level, pending } = await client.finishUpgrade();
       context.stdout.write(`The upgrade is finished: the cluster has level ${level}.\n`);
-      for (const node of pending) {
-        context.stderr.write(`keva: ${printableText(node)} has not confirmed this yet\n`);
-      }
+      for (const node of pending) inform(context, `${node} has not confirmed this yet`);
     });
 }
 
@@ -51,7 +50,7 @@ function describe({ cluster, members }: ClusterStatus): string {
   const { level, nextStep } = upgradeState(members);
   const isUnknown = members.some(({ status }) => status === undefined);
   const doubt = isUnknown ? " Nodes that have not answered may have another version." : "";
-  const safe = [["NODE", "VERSION", "LEVEL"], ...rows].map((row) => row.map(printableText));
-  return `Cluster ${printableText(cluster)} has level ${level}.\n\n${table(safe)}\n` +
+  const versions = table([["NODE", "VERSION", "LEVEL"], ...rows]);
+  return `Cluster ${printableText(cluster)} has level ${level}.\n\n${versions}\n` +
     `${nextStep ?? `There is no upgrade to finish.${doubt}`}\n`;
 }

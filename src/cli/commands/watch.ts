@@ -1,16 +1,16 @@
 /** `keva watch`: prints changes as they happen, or runs a program for each. */
 
-import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Option } from "@commander-js/extra-typings";
 import { printedKey, printedValue } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
-import { connect } from "../connect/connect.ts";
-import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
+import { connect } from "../connect/connect.ts";
 import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
+import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
 
 const EPILOGUE = `
 Each line has the revision, the kind of change, the key and the beginning of the value. If its
@@ -46,7 +46,7 @@ export function watchCommand(context: Context) {
     .option("--initial", "begin with the existing items")
     .addOption(
       new Option("--from <revision>", "begin with the changes of this revision")
-        .argParser(revisionFrom),
+        .argParser(wholeNumber("It must be a revision above 0.", { min: 1 })),
     )
     .addOption(
       new Option("--after <id>", "continue after the change with this id").conflicts("from"),
@@ -102,13 +102,6 @@ function commandIn({ args }: Context, [, ...rest]: readonly string[]): string[] 
   }
   if (!command[0]) throw usageError("there is no command after --");
   return command;
-}
-
-function revisionFrom(text: string): number {
-  const complaint = "It must be a revision above 0.";
-  const revision = wholeNumber(complaint)(text);
-  if (revision > 0) return revision;
-  throw new InvalidArgumentError(complaint);
 }
 
 function textLine(event: WatchEvent): string {

@@ -15,9 +15,10 @@ import {
 import { type ClusterConfig, type Config, isKeyed, isKeyInBook } from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../../service/mod.ts";
-import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
 import type { Context, Reading } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { orThrow, resultOf } from "../error.ts";
+import { directoryOf } from "../io/text_file.ts";
+import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
 import {
   createKey,
   hasKey,
@@ -39,8 +40,7 @@ export async function nodeKeys(
 ): Promise<NodeKeys | undefined> {
   if (!isKeyed(config)) return undefined;
   const warn = warningOnce(log);
-  const authorised = authorisedKeys(context, config, warn);
-  if (!authorised.ok) throw new CommandError(authorised.error); // before a key is created
+  orThrow(authorisedKeys(context, config, warn)); // before a key is created
   const { identity } = config.self;
   const path = keyPath(config);
   const isNew = !hasKey(context, path);
@@ -55,7 +55,7 @@ export async function nodeKeys(
   const { ports } = context;
   const from = (disk: FileCopies): Reading => ({ ...context, ports: { ...ports, disk } });
   const configCopy = new FileCopies(ports, () => [{ path: configPath(context, choice) }]);
-  const current = () => attempt(() => ok(readConfig(from(configCopy), choice).config));
+  const current = () => resultOf(() => readConfig(from(configCopy), choice).config);
   const keyCopies = new FileCopies(ports, () => {
     const read = current();
     // The own key is last, so that keys can be revoked while its file hangs.
@@ -71,9 +71,9 @@ export async function nodeKeys(
       if (configCopy.hang === undefined) await keyCopies.refresh(again);
     },
     ownSource: () =>
-      attempt(() => {
+      resultOf(() => {
         const { pem, key } = readKey(from(keyCopies), path, warn);
-        return ok({ privateKeyPem: pem, own: own(key) });
+        return { privateKeyPem: pem, own: own(key) };
       }),
     source: () => {
       const read = current();
@@ -93,15 +93,12 @@ export function keyFiles(context: Context, config: Config, choice: ConfigChoice)
  */
 export function checkNodeKeys(context: Context, config: Config, warn: Warn): string[] {
   if (!isKeyed(config)) return [];
-  const authorised = authorisedKeys(context, config, warn);
-  if (!authorised.ok) throw new CommandError(authorised.error);
+  const authorised = orThrow(authorisedKeys(context, config, warn));
   const path = keyPath(config);
   if (!hasKey(context, path)) return [`it would create its key in ${path}`];
   const { key } = readKey(context, path, warn);
   const { identity } = config.self;
-  const isKnown = authorised.value.some((one) =>
-    one.node === identity && bytesEqual(one.key.bytes, key)
-  );
+  const isKnown = authorised.some((one) => one.node === identity && bytesEqual(one.key.bytes, key));
   return isKnown || isKeyInBook(config)
     ? []
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
@@ -118,19 +115,6 @@ export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Pr
 
 export function keyPath({ keys, workingDirectory }: KeyPlace): string {
   return keys.privateKey ?? `${workingDirectory}/${KEY_FILE}`;
-}
-
-function directoryOf(path: string): string {
-  return path.includes("/") ? path.slice(0, path.lastIndexOf("/")) || "/" : ".";
-}
-
-function attempt<T>(read: () => Result<T, string>): Result<T, string> {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof CommandError) return err(error.message);
-    throw error;
-  }
 }
 
 function authorisedFiles({ keys }: ClusterConfig): string[] {

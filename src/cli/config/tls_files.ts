@@ -2,17 +2,15 @@
 
 import {
   DiskError,
-  err,
   type Expiry,
   FileCopies,
   type Log,
-  ok,
   readableText,
   type TlsCredentials,
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
 import type { Context, Reading, TlsInFiles } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, resultOf } from "../error.ts";
 import { assertPrivate, type Warn, warningOnce } from "./key_file.ts";
 
 /** Enough for all certificate authorities of an operating system. */
@@ -31,14 +29,7 @@ export async function nodeTls(context: Context, config: TlsConfig, log: Log): Pr
   return {
     credentials: readCredentials(copied, config, warn).credentials,
     refresh: (again) => copies.refresh(again),
-    source: () => {
-      try {
-        return ok(readCredentials(copied, config, warn).credentials);
-      } catch (error) {
-        if (error instanceof CommandError) return err(error.message);
-        throw error;
-      }
-    },
+    source: () => resultOf(() => readCredentials(copied, config, warn).credentials),
   };
 }
 

@@ -16,6 +16,7 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
+import { warn } from "../io/messages.ts";
 import {
   givenToken,
   givenTrust,
@@ -91,14 +92,18 @@ async function currentMembers(context: Context, target: Target): Promise<readonl
 }
 
 export function clientOf(context: Context, target: Target): KevaClient {
-  const { endpoints, timeoutMs, trust, token, guard = (send) => send } = target;
+  const { endpoints, timeoutMs, token } = target;
   return new KevaClient({
     endpoints,
     timeoutMs,
-    fetch: guard(trust?.fetch ?? context.fetch),
+    fetch: fetchOf(context, target),
     discover: false, // takes longer than it saves for a single command
     ...token && { token: token.reveal() },
   });
+}
+
+export function fetchOf(context: Context, { trust, guard = (send) => send }: Target): Fetch {
+  return guard(trust?.fetch ?? context.fetch);
 }
 
 /** The variables that count. `--profile` is a flag, so it wins over those about the cluster. */
@@ -249,7 +254,7 @@ function givenEndpoints(
   const parsed = expectsTls || areKnown ? secure : parseEndpoints(text, "http");
   if (!parsed.ok) throw usageError(`${source}: ${parsed.error}`);
   for (const { warning } of parsed.value) {
-    if (warning !== undefined) context.stderr.write(`keva: warning: ${source}: ${warning}\n`);
+    if (warning !== undefined) warn(context, `${source}: ${warning}`);
   }
   return parsed.value.map(urlOf);
 }

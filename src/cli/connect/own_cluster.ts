@@ -5,10 +5,11 @@
 
 import type { Fetch } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
+import { warn } from "../io/messages.ts";
 import type { Profile } from "./profiles.ts";
 
 /** Returns what wraps a `fetch`: it asks an endpoint that the profile lacks for its origin first. */
-export function ownClusterOnly({ stderr }: Context, profile: Profile): (send: Fetch) => Fetch {
+export function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fetch {
   const origins = new Map(profile.endpoints.map((url) => [new URL(url).origin, profile.origin]));
   return (send) => async (input, init) => {
     const endpoint = new URL(String(input)).origin;
@@ -20,9 +21,10 @@ export function ownClusterOnly({ stderr }: Context, profile: Profile): (send: Fe
       const { origin } = await answer.json().catch(() => null) ?? {};
       if (typeof origin === "string") origins.set(endpoint, origin);
       if (origin !== profile.origin) {
-        stderr.write(
-          `keva: warning: ${endpoint} does not belong to the cluster of the profile ` +
-            `${profile.name}, and gets no token; it may be a restored copy, so give --token-file\n`,
+        warn(
+          context,
+          ` ${endpoint} does not belong to the cluster of the profile ` +
+            `${profile.name}, and gets no token; it may be a restored copy, so give --token-file`,
         );
       }
     }

@@ -16,6 +16,7 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
+import { inform } from "../io/messages.ts";
 import { certificatesIn, certificatesText } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
@@ -41,9 +42,10 @@ export function updateMeanwhile(context: Context, profile: Profile, options: Upd
     const timer = clock.after(GRACE_MS, () => ending.abort());
     await updating.finally(() => timer.cancel());
     if (!isUntrusted) return;
-    context.stderr.write(
-      `keva: if the authority of the profile ${profile.name} was replaced, run ` +
-        `"keva profile trust FILE --profile ${profile.name}"\n`,
+    inform(
+      context,
+      `if the authority of the profile ${profile.name} was replaced, run ` +
+        `"keva profile trust FILE --profile ${profile.name}"`,
     );
   });
 }

@@ -13,7 +13,7 @@
 import { DiskError, type DiskLock, err, ok, type Result, sleep } from "../../base/mod.ts";
 import { parseEndpoint } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { CommandError, orThrow, usageError } from "../error.ts";
 import { writePrivateFile } from "../io/secret_output.ts";
 import { readTextFile } from "../io/text_file.ts";
 
@@ -99,9 +99,7 @@ export class Profiles {
 
   /** Throws {@link CommandError}. */
   get(name: string): Profile {
-    const profile = this.read(name);
-    if (profile.ok) return profile.value;
-    throw new CommandError(profile.error);
+    return orThrow(this.read(name));
   }
 
   damaged(name: string): string {

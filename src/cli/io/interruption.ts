@@ -3,10 +3,11 @@
  * it waits for a pipe or a disk, and at once on the second signal.
  */
 
-import type { Timer } from "../../base/mod.ts";
+import type { SignalName, Timer } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
+import { inform } from "./messages.ts";
 
 /** A failure after which the command could not remove all that it had written. */
 export class LeftBehindError extends CommandError {
@@ -19,43 +20,44 @@ export class LeftBehindError extends CommandError {
 /** Less than the ten seconds after which Docker kills a container. */
 const TIMEOUT_MS = 8_000;
 
-export class Interruption {
-  readonly #controller = new AbortController();
-  readonly #stops: readonly (() => void)[];
-  #timer: Timer | undefined;
-
-  constructor(context: Context) {
-    const interrupted = (): void => {
-      if (this.signal.aborted) context.exit(EXIT_FAILED);
-      this.#controller.abort();
-      this.#timer = context.ports.clock.after(TIMEOUT_MS, () => {
-        context.stderr.write("keva: interrupted while waiting; unfinished files may be left\n");
-        context.exit(EXIT_FAILED);
-      });
-    };
-    this.#stops = (["SIGINT", "SIGTERM", "SIGHUP"] as const).map((name) =>
-      context.onSignal(name, interrupted)
-    );
+/**
+ * Runs `work`, which a signal aborts. If it fails for that reason, `left` says what is left, unless
+ * its error does.
+ */
+export async function interruptible<T>(
+  context: Context,
+  left: string,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  let timer: Timer | undefined;
+  const stopListening = onSignals(context, ["SIGINT", "SIGTERM", "SIGHUP"], () => {
+    if (controller.signal.aborted) context.exit(EXIT_FAILED);
+    controller.abort();
+    timer = context.ports.clock.after(TIMEOUT_MS, () => {
+      inform(context, "interrupted while waiting; unfinished files may be left");
+      context.exit(EXIT_FAILED);
+    });
+  });
+  try {
+    return await work(controller.signal);
+  } catch (error) {
+    if (!controller.signal.aborted) throw error;
+    throw new CommandError(`interrupted; ${error instanceof LeftBehindError ? error.left : left}`);
+  } finally {
+    timer?.cancel();
+    stopListening();
   }
+}
 
-  get signal(): AbortSignal {
-    return this.#controller.signal;
-  }
-
-  /** Runs `work`. If a signal made it fail, `left` says what is left, unless its error does. */
-  async during<T>(left: string, work: () => Promise<T>): Promise<T> {
-    try {
-      return await work();
-    } catch (error) {
-      if (!this.signal.aborted) throw error;
-      throw new CommandError(
-        `interrupted; ${error instanceof LeftBehindError ? error.left : left}`,
-      );
-    } finally {
-      this.#timer?.cancel();
-      for (const stop of this.#stops) stop();
-    }
-  }
+/** Calls `run` for each of these signals until the returned function is called. */
+export function onSignals(
+  context: Context,
+  names: readonly SignalName[],
+  run: (name: SignalName) => void,
+): () => void {
+  const removers = names.map((name) => context.onSignal(name, () => run(name)));
+  return () => removers.forEach((remove) => remove());
 }
 
 /** For a command that runs until Ctrl-C, which is then no failure. */
@@ -64,14 +66,13 @@ export async function untilSignal(
   work: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const ending = new AbortController();
-  const end = (): void => ending.abort();
-  const handlers = [context.onSignal("SIGINT", end), context.onSignal("SIGTERM", end)];
+  const stopListening = onSignals(context, ["SIGINT", "SIGTERM"], () => ending.abort());
   try {
     await work(ending.signal);
   } catch (error) {
     if (!(ending.signal.aborted && error instanceof KevaError)) throw error;
   } finally {
-    for (const remove of handlers) remove();
+    stopListening();
   }
 }
 

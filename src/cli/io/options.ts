@@ -72,31 +72,36 @@ export function addressOption(usual: string) {
 }
 
 export function nodeCountOption<const Flag extends string>(flag: Flag, what: string, max: number) {
-  return new Option(`${flag} <number>` as const, what).argParser((text) => {
-    if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= max) return Number(text);
-    throw new InvalidArgumentError(`It must be a number from 1 to ${max}.`);
-  });
+  return new Option(`${flag} <number>` as const, what).argParser(
+    wholeNumber(`It must be a number from 1 to ${max}.`, { min: 1, max }),
+  );
 }
 
 /** A command that connects to nodes, with the options for endpoints and authentication. */
 export function clientCommand(name: string) {
   return new Command(name)
-    .addOption(endpointsOption())
+    .option(
+      "-e, --endpoints <host:port>",
+      "the nodes to use, in this order, separated by commas; https://host:port for TLS (default: " +
+        "$KEVA_ENDPOINTS, else the nodes in ./keva.toml, else those of `keva dev` in this directory, " +
+        "else those of the current profile, else localhost:380)",
+    )
     .addOption(profileOption())
-    .addOption(tokenOption())
-    .addOption(tokenFileOption())
-    .addOption(cacertOption())
+    .option(
+      "--token <token>",
+      "your token; other users of this machine can see it while the command runs, so prefer " +
+        "$KEVA_TOKEN or a file",
+    )
+    .option(
+      "--token-file <path>",
+      "the file with your token (default: $KEVA_TOKEN, else $KEVA_TOKEN_FILE)",
+    )
+    .option(
+      "--cacert <path>",
+      "use TLS, and trust the certificate authorities in this file (default: $KEVA_CACERT)",
+    )
     .addOption(certOption())
     .addOption(privateKeyOption());
-}
-
-function endpointsOption() {
-  return new Option(
-    "-e, --endpoints <host:port>",
-    "the nodes to use, in this order, separated by commas; https://host:port for TLS (default: " +
-      "$KEVA_ENDPOINTS, else the nodes in ./keva.toml, else those of `keva dev` in this directory, " +
-      "else those of the current profile, else localhost:380)",
-  );
 }
 
 export function profileOption() {
@@ -106,28 +111,6 @@ export function profileOption() {
       "--profile <name>",
       "use this profile of `keva login` (default: $KEVA_PROFILE)",
     ),
-  );
-}
-
-function tokenOption() {
-  return new Option(
-    "--token <token>",
-    "your token; other users of this machine can see it while the command runs, so prefer " +
-      "$KEVA_TOKEN or a file",
-  );
-}
-
-function tokenFileOption() {
-  return new Option(
-    "--token-file <path>",
-    "the file with your token (default: $KEVA_TOKEN, else $KEVA_TOKEN_FILE)",
-  );
-}
-
-function cacertOption() {
-  return new Option(
-    "--cacert <path>",
-    "use TLS, and trust the certificate authorities in this file (default: $KEVA_CACERT)",
   );
 }
 
@@ -166,6 +149,14 @@ export function leaseIdFrom(text: string): string {
   const id = parseLeaseText(text.trim());
   if (id !== null) return leaseText(id);
   throw new InvalidArgumentError("It must be 1 to 16 hexadecimal digits.");
+}
+
+export function consistencyOption() {
+  return new Option(
+    "--consistency <guarantee>",
+    "stale: read from one node only, which may lag behind",
+  )
+    .choices(["linearizable", "stale"] as const).default("linearizable" as const);
 }
 
 export function pastRevisionOption() {
@@ -236,9 +227,14 @@ export function jsonOption(what: string) {
   return new Option("--json", what);
 }
 
-export function wholeNumber(complaint: string): (text: string) => number {
+/** A parser for arguments. By default it accepts up to 15 digits, as a revision has. */
+export function wholeNumber(
+  complaint: string,
+  { min = 0, max = 1e15 - 1 } = {},
+): (text: string) => number {
   return (text) => {
-    if (/^\d{1,15}$/.test(text)) return Number(text);
+    const number = Number(text);
+    if (/^\d+$/.test(text) && number >= min && number <= max) return number;
     throw new InvalidArgumentError(complaint);
   };
 }

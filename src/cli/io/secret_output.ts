@@ -5,6 +5,7 @@ import { DiskError, hex, replaceFile, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { givenFile } from "./given_path.ts";
+import { directoryOf } from "./text_file.ts";
 
 const STANDARD_OUTPUT = ["-", "/dev/stdout"];
 /** Renaming a file to such a path would replace the device. */
@@ -62,9 +63,8 @@ export async function writePrivateFile(
     disk.remove(temporary);
     throw error;
   }
-  const end = path.lastIndexOf("/");
   try {
-    await disk.syncDirectory(end === -1 ? "." : path.slice(0, Math.max(end, 1)));
+    await disk.syncDirectory(directoryOf(path));
   } catch (error) {
     // The file is in place, and not every system can sync a directory.
     if (!(error instanceof DiskError)) throw error;

@@ -1,10 +1,16 @@
 /** Aligned columns for a terminal. */
 
+import { printableText } from "../../base/mod.ts";
+
 /** A number, with or without a unit, or "-" for an unknown one. */
 const NUMBER = /^(?:\d+(?:\.\d+)?(?: ms)?|-)$/;
 
-/** The first row is the heading. Columns whose cells are all numbers are aligned to the right. */
-export function table(rows: readonly (readonly string[])[]): string {
+/**
+ * The first row is the heading. Columns whose cells are all numbers are aligned to the right.
+ * Control characters are escaped, because cells may come from a server.
+ */
+export function table(given: readonly (readonly string[])[]): string {
+  const rows = given.map((row) => row.map(printableText));
   const [heading = [], ...body] = rows;
   const columns = heading.map((title, column) => {
     const cells = body.map((row) => row[column] ?? "");

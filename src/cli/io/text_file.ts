@@ -7,7 +7,7 @@ import { CommandError } from "../error.ts";
 /** Replaces the file as a whole, and creates its directory. Throws {@link CommandError}. */
 export async function writeTextFile(context: Context, path: string, text: string): Promise<void> {
   const { disk } = context.ports;
-  const directory = path.slice(0, path.lastIndexOf("/"));
+  const directory = directoryOf(path);
   try {
     disk.makeDirectory(directory);
     await replaceFile(disk, { path, temporary: `${path}.new` }, utf8(text));
@@ -28,4 +28,8 @@ export function readTextFile({ ports: { disk } }: Context, path: string): string
     if (error instanceof DiskError) return undefined;
     throw error;
   }
+}
+
+export function directoryOf(path: string): string {
+  return path.includes("/") ? path.slice(0, path.lastIndexOf("/")) || "/" : ".";
 }

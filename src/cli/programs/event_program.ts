@@ -1,11 +1,12 @@
 /** Runs a program for each event of `keva watch`, one after another. */
 
-import { fromUtf8, printableText, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
+import { fromUtf8, printedKey, type RunProgram, utf8 } from "../../base/mod.ts";
 import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { looksQuoted } from "../io/key_argument.ts";
+import { inform, warn } from "../io/messages.ts";
 import { cannotRun } from "../io/program_failure.ts";
 
 /** Less than the ten seconds after which Docker kills a container. */
@@ -37,8 +38,9 @@ export class EventProgram {
   /** No event is read meanwhile, so those that wait are in the history of the node, not here. */
   async handle(event: WatchEvent, signal: AbortSignal): Promise<void> {
     if (event.kind === "reset") {
-      this.#say(
-        `warning: changes up to revision ${event.revision} are missing; the nodes no longer have them`,
+      warn(
+        this.#context,
+        `changes up to revision ${event.revision} are missing; the nodes no longer have them`,
       );
     }
     if (event.kind !== "progress") await this.#runFor(event, signal);
@@ -62,8 +64,8 @@ export class EventProgram {
     const what = "key" in event ? `${event.kind} ${printedKey(event.key)}` : event.kind;
     const how = signal.aborted ? "was stopped" : `ended with ${ended.value}`;
     const failure = `the command ${how} for "${what}" of revision ${event.revision}`;
-    if (signal.aborted) this.#say(`${failure}${this.#howToRepeat(event)}`);
-    else if (keepGoing) this.#say(`warning: ${failure}`);
+    if (signal.aborted) inform(this.#context, `${failure}${this.#howToRepeat(event)}`);
+    else if (keepGoing) warn(this.#context, `${failure}`);
     else throw new CommandError(`${failure}${this.#howToRepeat(event)}`, ended.value);
   }
 
@@ -73,10 +75,6 @@ export class EventProgram {
     const previous = this.#previous;
     const option = previous === undefined ? `--from ${event.revision}` : `--after ${previous}`;
     return `; to continue with this change, watch with ${option}`;
-  }
-
-  #say(text: string): void {
-    this.#context.stderr.write(`keva: ${printableText(text)}\n`);
   }
 }
 

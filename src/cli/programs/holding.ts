@@ -4,7 +4,6 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import {
   fromUtf8,
   type GuardedProgram,
-  printableText,
   printedKey,
   type SignalName,
   SIGNALS,
@@ -20,10 +19,11 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, QuietExit, usageError } from "../error.ts";
-import { anyAborted } from "../io/interruption.ts";
+import { connect, type ConnectOptions } from "../connect/connect.ts";
+import { anyAborted, onSignals } from "../io/interruption.ts";
+import { warn } from "../io/messages.ts";
 import { clientCommand, secondsFrom, timeoutOption } from "../io/options.ts";
 import { cannotRun } from "../io/program_failure.ts";
-import { connect, type ConnectOptions } from "../connect/connect.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
@@ -139,7 +139,7 @@ class Holder {
   async run(client: KevaClient): Promise<void> {
     const { program } = this.#options;
     const names = program ? Object.keys(SIGNALS) as SignalName[] : ENDING_SIGNALS;
-    const handlers = names.map((name) => this.#context.onSignal(name, () => this.#signalled(name)));
+    const stopListening = onSignals(this.#context, names, (name) => this.#signalled(name));
     try {
       const lock = this.#lock = await this.#acquire(client);
       if (program === undefined) return await this.#holdUntilSignal(lock);
@@ -151,7 +151,7 @@ class Holder {
       // In this order, so that no process of this holder runs when the next one begins.
       await program?.stop();
       if (this.#survivors.length === 0) await this.#release();
-      for (const remove of handlers) remove();
+      stopListening();
     }
   }
 
@@ -165,7 +165,7 @@ class Holder {
   async #passOn(name: SignalName): Promise<void> {
     const refusedBy = await this.#options.program?.signal(name) ?? [];
     if (refusedBy.length === 0 || name === "SIGWINCH") return;
-    this.#warn(`${name} has not reached ${foreign(refusedBy)}`);
+    warn(this.#context, `${name} has not reached ${foreign(refusedBy)}`);
   }
 
   get #lockOptions(): LockOptions {
@@ -240,7 +240,7 @@ class Holder {
       if (this.#survivors.length === 0) return "was stopped";
       const { aborted, reason } = (this.#lock as Lock).signal;
       const danger = aborted ? `; another holder may run beside it, because ${reason.message}` : "";
-      this.#warn(`cannot stop ${foreign(this.#survivors)}; waiting for its end${danger}`);
+      warn(this.#context, `cannot stop ${foreign(this.#survivors)}; waiting for its end${danger}`);
       while (this.#survivors.length > 0) {
         const { aborted, reason } = this.#interruption.signal;
         if (aborted) {
@@ -297,12 +297,8 @@ class Holder {
       await this.#lock?.release();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      this.#warn(`the key stays until its lease expires: ${error.message}`);
+      warn(this.#context, `the key stays until its lease expires: ${error.message}`);
     }
-  }
-
-  #warn(text: string): void {
-    this.#context.stderr.write(`keva: warning: ${printableText(text)}\n`);
   }
 }
 

@@ -5,8 +5,9 @@ import { type KevaClient, KevaError, type TokenView } from "../../client/mod.ts"
 import type { Config } from "../../config/mod.ts";
 import { ANY_NAME } from "../../members/mod.ts";
 import type { Context } from "../context.ts";
-import { type InitNote, type PrintedInvitation, readInitNote, writeInitNote } from "./init_note.ts";
 import { loginInvitationText } from "../connect/login_invitation.ts";
+import { type InitNote, type PrintedInvitation, readInitNote, writeInitNote } from "./init_note.ts";
+import { locationOf } from "./new_node.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN = "admin";
@@ -110,7 +111,7 @@ async function joinInvitation(
   const { client, config, nodes } = node;
   const { members, invitations } = await client.members(patiently(node));
   const open = invitations.find(({ name }) => name === ANY_NAME);
-  const location = locationOf(config);
+  const location = locationText(locationOf(config.self));
   if (open !== undefined && open.expiresMs === join?.expiresMs && join.location === location) {
     return { ...join, count: open.count ?? 1 };
   }
@@ -141,7 +142,7 @@ async function loginInvitation(
 ): Promise<PrintedInvitation | undefined> {
   const { client, config } = node;
   if (isHandedOver || !admitsLogins(config)) return undefined;
-  const location = locationOf(config);
+  const location = locationText(locationOf(config.self));
   const open = (await client.userInvitations(patiently(node)))
     .filter(({ roles }) => roles.includes(ADMIN));
   const isOpen = open.some(({ expiresMs }) => expiresMs === login?.expiresMs);
@@ -161,10 +162,6 @@ async function loginInvitation(
   const clusterName = config.cluster.name;
   const text = loginInvitationText(hash, { ...invited, clusterName, endpoints, authority });
   return { text, expiresMs: invited.expiresMs, location };
-}
-
-function locationOf({ self }: Config): string {
-  return locationText({ ...self, host: self.address });
 }
 
 function patiently({ signal }: Asked): { timeoutMs: number; signal: AbortSignal } {

@@ -148,7 +148,8 @@ export async function isInUse(
   return (await listenError(network, host, port))?.code === "inUse";
 }
 
-async function listenError(
+/** Null if this process can listen on the port. */
+export async function listenError(
   network: Network,
   host: string,
   port: number,

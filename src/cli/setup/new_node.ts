@@ -19,13 +19,14 @@ import {
   listenHost,
   type LoadedConfig,
   NO_KEYS_FILE,
+  type NodeConfig,
   settings,
 } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { CommandError, orThrow, usageError } from "../error.ts";
 import { CONFIG_FILE, configPath, parseConfig, readConfig } from "../config/config_file.ts";
-import { obstacle } from "./new_address.ts";
 import { readCredentials } from "../config/tls_files.ts";
+import { obstacle } from "./new_address.ts";
 
 /** The flags of both commands. */
 export type NewNodeFlags = {
@@ -95,11 +96,15 @@ export function onDisk<T>(act: () => T): T {
   }
 }
 
+export function locationOf({ address: host, peerPort, userPort }: NodeConfig): Location {
+  return { host, peerPort, userPort };
+}
+
 /** The first node of a configuration file. Undefined if there is no such file. */
 export function nodeIn(context: Context, configFile: string): NewNode | undefined {
   if (!onDisk(() => context.ports.disk.exists(configFile))) return undefined;
   const [node] = readConfig(context, { configFile }).config.nodes;
-  return node && { name: node.identity, location: { ...node, host: node.address } };
+  return node && { name: node.identity, location: locationOf(node) };
 }
 
 export type NewConfig = NewNode & {
@@ -154,7 +159,7 @@ function configText(
 export function checkFlags({ self }: Config, flags: NewNodeFlags, configFile: string): void {
   const { listen, address } = flags;
   const differs = listen !== undefined
-    ? !isSameLocation(listen, { ...self, host: self.address })
+    ? !isSameLocation(listen, locationOf(self))
     : address !== undefined && plainHost(address) !== plainHost(self.address);
   if (!differs) return;
   throw usageError(
@@ -173,8 +178,7 @@ export async function checkStart(context: Context, config: Config): Promise<void
     );
   }
   if (config.tls !== undefined) readCredentials(context, config.tls);
-  const policy = readPolicyFiles(context.ports.disk, config.access.policy);
-  if (!policy.ok) throw new CommandError(policy.error);
+  orThrow(readPolicyFiles(context.ports.disk, config.access.policy));
   const reason = await obstacle(context, listenHost(config, self), self.userPort);
   if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
 }

@@ -1,13 +1,13 @@
 /** `keva dev`: runs a whole cluster on this machine, each node as a child process. */
 
 import { Argument, Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { NetworkError } from "../../../base/mod.ts";
 import type { NodeConfig } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
-import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../config/dev_config.ts";
 import { CommandError } from "../../error.ts";
+import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../config/dev_config.ts";
 import { wholeNumber } from "../../io/options.ts";
 import { ofKind } from "../../io/value_kind.ts";
+import { listenError } from "../../setup/new_address.ts";
 import { Experiments } from "./experiments.ts";
 import { giveOrder, type Order, takeOrders } from "./orders.ts";
 import { DevRun } from "./run.ts";
@@ -41,7 +41,7 @@ export function devCommand(context: Context) {
       "-p, --port <port>",
       "the port of the first node for clients; each further node has the next one. The port for " +
         "other nodes is ten higher (default: 3801)",
-      firstPort,
+      wholeNumber(`It must be a port number from 1 to ${PORT_MAX}.`, { min: 1, max: PORT_MAX }),
     )
     .addHelpText("after", EPILOGUE)
     .action((options) => dev(context, options));
@@ -87,19 +87,12 @@ async function dev(context: Context, options: DevOptions): Promise<void> {
 async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promise<void> {
   for (const { address, userPort, peerPort } of nodes) {
     for (const port of [userPort, peerPort]) {
-      try {
-        const listener = await context.ports.network.listen(
-          { host: address, port },
-          (connection) => connection.close(),
-        );
-        listener.close();
-      } catch (error) {
-        if (!(error instanceof NetworkError)) throw error;
-        const why = error.code === "inUse" ? "is in use" : `cannot be used: ${error.reason}`;
-        throw new CommandError(
-          `port ${port} ${why}; stop what uses it (another keva dev?) or choose others with --port`,
-        );
-      }
+      const error = await listenError(context.ports.network, address, port);
+      if (error === null) continue;
+      const why = error.code === "inUse" ? "is in use" : `cannot be used: ${error.reason}`;
+      throw new CommandError(
+        `port ${port} ${why}; stop what uses it (another keva dev?) or choose others with --port`,
+      );
     }
   }
 }
@@ -107,11 +100,4 @@ async function checkPorts(context: Context, nodes: readonly NodeConfig[]): Promi
 function nodeNumber(text: string): number {
   if (/^[135]$/.test(text)) return Number(text);
   throw new InvalidArgumentError("It must be 1, 3 or 5.");
-}
-
-function firstPort(text: string): number {
-  const complaint = `It must be a port number from 1 to ${PORT_MAX}.`;
-  const port = wholeNumber(complaint)(text);
-  if (port >= 1 && port <= PORT_MAX) return port;
-  throw new InvalidArgumentError(complaint);
 }

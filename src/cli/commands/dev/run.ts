@@ -5,6 +5,8 @@ import { KevaClient, KevaError } from "../../../client/mod.ts";
 import type { Child, Context } from "../../context.ts";
 import { CommandError, EXIT_FAILED } from "../../error.ts";
 import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../config/dev_config.ts";
+import { onSignals } from "../../io/interruption.ts";
+import { inform } from "../../io/messages.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const READY_POLL_MS = 50;
@@ -30,16 +32,17 @@ export class DevRun {
 
   /** Resolves when all nodes have ended. */
   async run(): Promise<void> {
-    const signals = (["SIGINT", "SIGTERM"] as const).map((name) =>
-      this.#context.onSignal(name, () => this.#stopping ? this.#killAll() : this.#stop())
-    );
+    const stopListening = onSignals(this.#context, ["SIGINT", "SIGTERM"], () => {
+      if (this.#stopping) this.#killAll();
+      else this.#stop();
+    });
     const nodes = devNodes(this.#context, this.#cluster);
     for (const node of nodes) this.start(node);
     try {
       await this.#untilReady(nodes);
       await this.#over.promise;
     } finally {
-      signals.forEach((remove) => remove());
+      stopListening();
     }
     if (this.#failure !== null) throw new CommandError(this.#failure);
   }
@@ -98,11 +101,14 @@ export class DevRun {
     const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
     const lastLine = this.#lastLines.get(node.identity);
     const why = code === 0 || signal !== null || lastLine === undefined ? "" : `: ${lastLine}`;
-    this.#say(`${node.identity} ${how}${why}`);
+    inform(this.#context, `${node.identity} ${how}${why}`);
     if (why.includes(`${node.identity} was removed from`)) void markRemoved(this.#context, node);
     else if (this.#children.size + this.#killed.size === 0) this.#failure = "all nodes have ended";
     else if (!this.#killed.has(node.identity)) {
-      this.#say(`start it again with: keva ${this.#serveArguments(node).map(shellWord).join(" ")}`);
+      inform(
+        this.#context,
+        `start it again with: keva ${this.#serveArguments(node).map(shellWord).join(" ")}`,
+      );
     }
   }
 
@@ -148,7 +154,7 @@ export class DevRun {
 
   #stop(): void {
     this.#stopping = true;
-    this.#say("stopping");
+    inform(this.#context, "stopping");
     this.#giveUp.abort();
     for (const child of this.#children.values()) child.kill("SIGTERM");
     const timer = this.#context.ports.clock.after(STOP_TIMEOUT_MS, () => this.#killAll());
@@ -157,13 +163,12 @@ export class DevRun {
   }
 
   #killAll(): void {
-    this.#say(`${[...this.#children.keys()].join(", ")} did not stop in time and were killed`);
+    inform(
+      this.#context,
+      `${[...this.#children.keys()].join(", ")} did not stop in time and were killed`,
+    );
     for (const child of this.#children.values()) child.kill("SIGKILL");
     this.#context.exit(EXIT_FAILED);
-  }
-
-  #say(text: string): void {
-    this.#context.stderr.write(`keva: ${text}\n`);
   }
 }
 
