@@ -21,18 +21,18 @@ import type {
 import type { Gunzip, Outside } from "../backup/mod.ts";
 import type { Fetch, KevaClient } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
-import type { Node, Ports as NodePorts, StartError } from "../node/mod.ts";
+import type { Node, Ports, StartError } from "../node/mod.ts";
 import type { MemberList } from "../wire/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
 
-export type Ports = Omit<NodePorts, "log"> & {
+export type CommandPorts = Omit<Ports, "log"> & {
   readonly ed25519: Ed25519;
   readonly secureNetwork: SecureNetwork;
   readonly tlsNetwork: TlsNetwork;
   readonly certificateSigner: CertificateSigner;
 };
 
-export type Input = {
+export type StandardInput = {
   readonly isTerminal: boolean;
   /** The whole input, or null if it is longer than `sizeBytesMax`. */
   read(sizeBytesMax: number): Promise<Uint8Array | null>;
@@ -70,13 +70,13 @@ export type TlsInFiles = {
 };
 
 /** What is needed to read configuration, keys and certificates, from the disk or from copies. */
-export type Reading = Pick<Context, "env"> & {
-  readonly ports: Pick<Ports, "ed25519" | "tlsNetwork"> & { readonly disk: FileReader };
+export type FileContext = Pick<Context, "env"> & {
+  readonly ports: Pick<CommandPorts, "ed25519" | "tlsNetwork"> & { readonly disk: FileReader };
 };
 
 export type StartOptions = {
   readonly config: Config;
-  readonly ports: Ports;
+  readonly ports: CommandPorts;
   readonly log: Log;
   readonly keys?: NodeKeys | undefined;
   readonly tls?: TlsInFiles | undefined;
@@ -113,16 +113,16 @@ export type Context = {
   /** The variables that begin with `KEVA_`, and with `DKV_` or `ETCDCTL_` for former users of these. */
   readonly env: Readonly<Record<string, string>>;
   readonly version: string;
-  readonly ports: Ports;
+  readonly ports: CommandPorts;
   readonly fetch: Fetch;
   /** A `fetch` with these trusted authorities and client certificate, or an error in them. */
   tlsFetch(trust: TlsTrust): Result<Fetch, string>;
-  /** The same for connections with HTTP/2. */
+  /** Like `tlsFetch`, but opens connections for HTTP/2. */
   tlsDialer(trust: TlsTrust & { readonly authorities: string }): Result<Network["dial"], string>;
-  /** Stores of others, for backups. */
+  /** Access to external stores for backups. */
   readonly outside: Outside;
   readonly gunzip: Gunzip;
-  readonly stdin: Input;
+  readonly stdin: StandardInput;
   readonly stdout: Output;
   readonly stderr: Output;
   readonly startNode: StartNode;

@@ -29,7 +29,7 @@ const GROUPS: Readonly<Record<string, Loaders>> = {
     login: async () => (await import("./commands/login.ts")).loginCommand,
     profile: async () => (await import("./commands/profile.ts")).profileCommand,
     shell: async () => {
-      const { shellCommand } = await import("./commands/shell.ts");
+      const { shellCommand } = await import("./commands/shell/command.ts");
       return (context) => shellCommand(context, run);
     },
   },

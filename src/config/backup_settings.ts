@@ -5,7 +5,11 @@ import { optionalSetting, setting, type SettingType } from "./fields.ts";
 import { fault, mustBe, type Type } from "./value_types.ts";
 
 /** How long backups are kept: all, then one of each day, then one of each month. */
-export type Keep = { readonly allMs: number; readonly daysMs: number; readonly monthsMs: number };
+export type KeepTimes = {
+  readonly allMs: number;
+  readonly daysMs: number;
+  readonly monthsMs: number;
+};
 
 const UNITS_MS: Readonly<Record<string, number>> = {
   m: 60_000,
@@ -65,7 +69,7 @@ export function durationMs(text: string): number | null {
   return ms > 0 && ms <= KEEP_MS_MAX ? ms : null;
 }
 
-export function keepOf(text: string): Keep | null {
+export function keepOf(text: string): KeepTimes | null {
   const times = text.split(",").map(durationMs);
   const isRising = times.every((ms, at) => ms !== null && ms > (times[at - 1] ?? 0));
   if (!isRising || times.length > 3) return null;

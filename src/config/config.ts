@@ -114,7 +114,7 @@ export function nodeConfig(
         "insecure = true at the top of the file",
     });
   }
-  const workingDirectory = choice.workingDirectory ?? usualDirectory(self.identity);
+  const workingDirectory = choice.workingDirectory ?? defaultDirectory(self.identity);
   return ok(
     deepFreeze({ ...config, self, workingDirectory, sharedSettings: sharedSettings(loaded) }),
   );
@@ -129,11 +129,11 @@ function sharedSettings({ value, origin }: LoadedConfig): Record<string, string>
   return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
 }
 
-export const USUAL_DATA = "./keva-data";
+export const DEFAULT_DATA = "./keva-data";
 
 /** The data directory of a node for which none is given. */
-export function usualDirectory(identity: string): string {
-  return `${USUAL_DATA}/${directoryName(identity)}`;
+export function defaultDirectory(identity: string): string {
+  return `${DEFAULT_DATA}/${directoryName(identity)}`;
 }
 
 /** Converts an identity to a valid file name. Different identities get different names. */

@@ -17,8 +17,8 @@ export {
   originText,
   type Problem,
   problemText,
+  requestedLogFormat,
   type Sources,
-  wishedLogFormat,
 } from "./source.ts";
 export {
   AUTHORITY_FILE,

@@ -31,10 +31,10 @@ export type Origin =
 /** An error, and the file and line, variable or flag that caused it. */
 export type Problem = { readonly where: string; readonly message: string };
 
-export type Tree = { [key: string]: unknown };
+export type ValueTree = { [key: string]: unknown };
 
 export type Merged = {
-  readonly values: Tree;
+  readonly values: ValueTree;
   /** The origin of a value. If it is missing, that of the innermost table around it. */
   origin(path: readonly PropertyKey[]): Origin;
   readonly warnings: readonly string[];
@@ -120,7 +120,7 @@ export function mergeSources(sources: Sources): Result<Merged, Problem[]> {
 /**
  * The log format for errors in the configuration itself. Works even if the file is not valid TOML.
  */
-export function wishedLogFormat({ file, env, set }: Sources): "text" | "json" {
+export function requestedLogFormat({ file, env, set }: Sources): "text" | "json" {
   const flag = set.findLast((one) => one.startsWith("log.format="))?.split("=")[1];
   const wish = flag ?? env["KEVA_LOG_FORMAT"];
   if (wish !== undefined) return wish === "json" ? "json" : "text";
@@ -135,9 +135,9 @@ export function didYouMean(given: string, known: readonly string[]): string {
   return isClose ? `; did you mean "${best}"?` : "";
 }
 
-function readToml(path: string, text: string): Result<Tree, Problem> {
+function readToml(path: string, text: string): Result<ValueTree, Problem> {
   try {
-    return ok(parse(text) as Tree);
+    return ok(parse(text) as ValueTree);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
     const yaml = explainYaml(text);
@@ -243,7 +243,7 @@ function pathKey(path: readonly PropertyKey[]): string {
 }
 
 /** Returns false if the file has another value in place of the setting's table. */
-function setValue(values: Tree, path: readonly string[], value: string): boolean {
+function setValue(values: ValueTree, path: readonly string[], value: string): boolean {
   const [first, second] = path as [string, string?];
   if (second === undefined) {
     values[first] = value;
@@ -251,7 +251,7 @@ function setValue(values: Tree, path: readonly string[], value: string): boolean
   }
   const table = values[first] ??= {};
   if (typeof table !== "object" || table === null) return false;
-  (table as Tree)[second] = value;
+  (table as ValueTree)[second] = value;
   return true;
 }
 

@@ -10,7 +10,7 @@ export function tlsFiles(tls: TlsConfig | undefined): string[] {
   return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
 }
 
-/** An empty list switches keys on. They are all in the address book, and a copy would go stale. */
+/** An empty file switches keys on. The address book has them all, and a copy would go stale. */
 export const NO_KEYS_FILE = "/dev/null";
 
 /** Whether nodes authenticate each other by keys. */

@@ -2,7 +2,7 @@
 
 import type { Addressing, BackupLocation } from "../base/mod.ts";
 import type { PublicKey } from "../keys/mod.ts";
-import type { Keep } from "./backup_settings.ts";
+import type { KeepTimes } from "./backup_settings.ts";
 
 export type NodeConfig = {
   readonly identity: string;
@@ -87,7 +87,7 @@ export type BackupConfig = {
   /** Absent: there are no scheduled backups. */
   readonly to?: BackupLocation;
   readonly everyMs: number;
-  readonly keep: Keep;
+  readonly keep: KeepTimes;
   /** For S3-compatible stores. What is absent comes from the usual variables. */
   readonly store: {
     readonly endpoint?: string;

@@ -1,6 +1,6 @@
 /** Recognises a configuration in YAML, such as that of mökv, in a text that is not valid TOML. */
 
-/** Those that only mökv is likely to have. etcd, for example, has `data-dir` and `log-level` too. */
+/** Settings that only mökv is likely to have. etcd has `data-dir` and `log-level` too. */
 const MOKV_SETTING =
   /^[ \t]*["']?(node-name|bind-addr|rpc-port|start-join-addrs|metrics-port|acl-(model?|policy)-file|(server|peer)-tls-(ca|cert|key)-file)["']?[ \t]*:/m;
 const YAML_LINE = /^(---|%YAML|- |["']?[\w.-]+["']?[ \t]*:(\s|$))/;

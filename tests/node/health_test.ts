@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
-import { Assessment } from "../../src/cli/reports/assessment.ts";
+import { Assessment } from "../../src/cli/commands/status.ts";
 import { failures } from "../../src/node/writes/submission.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { ELECTION_TIMEOUT_MS, SimCluster } from "../support/sim_cluster.ts";

@@ -5,10 +5,10 @@ import { DiskError, type Network, printableText, readableText, Secret } from "..
 import { parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { readTrust, type TrustOptions } from "../connect/credentials.ts";
+import { type TlsFlags, withTlsFiles } from "../connect/credentials.ts";
 import { warn } from "../io/messages.ts";
 
-export type EtcdOptions = TrustOptions & {
+export type EtcdOptions = TlsFlags & {
   readonly endpoints?: string | undefined;
   readonly user?: string | undefined;
   readonly passwordFile?: string | undefined;
@@ -43,8 +43,8 @@ export async function connectEtcd(context: Context, options: EtcdOptions): Promi
 
 const NEEDS_AUTHORITY = "needs --cacert with the authority of etcd's certificate";
 
-function tlsDial(context: Context, options: TrustOptions): Network["dial"] | undefined {
-  return readTrust(context, { ...options, prefix: "ETCDCTL_" }, ({ authorities, own }) => {
+function tlsDial(context: Context, options: TlsFlags): Network["dial"] | undefined {
+  return withTlsFiles(context, { ...options, prefix: "ETCDCTL_" }, ({ authorities, own }) => {
     if (authorities === undefined) throw usageError(`--cert ${NEEDS_AUTHORITY}`);
     return context.tlsDialer({ authorities, own });
   });
@@ -75,7 +75,7 @@ async function givenUser(
   );
 }
 
-/** The first line. */
+/** Returns the first line of the file. */
 async function passwordIn({ ports: { disk }, stdin }: Context, path: string): Promise<string> {
   const failed = (reason: string): CommandError =>
     new CommandError(`cannot read the password in ${printableText(path)}: ${reason}`);

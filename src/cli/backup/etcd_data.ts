@@ -17,12 +17,12 @@ import {
 } from "../../base/mod.ts";
 import type { Item, Lease } from "../../kv/mod.ts";
 import { CommandError } from "../error.ts";
-import type { Counter } from "../io/counter.ts";
+import type { ProgressCounter } from "../io/counter.ts";
 
 export type EtcdReaderOptions = {
   readonly etcd: Pick<EtcdClient, "range" | "leases" | "timeToLive">;
   readonly clock: Clock;
-  readonly counter: Pick<Counter, "add">;
+  readonly counter: Pick<ProgressCounter, "add">;
   readonly signal: AbortSignal;
 };
 
@@ -35,7 +35,7 @@ const FIRST_PAGE_ITEMS = 16;
 const PAGE_ITEMS_MAX = 2_048;
 const PAGE_BYTES = 2 * 1024 * 1024;
 const LEASES_AT_ONCE = 64;
-/** Of a lease that has ended. Keva waits half of it after an election. */
+/** The time to live that a lease gets if it has ended. Keva waits half of it after an election. */
 const ENDED_TTL_MS = 1_000;
 const SHOWN_KEY_BYTES = 100;
 
@@ -64,7 +64,7 @@ class Findings {
   }
 }
 
-/** For one attempt. Its methods throw {@link CommandError}. */
+/** A reader serves one attempt. Its methods throw {@link CommandError}. */
 export class EtcdReader {
   /** Values that the new cluster can read, but by default not write again. */
   readonly longValues = new Findings();
@@ -156,7 +156,7 @@ export class EtcdReader {
         : valueOf(answer);
       const last = kvs.at(-1);
       if (last === undefined) return;
-      if (isTooLarge) this.#refuseValue(last.key, `over ${limits.etcdResponseBytesMax}`);
+      if (isTooLarge) this.#addValueFault(last.key, `over ${limits.etcdResponseBytesMax}`);
       yield kvs;
       if (!more) return;
       key = successor(last.key);
@@ -176,7 +176,7 @@ export class EtcdReader {
       this.#faults.add(
         `${shown(key)}: the key has ${key.length} bytes; ${keyBytesMax} are allowed`,
       );
-    } else if (value.length > valueBytesCeiling) this.#refuseValue(key, String(value.length));
+    } else if (value.length > valueBytesCeiling) this.#addValueFault(key, String(value.length));
     else if (value.length > valueBytesMax) {
       this.longValues.add(`${shown(key)}: ${value.length} bytes`);
     }
@@ -188,7 +188,7 @@ export class EtcdReader {
     this.#faults.add(`${shown(key)}: its lease ${id} has more than ${leaseItemsMax} keys`);
   }
 
-  #refuseValue(key: Uint8Array, size: string): void {
+  #addValueFault(key: Uint8Array, size: string): void {
     const allowed = limits.valueBytesCeiling;
     this.#faults.add(`${shown(key)}: the value has ${size} bytes; ${allowed} are allowed`);
   }

@@ -34,7 +34,7 @@ import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, explainError, orThrow, usageError } from "../error.ts";
-import { Counter } from "../io/counter.ts";
+import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
 import { LeftBehindError } from "../io/interruption.ts";
 
@@ -42,8 +42,8 @@ import { LeftBehindError } from "../io/interruption.ts";
 const TURN_MS = 200;
 
 /**
- * For long work of a command. Unlike a node it has no clients that wait, and each pause costs a
- * millisecond or more.
+ * A clock that skips most pauses. Unlike a node, a command has no clients that wait, and each pause
+ * costs a millisecond or more.
  */
 function seldomYielding(clock: Clock): Clock {
   let yieldedAt = clock.now();
@@ -81,7 +81,7 @@ export async function storeAt(
   });
 }
 
-export type StoredBackup = {
+export type BackupArgument = {
   /** The argument of the command. */
   readonly argument: string;
   readonly config?: BackupConfig | undefined;
@@ -95,7 +95,10 @@ export function backupTitle(argument: string): string {
   return argument === "-" ? "standard input" : argument;
 }
 
-async function open(context: Context, { argument, config, signal }: StoredBackup): Promise<Source> {
+async function open(
+  context: Context,
+  { argument, config, signal }: BackupArgument,
+): Promise<Source> {
   if (argument === "-") return { path: backupTitle(argument), chunks: piped(context, signal) };
   const { place, name } = splitLocation(backupLocation(argument));
   const store = await storeAt(context, place, config);
@@ -113,7 +116,10 @@ function piped(context: Context, signal = new AbortController().signal): StoredF
 }
 
 /** Throws a {@link CommandError} that says why the backup cannot be restored. */
-export async function loadStored(context: Context, stored: StoredBackup): Promise<LoadedBackup> {
+export async function loadBackupFrom(
+  context: Context,
+  stored: BackupArgument,
+): Promise<LoadedBackup> {
   const source = unpacked(await open(context, stored), context.gunzip);
   return valueOf(
     await withCounter(context, stored.signal, (options) => loadBackup(source, options)),
@@ -121,12 +127,12 @@ export async function loadStored(context: Context, stored: StoredBackup): Promis
 }
 
 /**
- * For the new data directory `directory`. Throws a {@link CommandError} that says why the backup
- * cannot be restored.
+ * Opens a backup for the new data directory `directory`. Throws a {@link CommandError} that says why
+ * it cannot be restored.
  */
-export async function restorable(
+export async function openRestorable(
   context: Context,
-  stored: StoredBackup & { readonly directory: string },
+  stored: BackupArgument & { readonly directory: string },
 ): Promise<RestorableBackup> {
   const { ports, gunzip } = context;
   const { path, chunks } = await open(context, stored);
@@ -195,7 +201,7 @@ export function backupOf(
  * Where a new backup is stored. `target` is a file that does not exist yet, or a directory; then
  * the name is empty. Throws {@link CommandError}.
  */
-export async function placeFor(
+export async function backupDestination(
   context: Context,
   target: string,
   signal?: AbortSignal,
@@ -206,13 +212,13 @@ export async function placeFor(
     : { place: location, name: "" };
   const store = await storeAt(context, place);
   interruptBy(signal, store);
-  // Sooner than after the whole backup was made.
+  // Saving would find these faults too, but only after the whole backup was made.
   const names = orThrow(await listFiles(store));
   if (name === "" || !names.includes(name)) return { store, name };
   throw new CommandError(`${printableText(target)} exists already, and a backup replaces no file`);
 }
 
-export type NewBackup = {
+export type BackupToSave = {
   readonly store: BackupStore;
   readonly name: string;
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -220,9 +226,9 @@ export type NewBackup = {
 };
 
 /** Throws {@link CommandError}. */
-export async function saveStored(
+export async function saveBackupTo(
   context: Context,
-  { store, name, chunks, signal }: NewBackup,
+  { store, name, chunks, signal }: BackupToSave,
 ): Promise<CheckedBackup> {
   interruptBy(signal, store);
   const saved = await withCounter(
@@ -247,7 +253,7 @@ async function withCounter<T>(
 ): Promise<T> {
   const { hash } = context.ports;
   const clock = seldomYielding(context.ports.clock);
-  const counter = new Counter(context, { verb: "read" });
+  const counter = new ProgressCounter(context, { verb: "read" });
   try {
     return await read({
       hash,

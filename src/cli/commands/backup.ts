@@ -8,9 +8,14 @@ import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { backupTitle, loadStored, placeFor, saveStored } from "../backup/stored_backup.ts";
+import {
+  backupDestination,
+  backupTitle,
+  loadBackupFrom,
+  saveBackupTo,
+} from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
-import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { interruptible } from "../io/interruption.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
@@ -100,7 +105,7 @@ function verifyCommand(context: Context) {
     .argument("<file>", FILE_ARGUMENT)
     .addHelpText("after", VERIFY_EPILOGUE)
     .action(async (path) => {
-      const loaded = await loadStored(context, { argument: path });
+      const loaded = await loadBackupFrom(context, { argument: path });
       context.stdout.write(
         `${printableText(backupTitle(path))} can be restored: ${contentOf(loaded)}\n`,
       );
@@ -118,7 +123,7 @@ function printCommand(context: Context) {
     .addHelpText("after", PRINT_EPILOGUE)
     .action(async (path, text, options) => {
       const prefix = parsePrefix(text, options);
-      const { state } = await loadStored(context, { argument: path });
+      const { state } = await loadBackupFrom(context, { argument: path });
       let lines = "";
       let isFirst = true;
       for (const [key, { expiresMs: own, lease, ...item }] of state.view().items(prefix)) {
@@ -134,7 +139,7 @@ function printCommand(context: Context) {
 }
 
 function contentOf({ state, sizeBytes }: LoadedBackup): string {
-  return `${countOf(state.size)} as of revision ${state.applied}, ${
+  return `${itemCountText(state.size)} as of revision ${state.applied}, ${
     sizeText(sizeBytes)
   }, digest ${state.digest()}`;
 }
@@ -156,17 +161,19 @@ async function print(context: Context, keva: KevaClient, signal: AbortSignal): P
 type Target = { readonly target: string; readonly signal: AbortSignal };
 
 async function save(context: Context, keva: KevaClient, { target, signal }: Target): Promise<void> {
-  const { store, name: given } = await placeFor(context, target, signal);
+  const { store, name: given } = await backupDestination(context, target, signal);
   const atMs = context.ports.clock.wallTime();
   const backup = await keva.backup({ signal });
   const { cluster, revision } = backup;
   const id = backup.origin ?? backup.clusterId;
   const name = given || backupName({ cluster, id, revision, atMs });
   const chunks = received(context, backup);
-  const { size, digest, sizeBytes } = await saveStored(context, { store, name, chunks, signal });
+  const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, signal });
   const time = utcTime(atMs);
   context.stdout.write(
-    `Wrote ${printableText(pathIn(store, name))} (${countOf(size)}, ${sizeText(sizeBytes)}).\n` +
+    `Wrote ${printableText(pathIn(store, name))} (${itemCountText(size)}, ${
+      sizeText(sizeBytes)
+    }).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
       `The file was read back and checked; the digest of its data is ${digest}.\n`,
   );
@@ -176,7 +183,7 @@ async function* received(
   context: Context,
   { chunks }: BackupStream,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const counter = new Counter(context, { verb: "received" });
+  const counter = new ProgressCounter(context, { verb: "received" });
   try {
     for await (const chunk of chunks) {
       counter.addBytes(chunk.length);

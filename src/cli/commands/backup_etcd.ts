@@ -7,8 +7,8 @@ import { hex, limits, printableText, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connectEtcd } from "../backup/etcd_connect.ts";
 import { CompactedError, EtcdReader } from "../backup/etcd_data.ts";
-import { type NewBackup, placeFor, saveStored } from "../backup/stored_backup.ts";
-import { Counter, countOf, sizeText } from "../io/counter.ts";
+import { backupDestination, type BackupToSave, saveBackupTo } from "../backup/stored_backup.ts";
+import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
 import { interruptible } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { timeoutOption } from "../io/options.ts";
@@ -56,7 +56,7 @@ export function backupEtcdCommand(context: Context) {
       await interruptible(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
-            ...await placeFor(context, target, signal),
+            ...await backupDestination(context, target, signal),
             signal,
           });
         } finally {
@@ -66,7 +66,7 @@ export function backupEtcdCommand(context: Context) {
     });
 }
 
-type Place = Omit<NewBackup, "chunks">;
+type Place = Omit<BackupToSave, "chunks">;
 
 async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
   for (let attempt = 1;; attempt++) {
@@ -81,7 +81,7 @@ async function saveRepeatedly(context: Context, etcd: EtcdClient, place: Place):
 
 async function save(context: Context, etcd: EtcdClient, place: Place): Promise<void> {
   const { clock, hash } = context.ports;
-  const counter = new Counter(context, { verb: "received" });
+  const counter = new ProgressCounter(context, { verb: "received" });
   const reader = new EtcdReader({ etcd, clock, counter, signal: place.signal });
   const data = await reader.open();
   const { revision, timeMs: atMs } = data;
@@ -89,12 +89,14 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
   const id = hex(hash.sha256(utf8(data.source)));
   const name = place.name || backupName({ cluster: "etcd", id, revision, atMs });
   const chunks = foreignBackup(hash, data);
-  const { size, sizeBytes } = await saveStored(context, { ...place, name, chunks })
+  const { size, sizeBytes } = await saveBackupTo(context, { ...place, name, chunks })
     .finally(() => counter.clear());
   const path = printableText(pathIn(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;
   context.stdout.write(
-    `Wrote ${path} (${countOf(size)}, ${leases}, ${sizeText(sizeBytes)}), as of etcd's revision ` +
+    `Wrote ${path} (${itemCountText(size)}, ${leases}, ${
+      sizeText(sizeBytes)
+    }), as of etcd's revision ` +
       `${revision}.\nThe file was read back and checked. Run "keva restore" with it for each node.\n`,
   );
   warnOfData(context, reader);

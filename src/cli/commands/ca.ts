@@ -7,7 +7,7 @@ import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { inform, reportPending } from "../io/messages.ts";
-import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
+import { clientCommand, jsonOption, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -85,7 +85,10 @@ function issueCommand(context: Context) {
     .argument("<name>", "the name of the client, as the rules of the policy have it")
     .addOption(
       new Option("--days <days>", "how long it is valid").argParser(
-        wholeNumber(`It must be a whole number from 1 to ${DAYS_MAX}.`, { min: 1, max: DAYS_MAX }),
+        wholeNumberParser(`It must be a whole number from 1 to ${DAYS_MAX}.`, {
+          min: 1,
+          max: DAYS_MAX,
+        }),
       ).default(DAYS_DEFAULT),
     )
     .addOption(outOption("them"))
@@ -153,8 +156,8 @@ function rotateCommand(context: Context) {
 }
 
 function listText(context: Context, { former, certificates }: CertificateList): string {
-  const note = former === null ? "" : "A rotation is under way.\n";
-  if (certificates.length === 0) return `There are no client certificates.\n${note}`;
+  const footer = former === null ? "" : "A rotation is under way.\n";
+  if (certificates.length === 0) return `There are no client certificates.\n${footer}`;
   const nowMs = context.ports.clock.wallTime();
   const rows = certificates.map((one) => [
     one.name,
@@ -163,7 +166,7 @@ function listText(context: Context, { former, certificates }: CertificateList): 
     dayOf(one) + (one.expiresMs < nowMs ? " (expired)" : ""),
   ]);
   const head = ["NAME", "ID", "AUTHORITY", "EXPIRES"];
-  return table([head, ...rows]) + note;
+  return table([head, ...rows]) + footer;
 }
 
 function rotationText({ authority, former, isChanged }: Rotation): string {
@@ -185,7 +188,7 @@ function label({ name, id }: CertificateView): string {
   return printableText(`${name} (${id})`);
 }
 
-/** In UTC. */
+/** The day of expiry, in UTC. */
 function dayOf({ expiresMs }: CertificateView): string {
   return Temporal.Instant.fromEpochMilliseconds(expiresMs).toString().slice(0, 10);
 }

@@ -17,13 +17,13 @@ import { CommandError, orThrow } from "../error.ts";
 import { storeAt } from "../backup/stored_backup.ts";
 import {
   chooseNode,
-  type ConfigChoice,
+  type ConfigFlags,
+  configInDataDirectory,
   configPath,
   givenIdentity,
-  joinedConfig,
-  type NodeChoice,
-  reachable,
+  type NodeFlags,
   readConfig,
+  withReachableAddress,
 } from "../config/config_file.ts";
 import { checkNodeKeys } from "../config/node_keys.ts";
 import { readCredentials } from "../config/tls_files.ts";
@@ -57,7 +57,7 @@ export function checkConfigCommand(context: Context) {
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
     .action(async (given) => {
-      const options = { ...given, ...joinedConfig(context, given) };
+      const options = { ...given, ...configInDataDirectory(context, given) };
       const loaded = readConfig(context, options);
       const node = hasNode(context, loaded, options)
         ? await checkNode(context, chooseNode(context, loaded, options))
@@ -78,9 +78,9 @@ export function checkConfigCommand(context: Context) {
 function hasNode(
   context: Context,
   { config }: LoadedConfig,
-  choice: ConfigChoice & NodeChoice,
+  flags: ConfigFlags & NodeFlags,
 ): boolean {
-  return givenIdentity(context, choice) !== undefined ||
+  return givenIdentity(context, flags) !== undefined ||
     config.nodes.some(({ identity }) => identity === context.hostname());
 }
 
@@ -95,7 +95,7 @@ async function checkNode(
   const keys = checkNodeKeys(context, chosen, collect);
   const rules = orThrow(readPolicyFiles(context.ports.disk, chosen.access.policy));
   const backups = await backupText(context, chosen);
-  const { config, warnings } = await reachable(context, chosen);
+  const { config, warnings } = await withReachableAddress(context, chosen);
   const faults = tls === undefined ? [] : await certificateWarnings(context, config, tls);
   const facts = [
     `${config.self.identity} would keep its data in ${config.workingDirectory}`,

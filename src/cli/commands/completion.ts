@@ -2,7 +2,7 @@
 
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";
-import { answer, type LoadProgram } from "../completion/answer.ts";
+import { answerCompletion, type LoadProgram } from "../completion/answer.ts";
 import { SCRIPTS } from "../completion/scripts.ts";
 import { SHELLS } from "../completion/typed_line.ts";
 import type { Context } from "../context.ts";
@@ -30,6 +30,6 @@ export function completionCommand(context: Context, load: LoadProgram) {
       const question = await context.stdin.read(limits.completionLineBytesMax);
       if (question === null) return;
       const text = new TextDecoder().decode(question);
-      context.stdout.write(await answer(context, { load, shell, text }));
+      context.stdout.write(await answerCompletion(context, { load, shell, text }));
     });
 }

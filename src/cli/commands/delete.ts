@@ -3,16 +3,16 @@
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
-import { countOf } from "../io/counter.ts";
+import { itemCountText } from "../io/counter.ts";
 import { CommandError, explainError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
+  clientWriteOptions,
   idempotencyKeyOption,
   jsonOption,
   revisionOption,
   timeoutOption,
-  writeOptions,
 } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -51,13 +51,13 @@ export function deleteCommand(context: Context) {
         const client = await connect(context, options);
         const deleted = await deleteAll(client, prefix);
         return context.stdout.write(
-          options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${countOf(deleted)}\n`,
+          options.json ? `${JSON.stringify({ deleted })}\n` : `deleted ${itemCountText(deleted)}\n`,
         );
       }
       if (options.all) throw usageError("--all needs --prefix and an empty key");
       const key = parseKey(text, options);
       const client = await connect(context, options);
-      const answer = await client.delete(key, writeOptions(options));
+      const answer = await client.delete(key, clientWriteOptions(options));
       const words = answer.existed ? "deleted" : "there was nothing to delete";
       context.stdout.write(`${options.json ? JSON.stringify(answer) : words}\n`);
     });
@@ -78,7 +78,9 @@ async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> 
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       const { text } = explainError(error, false);
-      throw new CommandError(`${text}\ndeleted ${countOf(deleted)} before that; run it again`);
+      throw new CommandError(
+        `${text}\ndeleted ${itemCountText(deleted)} before that; run it again`,
+      );
     }
   }
 }

@@ -2,13 +2,17 @@
 
 import { printableText, shellWord, sleep } from "../../base/mod.ts";
 import type { KevaError } from "../../client/mod.ts";
-import { diagnose, expiredCertificates, type Finding } from "../../diagnosis/mod.ts";
+import {
+  diagnose,
+  type Diagnosis,
+  expiredCertificates,
+  type Finding,
+} from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, EXIT_USAGE, explainError, QuietExit } from "../error.ts";
+import { askAllNodes } from "../connect/ask_all_nodes.ts";
+import { type ClusterTarget, type ConnectOptions, findTarget } from "../connect/connect.ts";
 import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
-import { type Report, reportText, verdictOf } from "../reports/findings.ts";
-import { type ConnectOptions, findTarget, type Target } from "../connect/connect.ts";
-import { survey } from "../connect/survey.ts";
 
 const EPILOGUE = `
 It checks leader, links, addresses, disks, memory, open files, clocks, certificates, backups, upgrades
@@ -26,8 +30,19 @@ const EXIT_CODES = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
 const TIMEOUT_SECONDS = 10;
 /** An election, or the links of a node that has just started, are no problem if they end this soon. */
 const SECOND_LOOK_AFTER_MS = 1_000;
-/** Every other error shows that something answers, but not how the cluster is. */
+/** The errors without any answer. All others show that a server runs, but not how it is. */
 const SILENCE = ["unreachable", "timeout", "connectionLost"];
+
+type Verdict = "ok" | "warning" | "critical";
+
+/** Without an answer of any node, there are only findings. */
+type Report = Pick<Diagnosis, "findings"> & Partial<Diagnosis> & {
+  readonly cluster?: string;
+};
+
+const INDENT = " ".repeat(9);
+/** Lines of at most 100 columns with the indent, unless a single word is longer. */
+const LINE = /\S.{0,90}(?= |$)|\S+/g;
 
 export function doctorCommand(context: Context) {
   return clientCommand("doctor")
@@ -48,19 +63,19 @@ export function doctorCommand(context: Context) {
     });
 }
 
-async function examine(context: Context, target: Target): Promise<Report> {
+async function examine(context: Context, target: ClusterTarget): Promise<Report> {
   const { clock } = context.ports;
   const deadlineAt = clock.now() + target.timeoutMs;
-  const { cluster, errors } = await survey(context, target);
+  const { cluster, errors } = await askAllNodes(context, target);
   if (cluster === undefined) return { findings: [noAnswer(errors)] };
   const first = { cluster: cluster.cluster, ...diagnose(cluster) };
   // With little time, nodes that work would look as if they hung.
   const timeoutMs = deadlineAt - clock.now() - SECOND_LOOK_AFTER_MS;
-  const mayPass = verdictOf(first) !== "ok" ||
+  const mayBeTransient = verdictOf(first) !== "ok" ||
     first.findings.some(({ kind }) => kind === "lagging");
-  if (!mayPass || timeoutMs < 0.6 * target.timeoutMs) return first;
+  if (!mayBeTransient || timeoutMs < 0.6 * target.timeoutMs) return first;
   await sleep(clock, SECOND_LOOK_AFTER_MS);
-  const { cluster: later } = await survey(context, { ...target, timeoutMs });
+  const { cluster: later } = await askAllNodes(context, { ...target, timeoutMs });
   return later === undefined ? first : { cluster: later.cluster, ...diagnose(later) };
 }
 
@@ -85,7 +100,7 @@ function isExpiry({ code, message }: KevaError): boolean {
   return code === "tlsFailed" && message.endsWith("has expired");
 }
 
-/** The usual exit code of a failure would mean a warning. */
+/** Fails with the exit code for "unknown", because monitoring takes the usual 1 for a warning. */
 function unknown(context: Context, error: unknown): never {
   if (error instanceof CommandError && error.exitCode === EXIT_USAGE) throw error;
   throw new CommandError(
@@ -102,4 +117,38 @@ function forUser({ brief: _, ...finding }: Finding, options: ConnectOptions): Fi
   const flags = Object.entries({ endpoints, profile, "token-file": tokenFile, cacert, cert, key })
     .flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, shellWord(value)]);
   return { ...finding, command: printableText([finding.command, ...flags].join(" ")) };
+}
+
+/** Hints do not count. */
+function verdictOf({ findings: [first] }: Report): Verdict {
+  return first === undefined || first.severity === "hint" ? "ok" : first.severity;
+}
+
+/** The first line stands alone, because monitoring systems show only that. */
+function reportText(report: Report): string {
+  return [printableText(headline(report)), ...report.findings.map(findingText)].join("\n\n") + "\n";
+}
+
+function headline(report: Report): string {
+  const { findings, cluster, leader, tolerates } = report;
+  const verdict = verdictOf(report).toUpperCase();
+  const problems = findings.filter(({ severity }) => severity !== "hint");
+  if (problems[0] !== undefined) {
+    const more = problems.length > 1 ? `, and ${problems.length - 1} more` : "";
+    return `${verdict}: ${problems[0].problem}${more}.`;
+  }
+  const failures = `${tolerates || "no"} ${(tolerates ?? 0) > 1 ? "failures" : "failure"}`;
+
+  return `${verdict}: no problems. The cluster ${cluster} is led by ${leader}, and tolerates ${failures}.`;
+}
+
+function findingText({ severity, problem, cause, fix, command, runOn }: Finding): string {
+  const wrapped = (text: string) => text.match(LINE)?.join(`\n${INDENT}`);
+  const where = runOn === undefined ? "" : `  # on ${runOn}`;
+  return [
+    `[${severity}] ${problem}`,
+    `  Cause: ${wrapped(cause)}`,
+    `  Fix:   ${wrapped(fix)}`,
+    ...command === undefined ? [] : [`${INDENT}  ${command}${where}`],
+  ].join("\n");
 }

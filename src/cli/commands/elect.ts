@@ -10,9 +10,14 @@ import { jsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { jsonOption } from "../io/options.ts";
 import { connect } from "../connect/connect.ts";
-import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../programs/holding.ts";
+import {
+  LOCK_HOLDER_HELP,
+  lockHolderCommand,
+  runWithLock,
+  splitCommand,
+} from "../programs/lock_holder.ts";
 
-const EPILOGUE = `${HOLDING_HELP}
+const EPILOGUE = `${LOCK_HOLDER_HELP}
 
 Examples:
   keva elect scheduler host1:8080 -- ./scheduler
@@ -20,7 +25,7 @@ Examples:
   keva elect scheduler --listen --json`;
 
 export function electCommand(context: Context) {
-  return holdingCommand("elect")
+  return lockHolderCommand("elect")
     .summary("run a program as the leader of an election")
     .description(
       "Waits until it leads the election NAME, runs COMMAND and resigns. An election is a lock " +
@@ -44,7 +49,7 @@ export function electCommand(context: Context) {
         if (before.length > 2) throw usageError("write -- before the command");
         if (options.json) throw usageError("--json needs --show or --listen");
         const value = before[1] ?? context.hostname();
-        return await hold(context, { ...options, name, value, command });
+        return await runWithLock(context, { ...options, name, value, command });
       }
       if (second !== undefined) throw usageError("--show and --listen take only the name");
       const client = await connect(context, options);

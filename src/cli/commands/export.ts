@@ -5,12 +5,12 @@ import { type Consistency, type KevaClient, KevaError } from "../../client/mod.t
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { Counter, countOf } from "../io/counter.ts";
+import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
-import { PatientOutput } from "../io/patient_output.ts";
+import { BufferedOutput } from "../io/buffered_output.ts";
 
 const EPILOGUE = `
 Each line is an object with key, value, contentType and, if the item expires, expiresMs. Binary
@@ -41,7 +41,7 @@ export function exportCommand(context: Context) {
       const prefix = parsePrefix(text, options);
       const { file } = options;
       const sink = isStandardOutput(file) ? new StandardOutput(context) : openFile(context, file);
-      const counter = new Counter(context, { verb: "exported" });
+      const counter = new ProgressCounter(context, { verb: "exported" });
       try {
         const consistency = options.stale === true ? "stale" : "linearizable";
         const job = { context, prefix, consistency, sink, counter } as const;
@@ -52,7 +52,9 @@ export function exportCommand(context: Context) {
         if (counter.items === 0 && file === undefined && FILE_NAME.test(text)) {
           warn(context, noSuchPrefix(text));
         }
-        context.stderr.write(`exported ${countOf(counter.items)} as of revision ${revision}\n`);
+        context.stderr.write(
+          `exported ${itemCountText(counter.items)} as of revision ${revision}\n`,
+        );
       } catch (error) {
         counter.clear();
         sink.abandon();
@@ -89,7 +91,7 @@ type Job = {
   readonly prefix: Uint8Array;
   readonly consistency: Consistency;
   readonly sink: Sink;
-  readonly counter: Counter;
+  readonly counter: ProgressCounter;
 };
 
 type LeaseEnd = (id: string) => Promise<{ readonly expiresMs?: number }>;
@@ -135,11 +137,11 @@ async function writeAll(keva: KevaClient, job: Job): Promise<number> {
 }
 
 class StandardOutput implements Sink {
-  readonly #output: PatientOutput;
+  readonly #output: BufferedOutput;
   #isUsed = false;
 
   constructor({ ports, stdout }: Context) {
-    this.#output = new PatientOutput({
+    this.#output = new BufferedOutput({
       clock: ports.clock,
       send: (text) => stdout.send(text),
     });

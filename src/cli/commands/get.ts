@@ -8,10 +8,10 @@ import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
+  clientReadOptions,
   consistencyOption,
   jsonOption,
   pastRevisionOption,
-  readOptions,
   timeoutOption,
   versionsOption,
 } from "../io/options.ts";
@@ -47,13 +47,13 @@ export function getCommand(context: Context) {
       if (options.prefix) {
         const prefix = parsePrefix(text, options);
         const client = await connect(context, options);
-        const items = client.list({ prefix, values: true, ...readOptions(options) });
+        const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
         return await printItems(context, items, options.json ? jsonLine : textLine);
       }
       const key = parseKey(text, options);
       const client = await connect(context, options);
       const revision = options.revision === "now" ? undefined : options.revision;
-      const item = await client.get(key, readOptions({ ...options, revision }));
+      const item = await client.get(key, clientReadOptions({ ...options, revision }));
       if (item === null) {
         const when = revision === undefined ? "" : ` at revision ${revision}`;
         throw new CommandError(`the key ${printedKey(key)} does not exist${when}`);

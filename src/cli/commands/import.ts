@@ -6,14 +6,14 @@ import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, explainError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { Counter, countOf } from "../io/counter.ts";
+import { itemCountText, ProgressCounter } from "../io/counter.ts";
 import { ENCODINGS, ItemReader } from "../io/foreign_items.ts";
 import { openInput } from "../io/input.ts";
 import { type ItemLine, LINE_BYTES_MAX } from "../io/item_line.ts";
 import { type JsonValue, jsonValues } from "../io/json_values.ts";
 import { linesOf } from "../io/lines.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, timeoutOption, wholeNumber } from "../io/options.ts";
+import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 
 const EPILOGUE = `
 Each item is an object with key or key64, value or value64 (base64), contentType and expiresMs, as
@@ -57,7 +57,7 @@ export function importCommand(context: Context) {
       const file = argument ?? options.file;
       const missing = "there are no items; name a file, or send them through a pipe";
       const { chunks, sizeBytes } = openInput(context, { file, missing });
-      const counter = new Counter(context, { verb: "stored", bytesTotal: sizeBytes });
+      const counter = new ProgressCounter(context, { verb: "stored", bytesTotal: sizeBytes });
       const lines = linesOf(counter.count(chunks), LINE_BYTES_MAX);
       const client = await connect(context, options);
       const reader = new ItemReader(options.encoding, (warning) => {
@@ -66,12 +66,12 @@ export function importCommand(context: Context) {
       });
       const importing = new Importing(client, { parallel: options.parallel, counter, reader });
       await importing.run(jsonValues(lines, LINE_BYTES_MAX));
-      context.stdout.write(`stored ${countOf(counter.items)}\n`);
+      context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
     });
 }
 
 function parallelFrom(text: string): number {
-  const count = wholeNumber("It must be a whole number.")(text);
+  const count = wholeNumberParser("It must be a whole number.")(text);
   return Math.min(Math.max(count, 1), PARALLEL_MAX);
 }
 
@@ -80,7 +80,7 @@ type Placed = { readonly item: ItemLine; readonly place: string; readonly number
 
 class Importing {
   readonly #keva: KevaClient;
-  readonly #counter: Counter;
+  readonly #counter: ProgressCounter;
   readonly #parallel: number;
   readonly #reader: ItemReader;
   readonly #writes = new Set<Promise<void>>();
@@ -96,7 +96,7 @@ class Importing {
   constructor(
     keva: KevaClient,
     { counter, parallel, reader }: {
-      readonly counter: Counter;
+      readonly counter: ProgressCounter;
       readonly parallel: number;
       readonly reader: ItemReader;
     },
@@ -172,13 +172,17 @@ class Importing {
     const { items } = this.#counter;
     if (this.#doubtful > 0) {
       return new CommandError(
-        `${message}\nstored ${countOf(items)}, and maybe ${this.#doubtful} more; run it again, ` +
+        `${message}\nstored ${
+          itemCountText(items)
+        }, and maybe ${this.#doubtful} more; run it again, ` +
           "which stores these items again",
       );
     }
     if (items === 0) return new CommandError(`${message}\nnothing was stored`);
     return new CommandError(
-      `${message}\nstored ${countOf(items)} before that; correct the error and run it again, ` +
+      `${message}\nstored ${
+        itemCountText(items)
+      } before that; correct the error and run it again, ` +
         "which stores these items again",
     );
   }

@@ -6,8 +6,15 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { isLoopback, limits, listText, printableText } from "../../base/mod.ts";
-import { type Config, usualDirectory } from "../../config/mod.ts";
+import {
+  hostAndPort,
+  isLoopback,
+  limits,
+  listText,
+  printableText,
+  shellPath,
+} from "../../base/mod.ts";
+import { type Config, DEFAULT_DATA, defaultDirectory } from "../../config/mod.ts";
 import {
   checkUnused,
   describeStorageError,
@@ -17,16 +24,17 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { restorable, restoreDirectory } from "../backup/stored_backup.ts";
+import { openRestorable, restoreDirectory } from "../backup/stored_backup.ts";
 import {
   chooseNode,
   CONFIG_FILE,
-  openFirstLog,
+  openStartupLog,
   readConfig,
   workingDirectory,
 } from "../config/config_file.ts";
+import { DEV_CONFIG_FILE } from "../config/dev_config.ts";
 import { ownKey } from "../config/node_keys.ts";
-import { countOf } from "../io/counter.ts";
+import { itemCountText } from "../io/counter.ts";
 import { interruptible } from "../io/interruption.ts";
 import {
   addressOption,
@@ -38,27 +46,33 @@ import {
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
 import { admitsLogins, prepareCluster, printInvitations } from "../setup/first_access.ts";
-import { readInitNote, writeInitNote } from "../setup/init_note.ts";
-import { firstHost, freePorts, USUAL_PORTS } from "../setup/new_address.ts";
+import { readInitState, writeInitState } from "../setup/init_state.ts";
+import {
+  DEFAULT_PORTS,
+  externalAddresses,
+  firstHost,
+  freePorts,
+  isPortInUse,
+  type PortPair,
+} from "../setup/new_address.ts";
 import {
   addressesText,
-  checkFlags,
+  checkAddressFlags,
   checkStart,
-  claim,
+  defaultName,
+  directoryInUse,
+  firstNodeIn,
   givenName,
-  inUse,
+  inDataDirectory,
   locationOf,
+  lockForSetup,
   newConfig,
   type NewNode,
   type NewNodeFlags,
-  nodeIn,
   type NodeStart,
-  onDisk,
   SECURE_SETTINGS,
   serveText,
-  usualName,
 } from "../setup/new_node.ts";
-import { refuseRunningNode, refuseStoppedNode } from "../setup/other_nodes.ts";
 import { runNode } from "./serve.ts";
 
 const EPILOGUE = `
@@ -77,7 +91,11 @@ Examples:
   keva init --from /backup/shop.snap`;
 
 const DRAFT_FILE = `${CONFIG_FILE}.init`;
-const USUAL_NODES = 3;
+const DEFAULT_NODES = 3;
+
+const OTHER_NODE_REMEDY =
+  'add a node to its cluster with "keva join", or give --listen with other ports ' +
+  "for a second cluster";
 
 export function initCommand(context: Context) {
   return new Command("init")
@@ -94,7 +112,7 @@ export function initCommand(context: Context) {
     .addOption(workingDirectoryOption())
     .addOption(
       nodeCountOption("--nodes", "how many nodes the cluster will have", limits.nodesMax)
-        .default(USUAL_NODES),
+        .default(DEFAULT_NODES),
     )
     .option("--from <backup>", 'begin with the data of a backup, as for "keva restore"')
     .addOption(afterRevisionOption())
@@ -107,9 +125,9 @@ export function initCommand(context: Context) {
       }
       const name = givenName(context, flags);
       const directory = workingDirectory(context, flags) ??
-        usualDirectory(name ?? usualName(context));
-      const lock = claim(context, directory);
-      if (lock === null) throw inUse(directory);
+        defaultDirectory(name ?? defaultName(context));
+      const lock = lockForSetup(context, directory);
+      if (lock === null) throw directoryInUse(directory);
       try {
         const start = await setUp(context, { ...flags, name, directory });
         await runNode(context, { ...start, set: flags.set }, {
@@ -123,7 +141,7 @@ export function initCommand(context: Context) {
     });
 }
 
-type Wish = NewNodeFlags & {
+type InitOptions = NewNodeFlags & {
   readonly name: string | undefined;
   readonly directory: string;
   readonly from?: string | undefined;
@@ -131,22 +149,22 @@ type Wish = NewNodeFlags & {
 };
 
 /** Does what earlier runs have not done. */
-async function setUp(context: Context, wish: Wish): Promise<NodeStart> {
+async function setUp(context: Context, options: InitOptions): Promise<NodeStart> {
   const { disk } = context.ports;
-  const { directory, set } = wish;
+  const { directory, set } = options;
   const [configFile, draftFile] = [`${directory}/${CONFIG_FILE}`, `${directory}/${DRAFT_FILE}`];
-  openFirstLog(context, { configFile, set });
-  const stage = onDisk(() => stageOf(context, wish));
-  const news = stage === "empty" ? await prepare(context, wish, draftFile) : [];
+  openStartupLog(context, { configFile, set });
+  const stage = inDataDirectory(() => stageOf(context, options));
+  const news = stage === "empty" ? await prepare(context, options, draftFile) : [];
   const file = stage === "complete" ? configFile : draftFile;
-  const nodeIdentity = wish.name ?? (nodeIn(context, file) as NewNode).name;
+  const nodeIdentity = options.name ?? (firstNodeIn(context, file) as NewNode).name;
   const start = { configFile, nodeIdentity, workingDirectory: directory };
   const config = chooseNode(context, readConfig(context, { configFile: file, set }), start);
-  checkFlags(config, wish, file);
+  checkAddressFlags(config, options, file);
   if (stage !== "complete") {
     const draft = { ...start, configFile: draftFile, set: [...set, "cluster.may_found=true"] };
     await runNode(context, draft, { isBrief: true, work: prepareCluster });
-    onDisk(() => disk.rename(draftFile, configFile));
+    inDataDirectory(() => disk.rename(draftFile, configFile));
     await disk.syncDirectory(directory);
   }
   const state = stage === "complete" ? "exists already" : "is ready";
@@ -163,11 +181,11 @@ async function setUp(context: Context, wish: Wish): Promise<NodeStart> {
 /** `begun`: there is data, but still only the draft. Refuses the directories of other commands. */
 function stageOf(
   context: Context,
-  { directory, from, afterRevision }: Wish,
+  { directory, from, afterRevision }: InitOptions,
 ): "empty" | "begun" | "complete" {
   const { disk } = context.ports;
   const place = { disk, path: directory };
-  const note = readInitNote(context, directory);
+  const saved = readInitState(context, directory);
   const hasConfig = disk.exists(`${directory}/${CONFIG_FILE}`);
   const hasDraft = !hasConfig && disk.exists(`${directory}/${DRAFT_FILE}`);
   const hasData = ownerName(context.ports, directory) !== undefined;
@@ -177,7 +195,7 @@ function stageOf(
     throw refusal('belongs to a node of "keva join"', "repeat that command");
   }
   if (
-    hasConfig ? note === undefined : !hasDraft && (note !== undefined || !checkUnused(place).ok)
+    hasConfig ? saved === undefined : !hasDraft && (saved !== undefined || !checkUnused(place).ok)
   ) {
     throw refusal("has the files of a node already", 'start it with "keva serve"');
   }
@@ -189,21 +207,25 @@ function stageOf(
     );
   }
   if (!hasConfig && !hasData) return "empty";
-  if (from !== undefined && (from !== note?.from || afterRevision !== note.afterRevision)) {
+  if (from !== undefined && (from !== saved?.from || afterRevision !== saved.afterRevision)) {
     throw refusal("has a cluster already, so nothing was restored", "leave out --from");
   }
   return hasConfig ? "complete" : "begun";
 }
 
 /** Writes the draft and the key, and restores the backup. Returns what the user should know. */
-async function prepare(context: Context, wish: Wish, draftFile: string): Promise<string[]> {
-  const { directory, from, set } = wish;
-  const name = wish.name ?? usualName(context);
-  const given = wish.listen?.host ?? wish.address;
+async function prepare(
+  context: Context,
+  options: InitOptions,
+  draftFile: string,
+): Promise<string[]> {
+  const { directory, from, set } = options;
+  const name = options.name ?? defaultName(context);
+  const given = options.listen?.host ?? options.address;
   const { host, others } = given === undefined
     ? await firstHost(context)
     : { host: given, others: [] };
-  const configOf = (ports: typeof USUAL_PORTS) =>
+  const configOf = (ports: typeof DEFAULT_PORTS) =>
     newConfig(context, {
       header: "# Written by keva init.\n",
       values: SECURE_SETTINGS,
@@ -212,18 +234,18 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
       path: `${directory}/${CONFIG_FILE}`,
       set,
     });
-  const listen = configOf(USUAL_PORTS).loaded.config.listen ?? host;
-  const ports = wish.listen ?? await freePorts(context, { listen, first: USUAL_PORTS });
-  if (wish.listen === undefined) {
-    await refuseRunningNode(context, { listen, chosen: ports });
-    if (workingDirectory(context, wish) === undefined) refuseStoppedNode(context);
+  const listen = configOf(DEFAULT_PORTS).loaded.config.listen ?? host;
+  const ports = options.listen ?? await freePorts(context, { listen, first: DEFAULT_PORTS });
+  if (options.listen === undefined) {
+    await checkNoRunningNode(context, { listen, chosen: ports });
+    if (workingDirectory(context, options) === undefined) checkNoStoppedNode(context);
   }
   const { loaded, text } = configOf(ports);
   const config = chooseNode(context, loaded, { nodeIdentity: name, workingDirectory: directory });
   checkAccess(config);
   await checkStart(context, config);
   await writeTextFile(context, draftFile, text);
-  await writeInitNote(context, directory, { from, afterRevision: wish.afterRevision });
+  await writeInitState(context, directory, { from, afterRevision: options.afterRevision });
   await ownKey(context, config);
   const removed = removeUnfinished({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));
@@ -233,7 +255,7 @@ async function prepare(context: Context, wish: Wish, draftFile: string): Promise
     ...given === undefined && isLoopback(host)
       ? [`Only this machine can reach it, because the machine has no other address. ${change}`]
       : [],
-    ...from === undefined ? [] : [await restore(context, config, { ...wish, from })],
+    ...from === undefined ? [] : [await restore(context, config, { ...options, from })],
   ];
 }
 
@@ -249,11 +271,11 @@ function checkAccess(config: Config): void {
 function restore(
   context: Context,
   config: Config,
-  { from, afterRevision }: Wish & { from: string },
+  { from, afterRevision }: InitOptions & { from: string },
 ): Promise<string> {
   const { self, cluster, workingDirectory: directory } = config;
   return interruptible(context, "nothing was restored", async (signal) => {
-    const backup = await restorable(context, {
+    const backup = await openRestorable(context, {
       argument: from,
       config: config.backup,
       signal,
@@ -269,7 +291,55 @@ function restore(
       signal,
     });
     return `It has the ${
-      countOf(size)
+      itemCountText(size)
     } of the backup, and its revisions continue after ${revision}.`;
   });
+}
+
+/**
+ * Beside another node, this command would make a second cluster. A node tells strangers nothing about
+ * itself, so it is known by having both ports of a default pair, up to the `chosen` ones.
+ */
+async function checkNoRunningNode(
+  context: Context,
+  { listen, chosen }: { readonly listen: string; readonly chosen: PortPair },
+): Promise<void> {
+  const hosts = new Set([
+    listen,
+    ...externalAddresses(context).map(({ host }) => host),
+    "127.0.0.1",
+  ]);
+  for (let step = 0; DEFAULT_PORTS.peerPort + step <= chosen.peerPort; step++) {
+    const [peerPort, userPort] = [DEFAULT_PORTS.peerPort + step, DEFAULT_PORTS.userPort + step];
+    for (const host of hosts) {
+      if (
+        !await isPortInUse(context, host, peerPort) || !await isPortInUse(context, host, userPort)
+      ) {
+        continue;
+      }
+      throw new CommandError(
+        `a node seems to run on this machine, at ${
+          hostAndPort(host, userPort)
+        }; ${OTHER_NODE_REMEDY}`,
+      );
+    }
+  }
+}
+
+/** Looks at the default data directories. Those of `keva dev` are only for trying things. */
+function checkNoStoppedNode(context: Context): void {
+  const { disk } = context.ports;
+  const found = inDataDirectory(() => {
+    const hasDev = disk.exists(DEV_CONFIG_FILE);
+    return disk.list(DEFAULT_DATA).map((name) => `${DEFAULT_DATA}/${name}`).find((path) =>
+      ownerName(context.ports, path) !== undefined &&
+      (!hasDev || readInitState(context, path) !== undefined)
+    );
+  });
+  if (found === undefined) return;
+  throw new CommandError(
+    `${found} has the data of a node; start it with "keva serve -w ${
+      shellPath(found)
+    }", ${OTHER_NODE_REMEDY}`,
+  );
 }

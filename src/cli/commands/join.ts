@@ -1,8 +1,15 @@
 /** `keva join`: adds this machine to a running cluster, and then runs its node. */
 
 import { Command } from "@commander-js/extra-typings";
-import { limits, ok, type Result, type Timer } from "../../base/mod.ts";
-import { listenHost, type LoadedConfig } from "../../config/mod.ts";
+import { hostAndPort, limits, ok, type Result, type Timer } from "../../base/mod.ts";
+import {
+  type Config,
+  isAuthenticated,
+  isKeyed,
+  listenHost,
+  type LoadedConfig,
+  NO_KEYS_FILE,
+} from "../../config/mod.ts";
 import { toleranceText } from "../../diagnosis/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
@@ -13,10 +20,10 @@ import { CommandError, usageError } from "../error.ts";
 import {
   chooseNode,
   CONFIG_FILE,
-  namedFile,
-  openFirstLog,
-  reachable,
+  givenConfigFile,
+  openStartupLog,
   readConfig,
+  withReachableAddress,
 } from "../config/config_file.ts";
 import { ownKey } from "../config/node_keys.ts";
 import { readInvitation } from "../io/input.ts";
@@ -30,29 +37,29 @@ import {
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
-import { checkJoinConfig, hasKeys, joinSettings } from "../setup/join_config.ts";
 import {
-  DRAFT_FILE,
   isBesideMember,
+  JOIN_DRAFT_FILE,
   type JoinDirectory,
   joinDirectory,
   joinLocation,
-  type JoinWish,
-} from "../setup/join_place.ts";
-import { USUAL_PORTS } from "../setup/new_address.ts";
+  type JoinOptions,
+} from "../setup/join_location.ts";
+import { DEFAULT_PORTS } from "../setup/new_address.ts";
 import {
   addressesText,
-  checkFlags,
+  checkAddressFlags,
   checkStart,
+  defaultName,
+  firstNodeIn,
   givenName,
+  inDataDirectory,
   locationOf,
+  type NewConfig,
   newConfig,
   type NewNode,
   type NewNodeFlags,
-  nodeIn,
-  onDisk,
   serveText,
-  usualName,
 } from "../setup/new_node.ts";
 import { runNode } from "./serve.ts";
 
@@ -106,17 +113,17 @@ export function joinCommand(context: Context) {
         parse: parseInvitation,
       });
       const name = fixedName(context, invitation, given);
-      const wish = { ...withSeeds(given), invitation, name, timeoutMs: given.timeout * 1000 };
-      const directory = await joinDirectory(context, wish);
+      const options = { ...withSeeds(given), invitation, name, timeoutMs: given.timeout * 1000 };
+      const directory = await joinDirectory(context, options);
       try {
-        const choice = await join(context, { ...wish, directory });
-        const { nodeIdentity, addresses } = choice;
+        const start = await join(context, { ...options, directory });
+        const { nodeIdentity, addresses } = start;
         context.stdout.write(
           `${nodeIdentity} has joined ${invitation.clusterName}. From now on it starts with: ` +
-            `${serveText(context, choice)}\n${addresses}\n`,
+            `${serveText(context, start)}\n${addresses}\n`,
         );
         if (!given.serve) return;
-        await runNode(context, choice, {
+        await runNode(context, start, {
           observe: (node) => reportRole(context, node, nodeIdentity),
         });
       } finally {
@@ -135,7 +142,7 @@ function fixedName(
   throw usageError(`this invitation is for a node named ${name}; leave out --node-identity`);
 }
 
-type Joining = JoinWish & {
+type Joining = JoinOptions & {
   readonly directory: JoinDirectory;
   readonly configFile?: string | undefined;
   readonly spare?: true | undefined;
@@ -152,24 +159,24 @@ type Joined = {
 async function join(context: Context, joining: Joining): Promise<Joined> {
   const { directory: { path }, set } = joining;
   const { disk } = context.ports;
-  const named = namedFile(context, joining);
+  const named = givenConfigFile(context, joining);
   const configFile = named ?? `${path}/${CONFIG_FILE}`;
-  openFirstLog(context, { configFile, set });
-  const own = named === undefined ? nodeIn(context, configFile) : undefined;
+  openStartupLog(context, { configFile, set });
+  const own = named === undefined ? firstNodeIn(context, configFile) : undefined;
   try {
     const joined = named === undefined && own === undefined
       ? await joinAsNew(context, joining, configFile)
       : await apply(context, joining, {
         configFile,
-        name: joining.name ?? own?.name ?? usualName(context),
+        name: joining.name ?? own?.name ?? defaultName(context),
         loaded: readConfig(context, { configFile, set }),
       });
     if (!joined.ok) throw new CommandError(joined.error.reason);
     return joined.value;
   } finally {
-    onDisk(() => {
+    inDataDirectory(() => {
       const isOpen = !disk.exists(configFile) && mayHaveJoined({ disk, path });
-      if (!isOpen) disk.remove(`${path}/${DRAFT_FILE}`);
+      if (!isOpen) disk.remove(`${path}/${JOIN_DRAFT_FILE}`);
     });
   }
 }
@@ -181,17 +188,17 @@ async function joinAsNew(
   configFile: string,
 ): Promise<Result<Joined, JoinError>> {
   const { invitation, directory, listen, address, set } = joining;
-  const draftFile = `${directory.path}/${DRAFT_FILE}`;
+  const draftFile = `${directory.path}/${JOIN_DRAFT_FILE}`;
   const configOf = (node: NewNode) =>
     newConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
   // The cluster may have admitted an earlier run with these.
-  const draft = nodeIn(context, draftFile);
+  const draft = firstNodeIn(context, draftFile);
   let { number } = directory;
-  let name = joining.name ?? draft?.name ?? usualName(context, number);
-  const isDraftWanted = listen === undefined &&
+  let name = joining.name ?? draft?.name ?? defaultName(context, number);
+  const usesDraft = listen === undefined &&
     (address ?? draft?.location.host) === draft?.location.host;
-  let location = isDraftWanted ? draft?.location : undefined;
-  const { config } = configOf({ name, location: { host: "localhost", ...USUAL_PORTS } }).loaded;
+  let location = usesDraft ? draft?.location : undefined;
+  const { config } = configOf({ name, location: { host: "localhost", ...DEFAULT_PORTS } }).loaded;
   const search = { ...joining, config, log: context.openLog(config.log), portOffset: number - 1 };
   const refused: number[] = [];
   while (true) {
@@ -203,7 +210,7 @@ async function joinAsNew(
     if (joined.ok || number + refused.length >= 2 * limits.nodesMax) return joined;
     const { conflict } = joined.error;
     if (conflict === "name" && joining.name === undefined) {
-      name = usualName(context, ++number);
+      name = defaultName(context, ++number);
       continue;
     }
     // On a machine of its own, the member with this address is a former node of that machine.
@@ -221,10 +228,10 @@ async function apply(
   { configFile, name, loaded }: { configFile: string; name: string; loaded: LoadedConfig },
 ): Promise<Result<Joined, JoinError>> {
   const { invitation, directory: { path }, set, timeoutMs } = joining;
-  const choice = { configFile, nodeIdentity: name, workingDirectory: path, set };
-  const { config } = await reachable(context, chooseNode(context, loaded, choice));
+  const start = { configFile, nodeIdentity: name, workingDirectory: path, set };
+  const { config } = await withReachableAddress(context, chooseNode(context, loaded, start));
   checkJoinConfig(config, invitation);
-  checkFlags(config, joining, configFile);
+  checkAddressFlags(config, joining, configFile);
   await checkStart(context, config);
   const location = locationOf(config.self);
   const joined = await joinCluster({
@@ -245,7 +252,7 @@ async function apply(
       },
     },
   });
-  return joined.ok ? ok({ ...choice, addresses: addressesText(config) }) : joined;
+  return joined.ok ? ok({ ...start, addresses: addressesText(config) }) : joined;
 }
 
 /** Says so when the node has all data. */
@@ -259,4 +266,52 @@ function reportRole(context: Context, node: RunningNode, name: string): Timer {
     context.stdout.write(`${name} has all data and is a ${role}. ${toleranceText(voters)}\n`);
   });
   return timer;
+}
+
+function joinSettings(invitation: Invitation): Pick<NewConfig, "header" | "values"> {
+  const { clusterName, contacts } = invitation;
+  const seeds = contacts.map(({ location }) => hostAndPort(location.host, location.peerPort));
+  return {
+    header: "# Written by keva join, with the settings of the inviting node.\n",
+    values: {
+      "cluster.name": clusterName,
+      "cluster.seeds": seeds.join(","),
+      ...invitation.settings,
+      "cluster.may_found": "false",
+      ...hasKeys(invitation) && { "keys.authorized_keys": NO_KEYS_FILE },
+    },
+  };
+}
+
+function hasKeys({ contacts }: Invitation): boolean {
+  return contacts.some(({ keys }) => keys.length > 0);
+}
+
+/** Refuses a configuration with which the node could not take part, or would expose the data. */
+function checkJoinConfig(config: Config, invitation: Invitation): void {
+  const { clusterName, settings } = invitation;
+  const demands: [isBroken: boolean, problem: string][] = [
+    [
+      config.cluster.name !== clusterName,
+      `the invitation is for the cluster ${clusterName}, but cluster.name is ${config.cluster.name}`,
+    ],
+    [
+      hasKeys(invitation) && !isKeyed(config),
+      `the nodes of ${clusterName} have keys; set keys.authorized_keys to a file, which may be empty`,
+    ],
+    [
+      !hasKeys(invitation) && isKeyed(config),
+      `the nodes of ${clusterName} have no keys; remove them from this node's configuration`,
+    ],
+    [
+      settings["access.clients"] === "authenticated" && !isAuthenticated(config),
+      `clients of ${clusterName} must authenticate; set access.clients = "authenticated"`,
+    ],
+    [
+      Boolean(settings["access.policy"]) && config.access.policy.length === 0,
+      `${clusterName} has policy files; copy them, and name them in access.policy`,
+    ],
+  ];
+  const problems = demands.flatMap(([isBroken, problem]) => isBroken ? [problem] : []);
+  if (problems.length > 0) throw new CommandError(problems.join("\n"));
 }

@@ -4,7 +4,7 @@ import { Command } from "@commander-js/extra-typings";
 import { fingerprint, isComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { createKey, KEY_FILE, readKey } from "../config/key_file.ts";
+import { createKeyFile, KEY_FILE, readKeyFile } from "../config/key_file.ts";
 import { warn } from "../io/messages.ts";
 
 const EPILOGUE = `
@@ -37,8 +37,8 @@ export function keygenCommand(context: Context) {
       }
       const path = `${out}/${KEY_FILE}`;
       const pair = check
-        ? readKey(context, path, (warning) => warn(context, warning))
-        : await createKey(context, out, path);
+        ? readKeyFile(context, path, (warning) => warn(context, warning))
+        : await createKeyFile(context, out, path);
       const key = { bytes: pair.key, comment };
       const { stdout, stderr, ports } = context;
       stdout.write(`${publicKeyLine(key)}\n`);

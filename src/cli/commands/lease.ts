@@ -10,12 +10,12 @@ import { anyAborted, untilSignal } from "../io/interruption.ts";
 import { harmlessJson } from "../io/json_line.ts";
 import {
   clientCommand,
+  clientWriteOptions,
   idempotencyKeyOption,
   jsonOption,
   leaseIdFrom,
   secondsFrom,
   timeoutOption,
-  writeOptions,
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -49,8 +49,8 @@ function grant(context: Context) {
     .action(async (seconds, options) => {
       const { id } = options;
       const client = await connect(context, options);
-      const wanted = { ...writeOptions(options), ...id !== undefined && { id } };
-      const lease = await client.grantLease(seconds * 1000, wanted);
+      const request = { ...clientWriteOptions(options), ...id !== undefined && { id } };
+      const lease = await client.grantLease(seconds * 1000, request);
       context.stdout.write(options.json ? harmlessJson(lease) : `${printableText(lease.id)}\n`);
     });
 }

@@ -9,13 +9,13 @@ import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import {
   clientCommand,
+  clientReadOptions,
   consistencyOption,
   jsonOption,
   pastRevisionOption,
-  readOptions,
   timeoutOption,
   versionsOption,
-  wholeNumber,
+  wholeNumberParser,
 } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -40,7 +40,7 @@ export function listCommand(context: Context) {
     .option("--reverse", "print the last key first")
     .addOption(
       new Option("--limit <count>", "the maximum number of keys").argParser(
-        wholeNumber("It must be a whole number above 0.", { min: 1 }),
+        wholeNumberParser("It must be a whole number above 0.", { min: 1 }),
       ),
     )
     .option("--values", "print the values too")
@@ -64,7 +64,7 @@ export function listCommand(context: Context) {
         ...limit !== undefined && { limit },
         reverse,
         values,
-        ...readOptions(options),
+        ...clientReadOptions(options),
       });
       await printItems(context, items, options.json ? jsonLine : textLine);
     });

@@ -3,16 +3,21 @@
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { parseKey } from "../io/key_argument.ts";
-import { hold, HOLDING_HELP, holdingCommand, splitCommand } from "../programs/holding.ts";
+import {
+  LOCK_HOLDER_HELP,
+  lockHolderCommand,
+  runWithLock,
+  splitCommand,
+} from "../programs/lock_holder.ts";
 
-const EPILOGUE = `${HOLDING_HELP}
+const EPILOGUE = `${LOCK_HOLDER_HELP}
 
 Examples:
   keva lock migrations -- ./migrate.sh --all
   keva lock nightly --wait 0 -- sh -c './report.sh "$KEVA_FENCING_TOKEN"'`;
 
 export function lockCommand(context: Context) {
-  return holdingCommand("lock")
+  return lockHolderCommand("lock")
     .summary("run a program while holding a lock")
     .description(
       "Waits for the lock NAME, runs COMMAND and releases the lock. Callers get it in the order " +
@@ -25,6 +30,6 @@ export function lockCommand(context: Context) {
     .action(async (name, options, { args }) => {
       const { before, command } = splitCommand(context, args);
       if (before.length > 1) throw usageError("write -- before the command");
-      await hold(context, { ...options, name: parseKey(name, {}), value: "", command });
+      await runWithLock(context, { ...options, name: parseKey(name, {}), value: "", command });
     });
 }

@@ -11,9 +11,9 @@ import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { overridingSource } from "../connect/configured_nodes.ts";
-import { givenTrust, trusting, type TrustOptions } from "../connect/credentials.ts";
+import { clientTlsFor, givenClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
-import { isOfOtherAuthority, update } from "../connect/profile_update.ts";
+import { isUnknownAuthority, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
 import { inform, warn } from "../io/messages.ts";
@@ -50,7 +50,9 @@ export function loginCommand(context: Context) {
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (words, options) => {
-      const wanted = options.profile === undefined ? undefined : checkProfileName(options.profile);
+      const givenName = options.profile === undefined
+        ? undefined
+        : checkProfileName(options.profile);
       const invitation = await readInvitation(context, { words, file: options.file }, {
         madeBy: "keva token invite",
         parse: parseLoginInvitation,
@@ -61,11 +63,11 @@ export function loginCommand(context: Context) {
         timeoutMs: options.timeout * 1000,
       };
       const { profile, isNew } = await profiles.locked(() =>
-        logIn(context, { profiles, invitation, wanted, connection })
+        logIn(context, { profiles, invitation, givenName, connection })
       );
       let isRefused = false;
       const onFailure = ({ code }: KevaError) => isRefused ||= code === "unauthenticated";
-      await update(context, profile, { ...connection, onFailure });
+      await updateProfile(context, profile, { ...connection, onFailure });
       if (isRefused && !isNew) {
         throw new CommandError(
           "the token of this invitation was revoked; ask for a new invitation",
@@ -76,11 +78,11 @@ export function loginCommand(context: Context) {
 }
 
 /** Trusts only the authority of the invitation, whatever KEVA_CACERT says. */
-function pinnedFetch(context: Context, { authority }: Invitation, options: TrustOptions): Fetch {
+function pinnedFetch(context: Context, { authority }: Invitation, options: TlsFlags): Fetch {
   if (authority === "") return context.fetch;
   const { KEVA_CACERT: _, ...env } = context.env;
-  const { own } = givenTrust({ ...context, env }, options) ?? {};
-  const trust = trusting(context, { authorities: authority, own });
+  const { own } = givenClientTls({ ...context, env }, options) ?? {};
+  const trust = clientTlsFor(context, { authorities: authority, own });
   if (trust.ok) return trust.value.fetch;
   throw new CommandError(`the invitation cannot be used for TLS: ${trust.error}`);
 }
@@ -89,7 +91,7 @@ type Attempt = {
   readonly profiles: Profiles;
   readonly invitation: Invitation;
   /** The name from the flag. */
-  readonly wanted: string | undefined;
+  readonly givenName: string | undefined;
   readonly connection: { readonly fetch: Fetch; readonly timeoutMs: number };
 };
 
@@ -139,7 +141,7 @@ async function redeem(
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;
     if (error.code === "loginRefused" && error.effect === "none") profiles.removeFile(nonceFile);
-    if (!isOfOtherAuthority(error)) throw error;
+    if (!isUnknownAuthority(error)) throw error;
     throw new CommandError(
       `the server at ${invitation.endpoints.join(" or ")} has no certificate of the invitation's ` +
         "authority: another cluster answers there, or the authority was replaced; ask for a new invitation",
@@ -149,17 +151,17 @@ async function redeem(
 
 /** Only a profile of the same user in the same cluster is replaced. Its token has been revoked. */
 function profileName(
-  { profiles, invitation, wanted }: Attempt,
+  { profiles, invitation, givenName }: Attempt,
   stored: readonly Profile[],
 ): string {
   const { origin, name: user, clusterName } = invitation;
   const replaced = stored.filter((one) => one.origin === origin && one.user === user)
     .map(({ name }) => name);
-  if (wanted !== undefined) {
-    if (!profiles.has(wanted) || replaced.includes(wanted)) return wanted;
+  if (givenName !== undefined) {
+    if (!profiles.has(givenName) || replaced.includes(givenName)) return givenName;
     throw new CommandError(
-      `the profile ${wanted} is for another cluster or user; choose another name, or, if ` +
-        `nobody needs its token any more, run "keva profile remove ${wanted}"`,
+      `the profile ${givenName} is for another cluster or user; choose another name, or, if ` +
+        `nobody needs its token any more, run "keva profile remove ${givenName}"`,
     );
   }
   if (replaced[0] !== undefined) return replaced[0];

@@ -5,10 +5,10 @@ import { printableText } from "../../base/mod.ts";
 import { KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { profileTrust } from "../connect/connect.ts";
-import { givenTrust, type Trust } from "../connect/credentials.ts";
-import { certificatesIn, certificatesText } from "../connect/login_invitation.ts";
-import { isAmong, update } from "../connect/profile_update.ts";
+import { profileTls } from "../connect/connect.ts";
+import { type ClientTls, givenClientTls } from "../connect/credentials.ts";
+import { certificatesText, derCertificatesIn } from "../connect/login_invitation.ts";
+import { areCertificatesAmong, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { inform } from "../io/messages.ts";
 import { jsonOption, profileOption } from "../io/options.ts";
@@ -41,7 +41,7 @@ Example:
 const FIELDS = ["endpoint", "endpoints", "cacert", "token"] as const;
 const TIMEOUT_MS = 3_000;
 
-type Choice = { readonly profile?: string | undefined };
+type ProfileFlag = { readonly profile?: string | undefined };
 
 export function profileCommand(context: Context) {
   const profile = new Command("profile")
@@ -158,7 +158,7 @@ function trustCommand(context: Context) {
     .addHelpText("after", TRUST_EPILOGUE)
     .action(async (path, options) => {
       const { name, endpoints: known } = chosen(context, options);
-      const { authorities = "", ...trust } = givenTrust(context, { cacert: path }) as Trust;
+      const { authorities = "", ...trust } = givenClientTls(context, { cacert: path }) as ClientTls;
       const endpoints = known.map(withTls);
       const client = new KevaClient({ endpoints, fetch: trust.fetch, discover: false });
       const builtIn = await client.authority().catch((error) => {
@@ -173,8 +173,8 @@ function trustCommand(context: Context) {
           ...profile,
           endpoints: profile.endpoints.map(withTls),
           members: profile.members.map(withTls),
-          authority: certificatesText(certificatesIn(authorities)),
-          isExternal: !isAmong(authorities, builtIn.certificates),
+          authority: certificatesText(derCertificatesIn(authorities)),
+          isExternal: !areCertificatesAmong(authorities, builtIn.certificates),
         });
       });
       context.stdout.write(`The profile ${name} trusts ${printableText(path)}.\n`);
@@ -185,7 +185,7 @@ function withTls(url: string): string {
   return url.replace(/^http:/, "https:");
 }
 
-function chosen(context: Context, { profile }: Choice): Profile {
+function chosen(context: Context, { profile }: ProfileFlag): Profile {
   const profiles = new Profiles(context);
   const name = profile ?? context.env["KEVA_PROFILE"] ?? profiles.current;
   if (name !== undefined) return profiles.get(name);
@@ -195,14 +195,14 @@ function chosen(context: Context, { profile }: Choice): Profile {
 /** Asks the cluster first, because other programs do not keep the profile current. */
 async function valuesOf(
   context: Context,
-  choice: Choice,
+  flags: ProfileFlag,
 ): Promise<Record<typeof FIELDS[number], string | undefined>> {
-  const stored = chosen(context, choice);
+  const stored = chosen(context, flags);
   const options = {
-    fetch: profileTrust(context, stored)?.fetch ?? context.fetch,
+    fetch: profileTls(context, stored)?.fetch ?? context.fetch,
     timeoutMs: TIMEOUT_MS,
   };
-  const { name, endpoints, token } = await update(context, stored, options);
+  const { name, endpoints, token } = await updateProfile(context, stored, options);
   const cacert = stored.authority === ""
     ? undefined
     : await new Profiles(context).authorityFile(name);

@@ -9,13 +9,13 @@ import { readWhole } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import {
   clientCommand,
+  clientWriteOptions,
   idempotencyKeyOption,
   jsonOption,
   leaseIdFrom,
   revisionOption,
   timeoutOption,
   ttlOption,
-  writeOptions,
 } from "../io/options.ts";
 import { ofKind } from "../io/value_kind.ts";
 
@@ -59,7 +59,7 @@ export function putCommand(context: Context) {
         contentType: options.contentType ?? source.contentType,
         ...options.ttl !== undefined && { ttlMs: options.ttl * 1000 },
         ...options.lease !== undefined && { lease: options.lease },
-        ...writeOptions(options),
+        ...clientWriteOptions(options),
       });
       const line = options.json ? JSON.stringify({ revision }) : `stored at revision ${revision}`;
       context.stdout.write(`${line}\n`);

@@ -17,15 +17,15 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import {
+  backupDestination,
   backupOf,
-  type NewBackup,
-  placeFor,
+  type BackupToSave,
   restoreDirectory,
-  saveStored,
+  saveBackupTo,
 } from "../backup/stored_backup.ts";
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
-import { countOf, sizeText } from "../io/counter.ts";
+import { itemCountText, sizeText } from "../io/counter.ts";
 import { givenFile } from "../io/given_path.ts";
 import { interruptible } from "../io/interruption.ts";
 import { readTextFile } from "../io/text_file.ts";
@@ -61,7 +61,7 @@ export function recoverCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (directories, { clusterName, to, salvage }) => {
       const target = givenFile(context, { flag: "--to", given: to }) as string;
-      const file = target.endsWith(SUFFIX) ? await placeFor(context, target) : undefined;
+      const file = target.endsWith(SUFFIX) ? await backupDestination(context, target) : undefined;
       const opened = openRecovery({
         ports: context.ports,
         paths: directories,
@@ -118,7 +118,7 @@ function report(
   if (itemsLost !== undefined) {
     lines.push(
       `Only a damaged snapshot is left, which has lost ${
-        countOf(itemsLost)
+        itemCountText(itemsLost)
       }. Later writes to these ` +
         "items may have had other results. Expiry times, tokens and rules may be missing too.",
     );
@@ -195,7 +195,7 @@ function linesOf(
   return [line, `  Damaged: ${fault}.`, `  ${loss}`];
 }
 
-/** So that nobody does this for another cluster, or without having read the report. */
+/** The question keeps users from recovering the wrong cluster, or without reading the report. */
 async function askName({ stdin, stdout, readLine }: Context): Promise<string> {
   if (!stdin.isTerminal || !stdout.isTerminal) {
     throw usageError("name the cluster with --cluster-name, because no terminal can be asked");
@@ -222,12 +222,12 @@ async function load(
 async function toFile(
   context: Context,
   recovered: RecoveredState,
-  place: Omit<NewBackup, "chunks">,
+  place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
   const { chunks } = backupOf(context, recovered);
-  const { size, sizeBytes } = await saveStored(context, { ...place, chunks });
+  const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks });
   const path = printableText(pathIn(place.store, place.name));
-  context.stdout.write(`Wrote ${path} (${countOf(size)}, ${sizeText(sizeBytes)}).\n`);
+  context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
 }
 
 /** The text of the `keva.toml` in a data directory, if it lists only `node`. */
@@ -300,7 +300,7 @@ async function toDirectory(
     : `Start it on the machine of ${node}: keva serve`;
   context.stdout.write(
     `Recovered ${
-      countOf(restored.size)
+      itemCountText(restored.size)
     } to ${path}, for ${node} as the only node of the new cluster ${cluster}.\n` +
       `Its revisions continue after ${restored.revision}.\n` +
       `${carried}${start} --working-directory ${shellPath(directory)}\n`,

@@ -10,16 +10,27 @@ import {
   type Location,
   NODE_NAME,
   parseAddress,
+  printableText,
+  readableText,
   renewFile,
-  type Secret,
+  Secret,
   utf8,
 } from "../../base/mod.ts";
-import { type Config, listenHost, usualDirectory } from "../../config/mod.ts";
+import { type Config, defaultDirectory, listenHost } from "../../config/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import type { Node } from "../../node/mod.ts";
 import { storeChosenToken } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
+import {
+  chooseNode,
+  CONFIG_FILE,
+  openStartupLog,
+  withReachableAddress,
+  workingDirectory,
+} from "../config/config_file.ts";
+import { checkPrivate, type Warn, warningOnce } from "../config/key_file.ts";
+import { ownKey } from "../config/node_keys.ts";
 import {
   addressOption,
   locationOption,
@@ -28,32 +39,22 @@ import {
   workingDirectoryOption,
 } from "../io/options.ts";
 import { readTextFile, writeTextFile } from "../io/text_file.ts";
-import {
-  chooseNode,
-  CONFIG_FILE,
-  openFirstLog,
-  reachable,
-  workingDirectory,
-} from "../config/config_file.ts";
 import { ADMIN, prepareCluster } from "../setup/first_access.ts";
-import { warningOnce } from "../config/key_file.ts";
-import { listedHost, USUAL_PORTS } from "../setup/new_address.ts";
+import { DEFAULT_PORTS, listedHost } from "../setup/new_address.ts";
 import {
   checkStart,
-  claim,
+  defaultName,
+  directoryInUse,
   givenName,
-  inUse,
+  lockForSetup,
   newConfig,
   type NodeStart,
   SECURE_SETTINGS,
-  usualName,
 } from "../setup/new_node.ts";
-import { ownKey } from "../config/node_keys.ts";
-import { checkAdminToken, readSecrets } from "../config/replica_secrets.ts";
 import { runNode } from "./serve.ts";
 
-const USUAL_SIZE = 3;
-const USUAL_PORT = 3821;
+const DEFAULT_SIZE = 3;
+const DEFAULT_PORT = 3821;
 const HEADER =
   "# Written by keva replica at each start; change settings with --set or variables.\n";
 
@@ -71,6 +72,14 @@ Whoever has the secret can join, and read all data. docs/containers.md has recip
 Example:
   keva replica --dns keva.shop.svc.cluster.local --size 3 --secret-file /run/secrets/keva -w /data/keva`;
 
+const SECRET_LENGTH_MIN = 32;
+const SECRET_LENGTH_MAX = 1024;
+const SECRET = new RegExp(`^[!-~]{0,${SECRET_LENGTH_MAX}}$`);
+const SECRET_FILE_BYTES_MAX = 8 * SECRET_LENGTH_MAX;
+/** Such a text looks like one of Keva's tokens, but has an id that none can have. */
+const FOREIGN_ID = /^keva_(?![0-9a-f]{12}_)/;
+const SECRET_ADVICE = '"openssl rand -hex 32" prints a good one';
+
 export function replicaCommand(context: Context) {
   return new Command("replica")
     .summary("run one of several identical replicas, which form a cluster")
@@ -81,7 +90,7 @@ export function replicaCommand(context: Context) {
     .addOption(
       nodeCountOption(
         "--size",
-        `how many replicas there always are (default: ${USUAL_SIZE})`,
+        `how many replicas there always are (default: ${DEFAULT_SIZE})`,
         limits.nodesMax,
       ),
     )
@@ -99,22 +108,22 @@ export function replicaCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
       const { dns, set } = flags;
-      const name = givenName(context, flags) ?? usualName(context).replace(/\..*/, "");
-      const initialMembers = flags.initialMembers ?? seriesOf(name, flags.size ?? USUAL_SIZE);
-      const directory = workingDirectory(context, flags) ?? usualDirectory(name);
+      const name = givenName(context, flags) ?? defaultName(context).replace(/\..*/, "");
+      const initialMembers = flags.initialMembers ?? seriesOf(name, flags.size ?? DEFAULT_SIZE);
+      const directory = workingDirectory(context, flags) ?? defaultDirectory(name);
       const configFile = `${directory}/${CONFIG_FILE}`;
-      const log = openFirstLog(context, { configFile, set });
+      const log = openStartupLog(context, { configFile, set });
       const warn = warningOnce(log);
       const [secret, formerSecret] = readSecrets(context, flags.secretFile, { countMax: 2, warn });
       const [token] = flags.adminTokenFile === undefined
         ? []
         : readSecrets(context, flags.adminTokenFile, { countMax: 1, warn });
       if (token !== undefined) checkAdminToken(token, secret);
-      const lock = claim(context, directory);
-      if (lock === null) throw inUse(directory);
+      const lock = lockForSetup(context, directory);
+      if (lock === null) throw directoryInUse(directory);
       try {
         const location = flags.listen ??
-          { ...USUAL_PORTS, host: flags.address ?? await listedHost(context, dns.host, log) };
+          { ...DEFAULT_PORTS, host: flags.address ?? await listedHost(context, dns.host, log) };
         const start = { configFile, nodeIdentity: name, workingDirectory: directory, set };
         const secrets = { secret, formerSecret, token };
         await runReplica(context, { start, location, dns, initialMembers, ...secrets });
@@ -128,10 +137,10 @@ function dnsOption() {
   return new Option(
     "--dns <name>",
     "the name that has the addresses of all replicas; they find each other on the port after it " +
-      `(default: ${USUAL_PORT})`,
+      `(default: ${DEFAULT_PORT})`,
   ).makeOptionMandatory().argParser((text): Address => {
     const address = parseAddress(text);
-    if (address !== null) return { port: USUAL_PORT, ...address };
+    if (address !== null) return { port: DEFAULT_PORT, ...address };
     throw new InvalidArgumentError("It must be NAME or NAME:PORT.");
   });
 }
@@ -219,7 +228,7 @@ async function configure(
   const hosts = new Set([...newConfig(context, draft).loaded.config.http.hosts, dns.host]);
   const set = [...start.set, `http.hosts=${[...hosts]}`, "cluster.may_found=false"];
   const { loaded, text } = newConfig(context, { ...draft, set });
-  const { config } = await reachable(context, chooseNode(context, loaded, start));
+  const { config } = await withReachableAddress(context, chooseNode(context, loaded, start));
   await checkStart(context, config);
   const earlier = readTextFile(context, path);
   if (earlier !== undefined && !earlier.startsWith("# Written by keva ")) {
@@ -269,4 +278,48 @@ function found(
       }
     },
   });
+}
+
+/** Returns the secret of each line, without the white space that editors and `echo` add. */
+function readSecrets(
+  context: Context,
+  path: string,
+  { countMax, warn }: { readonly countMax: 1 | 2; readonly warn: Warn },
+): [Secret, ...Secret[]] {
+  const shown = printableText(path);
+  try {
+    const read = readableText(context.ports.disk.read(path, SECRET_FILE_BYTES_MAX));
+    const lines = (read.ok ? read.value : "\0").trim().split(/\s*\n\s*/);
+    if (lines.length > countMax || !lines.every((line) => SECRET.test(line))) {
+      const second = countMax === 1 ? "" : ", and may have the former secret on a second line";
+      throw new CommandError(
+        `${shown} must have one word of at most ${SECRET_LENGTH_MAX} visible ASCII characters${second}; ${SECRET_ADVICE}`,
+      );
+    }
+    const length = Math.min(...lines.map((line) => line.length));
+    if (length < SECRET_LENGTH_MIN) {
+      throw new CommandError(
+        `the secret in ${shown} has ${length} characters, and needs ${SECRET_LENGTH_MIN}; ${SECRET_ADVICE}`,
+      );
+    }
+    checkPrivate(context, path, warn);
+    return lines.map((line) => new Secret(line)) as [Secret];
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot read the secret in ${shown}: ${error.reason}`);
+  }
+}
+
+function checkAdminToken(token: Secret, clusterSecret: Secret): void {
+  if (token.reveal() === clusterSecret.reveal()) {
+    throw new CommandError(
+      "--admin-token-file and --secret-file have the same text, so revoking the token would not " +
+        `lock its holder out; ${SECRET_ADVICE}`,
+    );
+  }
+  if (FOREIGN_ID.test(token.reveal())) {
+    throw new CommandError(
+      `the token of --admin-token-file must not begin with "keva_"; ${SECRET_ADVICE}`,
+    );
+  }
 }

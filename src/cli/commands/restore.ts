@@ -7,11 +7,11 @@ import { listText, printableText } from "../../base/mod.ts";
 import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
 import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
-import { restorable, restoreDirectory } from "../backup/stored_backup.ts";
-import { chooseNode, joinedConfig, readConfig } from "../config/config_file.ts";
-import { hasKey } from "../config/key_file.ts";
+import { openRestorable, restoreDirectory } from "../backup/stored_backup.ts";
+import { chooseNode, configInDataDirectory, readConfig } from "../config/config_file.ts";
+import { hasKeyFile } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
-import { countOf } from "../io/counter.ts";
+import { itemCountText } from "../io/counter.ts";
 import { interruptible } from "../io/interruption.ts";
 import {
   afterRevisionOption,
@@ -55,11 +55,11 @@ export function restoreCommand(context: Context) {
     .addOption(setOption())
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
-      const options = { ...given, ...joinedConfig(context, given) };
+      const options = { ...given, ...configInDataDirectory(context, given) };
       const config = chooseNode(context, readConfig(context, options), options);
       await interruptible(context, "nothing was restored", async (signal) => {
         const directory = config.workingDirectory;
-        const backup = await restorable(context, {
+        const backup = await openRestorable(context, {
           argument: path,
           config: config.backup,
           signal,
@@ -86,12 +86,12 @@ function resultText(context: Context, config: Config, restored: RestoredNode): s
   const path = printableText(workingDirectory);
   const members = [...founders, ...returning];
   const others = members.filter((id) => id !== self);
-  const lacksKey = isKeyed(config) && !hasKey(context, keyPath(config));
+  const lacksKey = isKeyed(config) && !hasKeyFile(context, keyPath(config));
   const lines = [
     founders.includes(self)
-      ? `Restored ${countOf(size)} to ${path}, for ${self} of the new cluster ${name}.`
+      ? `Restored ${itemCountText(size)} to ${path}, for ${self} of the new cluster ${name}.`
       : `Prepared ${path} for ${self} of the new cluster ${name}. It gets the ${
-        countOf(size)
+        itemCountText(size)
       } from the leader.`,
     `Its revisions continue after ${revision}.`,
     `The new cluster has ${members.length === 1 ? "one member" : "these members"}: ${

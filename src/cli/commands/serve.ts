@@ -7,11 +7,11 @@ import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
 import type { Context, RunningNode, StartOptions } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import {
-  type ConfigChoice,
+  type ConfigFlags,
   configPath,
-  type NodeChoice,
-  openFirstLog,
-  reachable,
+  type NodeFlags,
+  openStartupLog,
+  withReachableAddress,
 } from "../config/config_file.ts";
 import { keyFiles, nodeKeys } from "../config/node_keys.ts";
 import { Reloader } from "../config/reloader.ts";
@@ -23,7 +23,7 @@ import {
   nodeIdentityOption,
   seedOption,
   setOption,
-  wholeNumber,
+  wholeNumberParser,
   withSeeds,
   workingDirectoryOption,
 } from "../io/options.ts";
@@ -61,7 +61,7 @@ export function serveCommand(context: Context) {
     .option(
       "--permanent-exit-code <code>",
       "exit with this instead of 1 if starting again cannot help, as after a removal",
-      wholeNumber("An exit code is a number from 0 to 255.", { max: 255 }),
+      wholeNumberParser("An exit code is a number from 0 to 255.", { max: 255 }),
     )
     .addOption(new Option("--cuts <path>", "the file with the cut links of keva dev").hideHelp())
     .addOption(
@@ -85,7 +85,7 @@ export type WorkingNode = {
 };
 
 /** What another command does with the node that it runs. */
-export type NodeUse = {
+export type NodeHooks = {
   /** Observes the running node, until it is cancelled. */
   readonly observe?: (node: RunningNode) => Timer;
   /** Runs once after the start. If it fails, the node is stopped. */
@@ -97,7 +97,7 @@ export type NodeUse = {
   readonly beforeStop?: { readonly run: () => Promise<void>; readonly timeoutMs: number };
 };
 
-type NodeFlags = ConfigChoice & NodeChoice & {
+type ServeFlags = ConfigFlags & NodeFlags & {
   readonly untilStdinEnds?: true | undefined;
   readonly permanentExitCode?: number | undefined;
 };
@@ -105,18 +105,18 @@ type NodeFlags = ConfigChoice & NodeChoice & {
 /** Resolves when the node was stopped. Throws {@link CommandError} if it fails. */
 export async function runNode(
   context: Context,
-  given: NodeFlags,
-  use: NodeUse = {},
+  given: ServeFlags,
+  hooks: NodeHooks = {},
 ): Promise<void> {
-  openFirstLog(context, given);
-  const { choice, loaded, ...own } = ownNode(context, given);
-  const flags = { ...given, ...choice };
-  const { config, warnings } = await reachable(context, own.config);
-  const isQuiet = use.isBrief && config.log.level === "info";
+  openStartupLog(context, given);
+  const { loaded, ...own } = ownNode(context, given);
+  const flags = { ...given, ...own.flags };
+  const { config, warnings } = await withReachableAddress(context, own.config);
+  const isQuiet = hooks.isBrief && config.log.level === "info";
   const log = context.openLog({ ...config.log, ...isQuiet && { level: "warn" } })
     .with({ node: config.self.identity });
-  if (choice.configFile !== given.configFile) {
-    const files = { path: choice.configFile, unused: configPath(context, given) };
+  if (flags.configFile !== given.configFile) {
+    const files = { path: flags.configFile, unused: configPath(context, given) };
     log.info("this node uses the configuration in its data directory", files);
   }
   for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
@@ -131,48 +131,48 @@ export async function runNode(
     // Until `serve` listens for signals, they end the process, even if a file hangs.
     await reloader.prepare();
     const tls = config.tls && await nodeTls(context, config.tls, log);
-    const keys = await nodeKeys(context, config, { choice: flags, log });
-    await serve(context, { flags, config, log, keys, tls, reloader, use });
+    const keys = await nodeKeys(context, config, { flags, log });
+    await serve(context, { flags, config, log, keys, tls, reloader, hooks });
   } finally {
     reloader.stop();
   }
 }
 
 type Serving = Pick<StartOptions, "config" | "log" | "keys" | "tls"> & {
-  readonly flags: NodeFlags;
+  readonly flags: ServeFlags;
   readonly reloader: Reloader;
-  readonly use: NodeUse;
+  readonly hooks: NodeHooks;
 };
 
 async function serve(context: Context, serving: Serving): Promise<void> {
-  const { flags, config, log, keys, tls, reloader, use } = serving;
+  const { flags, config, log, keys, tls, reloader, hooks } = serving;
   const { ports, outside } = context;
   const failure = (reason: string, isPermanent = false) =>
     new CommandError(reason, isPermanent ? flags.permanentExitCode : undefined);
   const stop = stopRequest(context, log, {
     untilStdinEnds: flags.untilStdinEnds === true,
-    timeoutMs: STOP_TIMEOUT_MS + (use.beforeStop?.timeoutMs ?? 0),
+    timeoutMs: STOP_TIMEOUT_MS + (hooks.beforeStop?.timeoutMs ?? 0),
   });
   try {
-    const options = { config, ports, log, keys, tls, outside, ...use.isBrief && { http: false } };
-    const started = await context.startNode({ ...options, autopilot: use.autopilot });
+    const options = { config, ports, log, keys, tls, outside, ...hooks.isBrief && { http: false } };
+    const started = await context.startNode({ ...options, autopilot: hooks.autopilot });
     if (!started.ok) throw failure(started.error.reason, started.error.isPermanent);
     const node = started.value;
     reloader.start(() => node.reload({ background: true }));
-    if (!use.isBrief) context.stdout.write(readyLine(config, node));
-    if (!use.isBrief) void context.notifyReady(log);
-    const observer = use.observe?.(node);
+    if (!hooks.isBrief) context.stdout.write(readyLine(config, node));
+    if (!hooks.isBrief) void context.notifyReady(log);
+    const observer = hooks.observe?.(node);
     const stopping = new AbortController();
-    const working = use.work?.({ client: node.client(), config, signal: stopping.signal });
-    const reason = await ended(node, stop, { working, isBrief: use.isBrief === true });
+    const working = hooks.work?.({ client: node.client(), config, signal: stopping.signal });
+    const reason = await ended(node, stop, { working, isBrief: hooks.isBrief === true });
     observer?.cancel();
     stopping.abort();
     if (reason.kind === "failed") throw failure(reason.text, node.isHaltPermanent);
     if (reason.kind === "requested") log.info("stopping", { reason: reason.text });
-    if (reason.kind === "requested") await use.beforeStop?.run();
+    if (reason.kind === "requested") await hooks.beforeStop?.run();
     await node.stop();
     if (reason.kind === "thrown") throw reason.error;
-    if (reason.kind === "requested" && use.isBrief) {
+    if (reason.kind === "requested" && hooks.isBrief) {
       throw new CommandError(`interrupted by ${reason.text}; the same command continues`);
     }
   } finally {

@@ -1,7 +1,7 @@
 /** `keva token`: creates, lists and revokes the tokens of clients, and invitations for them. */
 
 import { Argument, Command, Option } from "@commander-js/extra-typings";
-import { limits, printableText } from "../../base/mod.ts";
+import { lengthOf, limits, printableText } from "../../base/mod.ts";
 import {
   KevaError,
   type OpenInvitation,
@@ -9,10 +9,15 @@ import {
   type TokenView,
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
-import { clientOf, connect, findTarget } from "../connect/connect.ts";
-import { describeCluster } from "../connect/invited_cluster.ts";
-import { loginInvitationText } from "../connect/login_invitation.ts";
+import { CommandError, usageError } from "../error.ts";
+import { clientForTarget, type ClusterTarget, connect, findTarget } from "../connect/connect.ts";
+import { clientTlsFor } from "../connect/credentials.ts";
+import {
+  derCertificatesIn,
+  type LoginInvitation,
+  loginInvitationText,
+} from "../connect/login_invitation.ts";
+import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
 import { harmlessJson } from "../io/json_line.ts";
 import { inform, reportPending } from "../io/messages.ts";
 import { clientCommand, jsonOption, secondsFrom, timeoutOption } from "../io/options.ts";
@@ -53,6 +58,8 @@ confirmed this. The rules of "keva token create --prefix" are removed; rules abo
 Examples:
   keva token revoke ci
   keva token revoke 5f0c9a7e21b4`;
+
+type Authority = Pick<LoginInvitation, "authority" | "isExternal">;
 
 export function tokenCommand(context: Context) {
   const token = new Command("token")
@@ -106,7 +113,7 @@ function inviteCommand(context: Context) {
       await printSecret(context, options.out, async () => {
         const cluster = await describeCluster(context, target);
         const ttlMs = Math.round(options.ttl * 1000);
-        const invited = await clientOf(context, target)
+        const invited = await clientForTarget(context, target)
           .inviteUser(name, { roles: options.role, ttlMs });
         report(context, invited, CREATED);
         context.stderr.write(
@@ -213,4 +220,57 @@ function report(context: Context, change: TokenChange, words: typeof CREATED): v
   for (const rule of rules) inform(context, `${words.rule}: ${rule}`);
   for (const rule of rulesOfName) inform(context, `${words.ruleOfName}: ${rule}`);
   reportPending(context, pending, words.pending);
+}
+
+/**
+ * What an invitation says about the cluster. The endpoints are those that this command uses, such as a
+ * load balancer, and the members.
+ */
+async function describeCluster(
+  context: Context,
+  target: ClusterTarget,
+): Promise<Authority & Pick<LoginInvitation, "clusterName" | "endpoints">> {
+  const list = await clientForTarget(context, target).endpoints().catch((error) => {
+    if (!(error instanceof KevaError && error.code === "routeUnknown")) throw error;
+    throw new CommandError('this node is too old for invitations; see "keva upgrade"');
+  });
+  const secure = target.endpoints.filter((url) => url.startsWith("https://"));
+  const used = secure.length > 0 ? secure : target.endpoints;
+  const all = [...new Set([...used, ...memberUrls(list.endpoints, used[0] as string)])];
+  // On the machine of the user, localhost is something else.
+  const endpoints = all.every(isLoopbackUrl) ? all : all.filter((url) => !isLoopbackUrl(url));
+  const authority = secure.length === 0
+    ? { authority: "" }
+    : await builtInAuthority(context, target) ?? givenAuthority(target);
+  return { clusterName: list.cluster, endpoints, ...authority };
+}
+
+/** Null unless the endpoints show its certificates. Nodes or a proxy may have others. */
+async function builtInAuthority(
+  context: Context,
+  target: ClusterTarget,
+): Promise<Authority | null> {
+  try {
+    const { certificates } = await clientForTarget(context, target).authority();
+    const trust = clientTlsFor(context, { authorities: certificates, own: target.trust?.own });
+    if (!trust.ok) return null;
+    await clientForTarget(context, { ...target, trust: trust.value }).authority();
+    return { authority: certificates };
+  } catch (error) {
+    if (!(error instanceof KevaError)) throw error;
+    if (error.code === "authorityMissing" || error.code === "tlsFailed") return null;
+    throw error;
+  }
+}
+
+function givenAuthority({ trust }: ClusterTarget): Authority {
+  const authority = trust?.authorities ?? "";
+  const certificates = derCertificatesIn(authority);
+  if (certificates.length > 0 && lengthOf(certificates) <= limits.loginAuthorityBytesMax) {
+    return { authority, isExternal: true };
+  }
+  throw new CommandError(
+    "an invitation needs the authority of the nodes' certificates: give --cacert a file with only " +
+      `that one, of at most ${limits.loginAuthorityBytesMax} bytes`,
+  );
 }

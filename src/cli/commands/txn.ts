@@ -9,7 +9,12 @@ import { openInput } from "../io/input.ts";
 import { harmlessJson } from "../io/json_line.ts";
 import { jsonValues } from "../io/json_values.ts";
 import { linesOf } from "../io/lines.ts";
-import { clientCommand, idempotencyKeyOption, timeoutOption, writeOptions } from "../io/options.ts";
+import {
+  clientCommand,
+  clientWriteOptions,
+  idempotencyKeyOption,
+  timeoutOption,
+} from "../io/options.ts";
 
 const EPILOGUE = `
 Input and output are JSON in the format of POST /v1/storage/txn. If all "checks" hold, the steps
@@ -34,7 +39,7 @@ export function txnCommand(context: Context) {
     .action(async (file, options) => {
       const transaction = await read(context, file);
       const client = await connect(context, options);
-      const answer = await client.txn(transaction, writeOptions(options));
+      const answer = await client.txn(transaction, clientWriteOptions(options));
       const { revision, branch, failedCheck } = answer;
       const results = answer.results.map(shown);
       const line = failedCheck === null

@@ -6,9 +6,9 @@ import { limits, NetworkError } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { clientOf, fetchOf, findTarget, type Target } from "../connect/connect.ts";
+import { clientForTarget, type ClusterTarget, fetchOf, findTarget } from "../connect/connect.ts";
 import { anyAborted, untilSignal } from "../io/interruption.ts";
-import { clientCommand, timeoutOption, wholeNumber } from "../io/options.ts";
+import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;
 const LINE_FEED = 0x0a;
@@ -29,7 +29,7 @@ export function uiCommand(context: Context) {
     .description("Opens the web page of the cluster in a browser, logged in as you.")
     .addOption(
       new Option("--port <number>", "the port on this machine (default: a free one)")
-        .argParser(wholeNumber("It must be a number from 0 to 65535.", { max: 65_535 })),
+        .argParser(wholeNumberParser("It must be a number from 0 to 65535.", { max: 65_535 })),
     )
     .option("--no-open", "only print the link")
     .addOption(timeoutOption())
@@ -49,17 +49,21 @@ export function uiCommand(context: Context) {
 }
 
 /** A wrong address, authority or token is easier to mend here than in the browser. */
-async function checkAccess(context: Context, target: Target, signal: AbortSignal): Promise<void> {
+async function checkAccess(
+  context: Context,
+  target: ClusterTarget,
+  signal: AbortSignal,
+): Promise<void> {
   try {
-    await clientOf(context, target).status({ signal });
+    await clientForTarget(context, target).status({ signal });
   } catch (error) {
-    // The page is also for those who may only read keys, and for a cluster in trouble.
+    // The page is also for those who may only read keys, and for a cluster with problems.
     const isAnswer = error instanceof KevaError && error.status !== undefined;
     if (!isAnswer || error.status === 401 || error.code === "notKeva") throw error;
   }
 }
 
-async function listen(context: Context, target: Target, port: number): Promise<PageProxy> {
+async function listen(context: Context, target: ClusterTarget, port: number): Promise<PageProxy> {
   const { servePageProxy } = await import("../../api/mod.ts");
   try {
     return await servePageProxy({

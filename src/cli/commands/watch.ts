@@ -9,7 +9,7 @@ import { connect } from "../connect/connect.ts";
 import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
-import { clientCommand, jsonOption, timeoutOption, wholeNumber } from "../io/options.ts";
+import { clientCommand, jsonOption, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
 
 const EPILOGUE = `
@@ -46,7 +46,7 @@ export function watchCommand(context: Context) {
     .option("--initial", "begin with the existing items")
     .addOption(
       new Option("--from <revision>", "begin with the changes of this revision")
-        .argParser(wholeNumber("It must be a revision above 0.", { min: 1 })),
+        .argParser(wholeNumberParser("It must be a revision above 0.", { min: 1 })),
     )
     .addOption(
       new Option("--after <id>", "continue after the change with this id").conflicts("from"),

@@ -12,27 +12,35 @@
 
 import type { Command } from "@commander-js/extra-typings";
 import type { Context } from "../context.ts";
-import { lookUp } from "./lookup.ts";
-import { placeOf } from "./place.ts";
+import { lookUpCandidates } from "./lookup.ts";
+import { cursorContextOf } from "./place.ts";
 import { type Quote, type Shell, typedLine } from "./typed_line.ts";
 
 /** The definitions of the commands. If `first` names one, only of that, since loading all takes time. */
 export type LoadProgram = (first: string) => Promise<Command>;
 
-export type Question = { readonly load: LoadProgram; readonly shell: Shell; readonly text: string };
+export type CompletionRequest = {
+  readonly load: LoadProgram;
+  readonly shell: Shell;
+  readonly text: string;
+};
 
-export async function answer(
+export async function answerCompletion(
   context: Context,
-  { load, shell, text }: Question,
+  { load, shell, text }: CompletionRequest,
 ): Promise<string> {
   const [left = "", right = "", replaced = "", ...assignments] = text.split("\0");
   const variables = new Map(assignments.map((one) => one.split(/=(.*)/s, 2) as [string, string]));
   const { words, quote, isEscaping } = typedLine(left, { shell, variables });
   const after = typedLine(left + right, { shell, variables }).words.slice(words.length);
   const before = words.slice(1, -1);
-  const place = placeOf(await load(before[0] ?? ""), { before, word: words.at(-1) ?? "", after });
+  const place = cursorContextOf(await load(before[0] ?? ""), {
+    before,
+    word: words.at(-1) ?? "",
+    after,
+  });
   const lines = [place.kind === "path" ? "files" : "words"];
-  for (const candidate of [...place.candidates, ...await lookUp(context, place)]) {
+  for (const candidate of [...place.candidates, ...await lookUpCandidates(context, place)]) {
     const { text, isPartial, description = "" } = candidate;
     // zsh and fish quote what they insert, and bash does not.
     let inserted: string | undefined = place.lead + text;

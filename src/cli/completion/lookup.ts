@@ -1,18 +1,25 @@
 /** Candidates from the cluster and from the user's files. It changes nothing, and reports nothing. */
 
-import { limits } from "../../base/mod.ts";
+import { fromUtf8, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { Profiles } from "../connect/profiles.ts";
-import { keyLevel } from "./key_level.ts";
-import type { Candidate, Place } from "./place.ts";
+import { looksQuoted } from "../io/key_argument.ts";
+import type { Candidate, CursorContext } from "./place.ts";
 
-/** They could control the terminal, or hide what is on the line. */
+/** Such characters could control the terminal, or hide what is on the line. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
 
+const SLASH = 0x2f;
+/** The keys in a folder are skipped, so larger pages would mostly be wasted. */
+const PAGE_ITEMS = 50;
+
 /** Returns what was found until the first failure, or until the time was up. */
-export async function lookUp(context: Context, place: Place): Promise<Candidate[]> {
+export async function lookUpCandidates(
+  context: Context,
+  place: CursorContext,
+): Promise<Candidate[]> {
   const found = new Map<string, Candidate>();
   const ending = new AbortController();
   const collect = async (): Promise<void> => {
@@ -38,14 +45,14 @@ function quiet({ finishing: _, ...context }: Context): Context {
   return { ...context, stderr };
 }
 
-function isOffered(text: string, { typed, allowsHyphen }: Place): boolean {
+function isOffered(text: string, { typed, allowsHyphen }: CursorContext): boolean {
   return text !== "" && text.startsWith(typed) && !INVISIBLE.test(text) &&
     (allowsHyphen || !text.startsWith("-"));
 }
 
 async function* candidatesAt(
   context: Context,
-  { place, signal }: { readonly place: Place; readonly signal: AbortSignal },
+  { place, signal }: { readonly place: CursorContext; readonly signal: AbortSignal },
 ): AsyncGenerator<Candidate, void, void> {
   const { kind, options, typed } = place;
   if (kind === "path" || kind === "other") return;
@@ -56,7 +63,7 @@ async function* candidatesAt(
   const { endpoints, profile, token, tokenFile, cacert, cert, key } = options;
   const access = { endpoints, profile, token, tokenFile, cacert, cert, key };
   const client = await connect(context, { ...access, timeout: limits.completionTimeoutMs / 1000 });
-  if (kind === "key") yield* keyLevel(client, { typed, signal });
+  if (kind === "key") yield* keySegments(client, { typed, signal });
   else yield* (await NAMES[kind](client, { signal })).map(named);
 }
 
@@ -83,4 +90,40 @@ async function devNames(context: Context, given: string | undefined): Promise<st
 
 function named(text: string): Candidate {
   return { text };
+}
+
+/**
+ * The keys that begin with `typed`, each only up to its next slash, like the names in a folder.
+ *
+ * The last name comes first. Shells insert what all candidates have in common, which would be too
+ * much if they saw only the beginning of a list that is cut short.
+ */
+async function* keySegments(
+  client: KevaClient,
+  { typed, signal }: { readonly typed: string; readonly signal: AbortSignal },
+): AsyncGenerator<Candidate, void, void> {
+  const prefix = utf8(typed);
+  // Stale reads cost the leader nothing, and work without a majority.
+  const request = { prefix, limit: PAGE_ITEMS, consistency: "stale", signal } as const;
+  const nameOf = (key: Uint8Array) =>
+    key.slice(0, key.indexOf(SLASH, prefix.length) + 1 || undefined);
+  const candidateOf = (name: Uint8Array): Candidate[] => {
+    const text = fromUtf8(name);
+    if (!text.ok || looksQuoted(text.value)) return [];
+    return [{ text: text.value, isPartial: name.length > prefix.length && name.at(-1) === SLASH }];
+  };
+  const last = await Array.fromAsync(client.list({ ...request, reverse: true }));
+  yield* last.flatMap(({ key }) => candidateOf(nameOf(key)));
+  if (last.length < PAGE_ITEMS) return;
+
+  let from: { start: Uint8Array } | { after: Uint8Array } | undefined;
+  for (let pages = 0; pages < limits.completionsMax; pages++) {
+    const page = await Array.fromAsync(client.list({ ...request, ...from }));
+    const names = page.map(({ key }) => nameOf(key));
+    yield* names.flatMap(candidateOf);
+    const end = names[PAGE_ITEMS - 1];
+    if (end === undefined) return;
+    const isFolder = end.length > prefix.length && end.at(-1) === SLASH;
+    from = isFolder ? { start: end.with(-1, SLASH + 1) } : { after: end };
+  }
 }

@@ -20,7 +20,7 @@ export type Words = {
   readonly after: readonly string[];
 };
 
-export type Place = {
+export type CursorContext = {
   /** Commands, options or choices that begin with `typed`. */
   readonly candidates: readonly Candidate[];
   /** What else may stand here. */
@@ -37,10 +37,10 @@ export type Place = {
   readonly options: Readonly<Record<string, string>>;
 };
 
-export function placeOf(program: Command, { before, word, after }: Words): Place {
+export function cursorContextOf(program: Command, { before, word, after }: Words): CursorContext {
   const line = new Line(program);
   for (const each of before) line.read(each);
-  const place = line.placeOf(word);
+  const place = line.cursorContextOf(word);
   const { options } = line;
   for (const each of [word, ...after]) line.read(each);
   const candidates = place.candidates.filter(({ text }) => text.startsWith(place.typed));
@@ -72,7 +72,7 @@ class Line {
     else this.#readName(word);
   }
 
-  placeOf(word: string): Omit<Place, "options"> {
+  cursorContextOf(word: string): Omit<CursorContext, "options"> {
     const isEnded = this.#endedAt !== undefined;
     const isClient = this.#command.options.some(({ long }) => long === "--endpoints");
     const place = { lead: "", typed: word, allowsHyphen: true, isClient, kind: "other" } as const;
@@ -144,7 +144,9 @@ class Line {
   }
 }
 
-function valuesOf(parameter: Argument | Option | undefined): Pick<Place, "candidates" | "kind"> {
+function valuesOf(
+  parameter: Argument | Option | undefined,
+): Pick<CursorContext, "candidates" | "kind"> {
   if (parameter === undefined) return { candidates: [], kind: "other" };
   const candidates = (parameter.argChoices ?? []).map((text) => ({ text }));
   return { candidates, kind: kindOf(parameter) };

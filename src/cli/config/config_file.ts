@@ -3,6 +3,7 @@
 import { DiskError, type Log, pathDoubt, readableText } from "../../base/mod.ts";
 import {
   type Config,
+  defaultDirectory,
   type DkvStart,
   dkvStart,
   explainYaml,
@@ -11,11 +12,10 @@ import {
   nodeConfig,
   problemText,
   reachOf,
+  requestedLogFormat,
   type Sources,
-  usualDirectory,
-  wishedLogFormat,
 } from "../../config/mod.ts";
-import type { Context, Reading } from "../context.ts";
+import type { Context, FileContext } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { givenPath } from "../io/given_path.ts";
 
@@ -24,21 +24,21 @@ const CONFIG_BYTES_MAX = 1024 * 1024;
 /** After this time, a node starts without an answer from the name server. */
 const RESOLVE_TIMEOUT_MS = 2_000;
 
-export type ConfigChoice = {
+export type ConfigFlags = {
   readonly configFile?: string | undefined;
   readonly set?: readonly string[];
 };
 
 /** Throws {@link CommandError} with a line for each problem. */
-export function readConfig(context: Reading, choice: ConfigChoice): LoadedConfig {
-  const path = configPath(context, choice);
-  const file = dkv(context, choice)?.file ?? { path, text: readText(context, path) };
-  return parseConfig(context, file, choice.set ?? []);
+export function readConfig(context: FileContext, flags: ConfigFlags): LoadedConfig {
+  const path = configPath(context, flags);
+  const file = dkv(context, flags)?.file ?? { path, text: readText(context, path) };
+  return parseConfig(context, file, flags.set ?? []);
 }
 
 /** Checks the text of a configuration, and combines it with variables and flags. */
 export function parseConfig(
-  context: Reading,
+  context: FileContext,
   file: Sources["file"],
   set: readonly string[],
 ): LoadedConfig {
@@ -48,23 +48,26 @@ export function parseConfig(
 }
 
 /** Opens the log for errors in the configuration, in the format that the configuration sets. */
-export function openFirstLog(context: Context, choice: ConfigChoice): Log {
-  const path = choice.configFile ?? context.env["KEVA_CONFIG_FILE"] ?? CONFIG_FILE;
+export function openStartupLog(context: Context, flags: ConfigFlags): Log {
+  const path = flags.configFile ?? context.env["KEVA_CONFIG_FILE"] ?? CONFIG_FILE;
   let text = "";
   try {
     text = readText(context, path);
   } catch {
     // `readConfig` reads the file again and reports the error.
   }
-  const sources = { file: { path, text }, env: context.env, set: choice.set ?? [] };
-  return context.openLog({ level: "info", format: wishedLogFormat(sources) });
+  const sources = { file: { path, text }, env: context.env, set: flags.set ?? [] };
+  return context.openLog({ level: "info", format: requestedLogFormat(sources) });
 }
 
-export function configPath(context: Reading, choice: ConfigChoice): string {
-  return namedFile(context, choice) ?? CONFIG_FILE;
+export function configPath(context: FileContext, flags: ConfigFlags): string {
+  return givenConfigFile(context, flags) ?? CONFIG_FILE;
 }
 
-export function namedFile(context: Reading, { configFile }: ConfigChoice): string | undefined {
+export function givenConfigFile(
+  context: FileContext,
+  { configFile }: ConfigFlags,
+): string | undefined {
   return givenPath(context, {
     flag: "--config-file",
     given: configFile,
@@ -72,7 +75,7 @@ export function namedFile(context: Reading, { configFile }: ConfigChoice): strin
   });
 }
 
-export type NodeChoice = {
+export type NodeFlags = {
   readonly nodeIdentity?: string | undefined;
   readonly workingDirectory?: string | undefined;
 };
@@ -82,23 +85,23 @@ export type NodeChoice = {
  * chosen file is missing or does not list this node; any other only if there is no other file. So one
  * command starts all nodes.
  */
-export function joinedConfig(
+export function configInDataDirectory(
   context: Context,
-  choice: ConfigChoice & NodeChoice,
-): ({ readonly configFile: string } & NodeChoice) | undefined {
+  flags: ConfigFlags & NodeFlags,
+): ({ readonly configFile: string } & NodeFlags) | undefined {
   const { disk } = context.ports;
-  const given = givenIdentity(context, choice);
+  const given = givenIdentity(context, flags);
   const identity = given ?? context.hostname();
   try {
-    const directory = workingDirectory(context, choice) ?? usualDirectory(identity);
+    const directory = workingDirectory(context, flags) ?? defaultDirectory(identity);
     const configFile = `${directory}/${CONFIG_FILE}`;
-    if (!disk.exists(configFile) || dkv(context, choice) !== null) return undefined;
-    const hasOther = disk.exists(configPath(context, choice));
-    const listed = hasOther ? readConfig(context, choice).config.nodes : [];
+    if (!disk.exists(configFile) || dkv(context, flags) !== null) return undefined;
+    const hasOther = disk.exists(configPath(context, flags));
+    const listed = hasOther ? readConfig(context, flags).config.nodes : [];
     if (listed.some((node) => node.identity === identity)) return undefined;
-    const { cluster, nodes } = readConfig(context, { ...choice, configFile }).config;
+    const { cluster, nodes } = readConfig(context, { ...flags, configFile }).config;
     const isWritten = cluster.mayFound === false;
-    if (!isWritten && (hasOther || namedFile(context, choice) !== undefined)) return undefined;
+    if (!isWritten && (hasOther || givenConfigFile(context, flags) !== undefined)) return undefined;
     const isFirst = (isWritten || nodes.length === 1) &&
       !nodes.some((one) => one.identity === identity);
     const own = isFirst ? nodes[0]?.identity : undefined;
@@ -113,11 +116,11 @@ export function joinedConfig(
 export function chooseNode(
   context: Context,
   loaded: LoadedConfig,
-  choice: ConfigChoice & NodeChoice,
+  flags: ConfigFlags & NodeFlags,
 ): Config {
   const config = nodeConfig(loaded, {
-    identity: givenIdentity(context, choice) ?? context.hostname(),
-    workingDirectory: workingDirectory(context, choice),
+    identity: givenIdentity(context, flags) ?? context.hostname(),
+    workingDirectory: workingDirectory(context, flags),
   });
   if (!config.ok) throw new CommandError(problemText(config.error));
   return config.value;
@@ -127,11 +130,11 @@ export function chooseNode(
  * Changes `listen` if the node's name resolves to a loopback address: see `config/reach.ts`. The
  * warnings are about the node's address and its directory.
  */
-export async function reachable(
+export async function withReachableAddress(
   context: Context,
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
-  const { listen, warning } = await reachOf(config, (host) => resolve(context, host));
+  const { listen, warning } = await reachOf(config, (host) => resolveHost(context, host));
   const doubt = pathDoubt(config.workingDirectory);
   return {
     config: listen === undefined ? config : { ...config, listen },
@@ -140,7 +143,10 @@ export async function reachable(
 }
 
 /** Rejects if the name has no address, or if there is no answer in time. */
-export function resolve({ ports: { network, clock } }: Context, host: string): Promise<string[]> {
+export function resolveHost(
+  { ports: { network, clock } }: Context,
+  host: string,
+): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(RESOLVE_TIMEOUT_MS, () => reject(new Error(`no answer on ${host}`)));
     const found = network.resolve?.(host) ?? Promise.resolve([]);
@@ -151,21 +157,21 @@ export function resolve({ ports: { network, clock } }: Context, host: string): P
 /** The identity from a flag or variable. Undefined if only the host name is left. */
 export function givenIdentity(
   context: Context,
-  choice: ConfigChoice & NodeChoice,
+  flags: ConfigFlags & NodeFlags,
 ): string | undefined {
-  return choice.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, choice)?.identity;
+  return flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, flags)?.identity;
 }
 
 export function workingDirectory(
   context: Context,
-  choice: ConfigChoice & NodeChoice,
+  flags: ConfigFlags & NodeFlags,
 ): string | undefined {
   const isOld = context.env["KEVA_WORKING_DIRECTORY"] === undefined &&
-    dkv(context, choice) !== null;
+    dkv(context, flags) !== null;
   const variable = isOld ? "DKV_DB_PATH" : "KEVA_WORKING_DIRECTORY";
-  const { workingDirectory: given } = choice;
+  const { workingDirectory: given } = flags;
   const path = givenPath(context, { flag: "--working-directory", given, variable });
-  if (path !== undefined && given === undefined) refuseQuotedData(context, path, variable);
+  if (path !== undefined && given === undefined) checkNoQuotedDirectory(context, path, variable);
   return path;
 }
 
@@ -173,7 +179,11 @@ export function workingDirectory(
  * The first release did not remove quotes around a variable, so its data may be in a directory with
  * quotes in its name. Without this check, the node would start without its data.
  */
-function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: string): void {
+function checkNoQuotedDirectory(
+  { ports: { disk } }: Context,
+  path: string,
+  variable: string,
+): void {
   const quoted = [`"${path}"`, `'${path}'`].find((name) => disk.exists(name));
   if (quoted === undefined) return;
   throw new CommandError(
@@ -183,14 +193,14 @@ function refuseQuotedData({ ports: { disk } }: Context, path: string, variable: 
 }
 
 /** The configuration from the variables of dkv. They are used only if no file is named. */
-function dkv(context: Reading, choice: ConfigChoice): DkvStart | null {
-  if (namedFile(context, choice) !== undefined) return null;
+function dkv(context: FileContext, flags: ConfigFlags): DkvStart | null {
+  if (givenConfigFile(context, flags) !== undefined) return null;
   const start = dkvStart(context.env);
   if (!start.ok) throw new CommandError(problemText(start.error));
   return start.value;
 }
 
-function readText(context: Reading, path: string): string {
+function readText(context: FileContext, path: string): string {
   const bytes = readFile(context, path);
   const text = readableText(bytes);
   if (text.ok) return text.value;
@@ -198,7 +208,7 @@ function readText(context: Reading, path: string): string {
   throw new CommandError(`${path}: ${explainYaml(new TextDecoder().decode(bytes)) ?? text.error}`);
 }
 
-function readFile(context: Reading, path: string): Uint8Array {
+function readFile(context: FileContext, path: string): Uint8Array {
   try {
     return context.ports.disk.read(path, CONFIG_BYTES_MAX);
   } catch (error) {

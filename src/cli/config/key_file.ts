@@ -3,7 +3,7 @@
 import { type Disk, DiskError, type Log, readableText, shellPath, utf8 } from "../../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
 import { writeDurably } from "../../storage/mod.ts";
-import type { Context, Reading } from "../context.ts";
+import type { Context, FileContext } from "../context.ts";
 import { CommandError } from "../error.ts";
 
 export const KEY_FILE = "node.key";
@@ -23,7 +23,7 @@ export type KeyPair = {
 };
 
 /** Creates a key in `directory`. Resolves when it is synced to disk. */
-export async function createKey(
+export async function createKeyFile(
   context: Context,
   directory: string,
   path: string,
@@ -60,7 +60,7 @@ async function writeOnce(disk: Disk, path: string, bytes: Uint8Array): Promise<v
 }
 
 /** Whether the file exists. Throws {@link CommandError} without access to the directory. */
-export function hasKey({ ports: { disk } }: Context, path: string): boolean {
+export function hasKeyFile({ ports: { disk } }: Context, path: string): boolean {
   try {
     return disk.exists(path);
   } catch (error) {
@@ -73,10 +73,10 @@ export function hasKey({ ports: { disk } }: Context, path: string): boolean {
 }
 
 /** Throws {@link CommandError} with the reason if a node cannot use the key. */
-export function readKey(context: Reading, path: string, warn?: Warn): KeyPair {
+export function readKeyFile(context: FileContext, path: string, warn?: Warn): KeyPair {
   const { disk, ed25519 } = context.ports;
   try {
-    assertPrivate(context, path, warn);
+    checkPrivate(context, path, warn);
     const text = readableText(disk.read(path, PRIVATE_KEY_BYTES_MAX));
     const seed = text.ok ? parsePrivateKey(text.value) : text;
     if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
@@ -96,7 +96,7 @@ export function readKey(context: Reading, path: string, warn?: Warn): KeyPair {
  * may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`. If everybody
  * can read a file whose mode this user cannot change, there is only a warning.
  */
-export function assertPrivate({ ports: { disk } }: Reading, path: string, warn?: Warn): void {
+export function checkPrivate({ ports: { disk } }: FileContext, path: string, warn?: Warn): void {
   const { mode, isOwn, isProvided = false, hasVolumeGroup = false } = disk.permissions(path);
   const isForGroup = isProvided || hasVolumeGroup;
   if (!isOwn && !isForGroup) {

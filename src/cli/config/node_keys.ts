@@ -15,16 +15,16 @@ import {
 import { type ClusterConfig, type Config, isKeyed, isKeyInBook } from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../../service/mod.ts";
-import type { Context, Reading } from "../context.ts";
+import type { Context, FileContext } from "../context.ts";
 import { orThrow, resultOf } from "../error.ts";
 import { directoryOf } from "../io/text_file.ts";
-import { type ConfigChoice, configPath, readConfig } from "./config_file.ts";
+import { type ConfigFlags, configPath, readConfig } from "./config_file.ts";
 import {
-  createKey,
-  hasKey,
+  createKeyFile,
+  hasKeyFile,
   KEY_FILE,
   type KeyPair,
-  readKey,
+  readKeyFile,
   type Warn,
   warningOnce,
 } from "./key_file.ts";
@@ -36,14 +36,14 @@ import {
 export async function nodeKeys(
   context: Context,
   config: Config,
-  { choice, log }: { readonly choice: ConfigChoice; readonly log: Log },
+  { flags, log }: { readonly flags: ConfigFlags; readonly log: Log },
 ): Promise<NodeKeys | undefined> {
   if (!isKeyed(config)) return undefined;
   const warn = warningOnce(log);
   orThrow(authorisedKeys(context, config, warn)); // before a key is created
   const { identity } = config.self;
   const path = keyPath(config);
-  const isNew = !hasKey(context, path);
+  const isNew = !hasKeyFile(context, path);
   const { pem, key } = await ownKey(context, config, warn);
   const own = (bytes: Uint8Array) => ({ bytes, comment: identity });
   if (isNew) {
@@ -53,9 +53,9 @@ export async function nodeKeys(
     );
   }
   const { ports } = context;
-  const from = (disk: FileCopies): Reading => ({ ...context, ports: { ...ports, disk } });
-  const configCopy = new FileCopies(ports, () => [{ path: configPath(context, choice) }]);
-  const current = () => resultOf(() => readConfig(from(configCopy), choice).config);
+  const from = (disk: FileCopies): FileContext => ({ ...context, ports: { ...ports, disk } });
+  const configCopy = new FileCopies(ports, () => [{ path: configPath(context, flags) }]);
+  const current = () => resultOf(() => readConfig(from(configCopy), flags).config);
   const keyCopies = new FileCopies(ports, () => {
     const read = current();
     // The own key is last, so that keys can be revoked while its file hangs.
@@ -72,7 +72,7 @@ export async function nodeKeys(
     },
     ownSource: () =>
       resultOf(() => {
-        const { pem, key } = readKey(from(keyCopies), path, warn);
+        const { pem, key } = readKeyFile(from(keyCopies), path, warn);
         return { privateKeyPem: pem, own: own(key) };
       }),
     source: () => {
@@ -83,9 +83,9 @@ export async function nodeKeys(
 }
 
 /** When one of these files changes, the node reloads the keys. */
-export function keyFiles(context: Context, config: Config, choice: ConfigChoice): string[] {
+export function keyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
   if (!isKeyed(config)) return [];
-  return [configPath(context, choice), ...authorisedFiles(config), keyPath(config)];
+  return [configPath(context, flags), ...authorisedFiles(config), keyPath(config)];
 }
 
 /**
@@ -95,8 +95,8 @@ export function checkNodeKeys(context: Context, config: Config, warn: Warn): str
   if (!isKeyed(config)) return [];
   const authorised = orThrow(authorisedKeys(context, config, warn));
   const path = keyPath(config);
-  if (!hasKey(context, path)) return [`it would create its key in ${path}`];
-  const { key } = readKey(context, path, warn);
+  if (!hasKeyFile(context, path)) return [`it would create its key in ${path}`];
+  const { key } = readKeyFile(context, path, warn);
   const { identity } = config.self;
   const isKnown = authorised.some((one) => one.node === identity && bytesEqual(one.key.bytes, key));
   return isKnown || isKeyInBook(config)
@@ -109,8 +109,8 @@ type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
 /** Reads the node's key, or creates it. Throws {@link CommandError}. */
 export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Promise<KeyPair> {
   const path = keyPath(place);
-  if (hasKey(context, path)) return readKey(context, path, warn);
-  return await createKey(context, directoryOf(path), path);
+  if (hasKeyFile(context, path)) return readKeyFile(context, path, warn);
+  return await createKeyFile(context, directoryOf(path), path);
 }
 
 export function keyPath({ keys, workingDirectory }: KeyPlace): string {
@@ -123,7 +123,7 @@ function authorisedFiles({ keys }: ClusterConfig): string[] {
 
 /** The keys in the configuration and in the file that `keys.authorized_keys` names. */
 function authorisedKeys(
-  context: Reading,
+  context: FileContext,
   config: ClusterConfig,
   warn: Warn,
 ): Result<NodeKey[], string> {
@@ -160,7 +160,7 @@ function authorisedKeys(
   return faults.length === 0 ? ok([...keys.values()]) : err(fewLines(faults));
 }
 
-function readText({ ports: { disk } }: Reading, path: string): Result<string, string> {
+function readText({ ports: { disk } }: FileContext, path: string): Result<string, string> {
   try {
     const text = readableText(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
     return text.ok ? text : err(`${path}: ${text.error}`);

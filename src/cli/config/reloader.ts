@@ -57,7 +57,7 @@ class WatchedFiles {
     this.#copies = new FileCopies(ports, () => paths.map((path) => ({ path })));
   }
 
-  /** Since the last call. False while that call has not ended. */
+  /** Whether a file has changed since the last call. False while that call has not ended. */
   async haveChanged(): Promise<boolean> {
     if (this.#isLooking) return false;
     this.#isLooking = true;

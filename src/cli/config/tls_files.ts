@@ -9,9 +9,9 @@ import {
   type TlsCredentials,
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
-import type { Context, Reading, TlsInFiles } from "../context.ts";
+import type { Context, FileContext, TlsInFiles } from "../context.ts";
 import { CommandError, resultOf } from "../error.ts";
-import { assertPrivate, type Warn, warningOnce } from "./key_file.ts";
+import { checkPrivate, type Warn, warningOnce } from "./key_file.ts";
 
 /** Enough for all certificate authorities of an operating system. */
 const PEM_BYTES_MAX = 1024 * 1024;
@@ -35,7 +35,7 @@ export async function nodeTls(context: Context, config: TlsConfig, log: Log): Pr
 
 /** `expiry` is absent if the node has no certificate of its own. Throws {@link CommandError}. */
 export function readCredentials(
-  context: Reading,
+  context: FileContext,
   config: TlsConfig,
   warn?: Warn,
 ): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: Expiry } {
@@ -61,12 +61,12 @@ export function readCredentials(
 
 /** Throws {@link CommandError}. */
 export function readPem(
-  context: Reading,
+  context: FileContext,
   path: string,
   { isPrivate, warn }: { readonly isPrivate?: boolean; readonly warn?: Warn | undefined } = {},
 ): string {
   try {
-    if (isPrivate) assertPrivate(context, path, warn);
+    if (isPrivate) checkPrivate(context, path, warn);
     const bytes = context.ports.disk.read(path, PEM_BYTES_MAX);
     const text = readableText(bytes);
     if (text.ok) return text.value;

@@ -8,21 +8,21 @@ import {
   AUTHORITY_FILE,
   type BackupConfig,
   type ClusterConfig,
-  usualDirectory,
+  defaultDirectory,
 } from "../../config/mod.ts";
 import {
   CONFIG_FILE,
+  configInDataDirectory,
   configPath,
-  joinedConfig,
   readConfig,
   workingDirectory,
 } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
 import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "../config/dev_config.ts";
 import { readTextFile } from "../io/text_file.ts";
-import { certificatesIn } from "./login_invitation.ts";
+import { derCertificatesIn } from "./login_invitation.ts";
 
-/** As URLs, beginning with the node `first`. Null without a configuration. */
+/** The URLs of the nodes, beginning with `first`. Null without a configuration. */
 export function configuredNodes(context: Context, first?: string): string[] | null {
   const config = configFor(context, first);
   if (config === null) return null;
@@ -52,17 +52,19 @@ export function configuredAuthority(context: Context, first?: string): string | 
   if (config?.tls?.authority === undefined) return undefined;
   const directories = [
     workingDirectory(context, {}) ?? [],
-    config.nodes.map(({ identity }) => usualDirectory(identity)),
+    config.nodes.map(({ identity }) => defaultDirectory(identity)),
   ].flat();
   const beside = configPath(context, {}).replace(/[^/]*$/, AUTHORITY_FILE);
   return [...directories.map((path) => `${path}/${AUTHORITY_FILE}`), beside].values()
     .map((path) => readTextFile(context, path)).find((text) =>
-      certificatesIn(text ?? "").some(namesClusterAuthority)
+      derCertificatesIn(text ?? "").some(namesClusterAuthority)
     );
 }
 
 function configFor(context: Context, first: string | undefined): ClusterConfig | null {
-  const joined = first === undefined ? undefined : joinedConfig(context, { nodeIdentity: first });
+  const joined = first === undefined
+    ? undefined
+    : configInDataDirectory(context, { nodeIdentity: first });
   return joined === undefined ? configHere(context) : readConfig(context, joined).config;
 }
 

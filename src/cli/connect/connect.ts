@@ -18,18 +18,21 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { warn } from "../io/messages.ts";
 import {
+  type ClientTls,
+  clientTlsFor,
+  givenClientTls,
   givenToken,
-  givenTrust,
-  type TokenOptions,
-  type Trust,
-  trusting,
-  type TrustOptions,
+  type TlsFlags,
+  type TokenFlags,
 } from "./credentials.ts";
-import { ownClusterOnly } from "./own_cluster.ts";
-import { isAmong, update, updateMeanwhile } from "./profile_update.ts";
+import {
+  areCertificatesAmong,
+  updateProfile,
+  updateProfileInBackground,
+} from "./profile_update.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
-export type ConnectOptions = TokenOptions & TrustOptions & {
+export type ConnectOptions = TokenFlags & TlsFlags & {
   readonly endpoints?: string | undefined;
   readonly profile?: string | undefined;
   /** Seconds. */
@@ -39,19 +42,19 @@ export type ConnectOptions = TokenOptions & TrustOptions & {
 };
 
 /** Where requests go, and with which credentials. */
-export type Target = {
+export type ClusterTarget = {
   /** As URLs. */
   readonly endpoints: readonly string[];
   /** The endpoints are from the flag or the variable. */
   readonly isGiven: boolean;
   readonly token: Secret | undefined;
-  readonly trust: Trust | undefined;
+  readonly trust: ClientTls | undefined;
   readonly timeoutMs: number;
   /** Wraps every `fetch` that carries the token. */
   readonly guard?: (send: Fetch) => Fetch;
 };
 
-/** They may be about another cluster than the profile that a flag names. */
+/** These variables may be about another cluster than the profile that a flag names. */
 const CLUSTER_VARIABLES = ["KEVA_ENDPOINTS", "KEVA_TOKEN", "KEVA_TOKEN_FILE", "KEVA_CACERT"];
 
 /**
@@ -63,7 +66,7 @@ export async function connect(
   options: ConnectOptions,
   first?: string,
 ): Promise<KevaClient> {
-  return clientOf(context, await findTarget(context, options, first));
+  return clientForTarget(context, await findTarget(context, options, first));
 }
 
 /** One client per node, for requests that every node has to answer. */
@@ -75,15 +78,15 @@ export async function connectEach(
   const urls = target.isGiven ? target.endpoints : await currentMembers(context, target);
   return urls.map((url) => ({
     endpoint: url.replace(/^http:\/\//, ""),
-    client: clientOf(context, { ...target, endpoints: [url] }),
+    client: clientForTarget(context, { ...target, endpoints: [url] }),
   }));
 }
 
 /** The configuration may be from before a change of members. It counts if no node can tell. */
-async function currentMembers(context: Context, target: Target): Promise<readonly string[]> {
+async function currentMembers(context: Context, target: ClusterTarget): Promise<readonly string[]> {
   const scheme = target.endpoints[0]?.split("://")[0];
   try {
-    const { members } = await clientOf(context, target).members();
+    const { members } = await clientForTarget(context, target).members();
     return members.map(({ clientAddress }) => `${scheme}://${clientAddress}`);
   } catch (error) {
     if (error instanceof KevaError) return target.endpoints;
@@ -91,7 +94,7 @@ async function currentMembers(context: Context, target: Target): Promise<readonl
   }
 }
 
-export function clientOf(context: Context, target: Target): KevaClient {
+export function clientForTarget(context: Context, target: ClusterTarget): KevaClient {
   const { endpoints, timeoutMs, token } = target;
   return new KevaClient({
     endpoints,
@@ -102,7 +105,7 @@ export function clientOf(context: Context, target: Target): KevaClient {
   });
 }
 
-export function fetchOf(context: Context, { trust, guard = (send) => send }: Target): Fetch {
+export function fetchOf(context: Context, { trust, guard = (send) => send }: ClusterTarget): Fetch {
   return guard(trust?.fetch ?? context.fetch);
 }
 
@@ -123,7 +126,7 @@ export async function findTarget(
   outer: Context,
   options: ConnectOptions,
   first?: string,
-): Promise<Target> {
+): Promise<ClusterTarget> {
   const context = { ...outer, env: variablesFor(outer, options) };
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
@@ -138,12 +141,12 @@ export async function findTarget(
   const others = text === undefined
     ? configured
     : givenEndpoints(context, { text, options, expectsTls, profile });
-  const given: Target = {
+  const given: ClusterTarget = {
     endpoints: others ?? profile?.endpoints ??
       [`${isTrusting ? "https" : "http"}://localhost:${PORT_STANDARD}`],
     isGiven: text !== undefined,
     token: givenToken(context, options),
-    trust: givenTrust(context, options),
+    trust: givenClientTls(context, options),
     timeoutMs: options.timeout * 1000,
   };
   const local = configured === null ? undefined : await configuredTrust(context, given, first);
@@ -165,29 +168,30 @@ export async function findTarget(
 /** A trust in the `ca.pem` of a configured node, unless the user has named an authority. */
 async function configuredTrust(
   context: Context,
-  { trust }: Target,
+  { trust }: ClusterTarget,
   first: string | undefined,
-): Promise<Trust | undefined> {
+): Promise<ClientTls | undefined> {
   if (trust?.authorities !== undefined) return undefined;
   const authorities = (await import("./configured_nodes.ts")).configuredAuthority(context, first);
   if (authorities === undefined) return undefined;
-  const made = trusting(context, { authorities, own: trust?.own });
+  const made = clientTlsFor(context, { authorities, own: trust?.own });
   return made.ok ? made.value : undefined;
 }
 
-/** During a rotation, either may know one authority more. */
-function isOfSameCluster({ authorities = "" }: Trust, { authority }: Profile): boolean {
-  return isAmong(authorities, authority) || isAmong(authority, authorities);
+/** During a rotation, the node or the profile may know one authority more than the other. */
+function isOfSameCluster({ authorities = "" }: ClientTls, { authority }: Profile): boolean {
+  return areCertificatesAmong(authorities, authority) ||
+    areCertificatesAmong(authority, authorities);
 }
 
 /** Throws {@link CommandError} if the authority is damaged. Undefined without TLS. */
-export function profileTrust(
+export function profileTls(
   context: Context,
   { name, authority }: Pick<Profile, "name" | "authority">,
   own?: TlsTrust["own"],
-): Trust | undefined {
+): ClientTls | undefined {
   if (authority === "") return undefined;
-  const trust = trusting(context, { authorities: authority, own });
+  const trust = clientTlsFor(context, { authorities: authority, own });
   if (trust.ok) return trust.value;
   throw new CommandError(new Profiles(context).damaged(name));
 }
@@ -209,29 +213,35 @@ function findProfile(
 
 async function atProfile(
   context: Context,
-  target: Target,
+  target: ClusterTarget,
   { profile, updatesFirst }: {
     readonly profile: Profile;
     readonly updatesFirst?: boolean | undefined;
   },
-): Promise<Target> {
+): Promise<ClusterTarget> {
   const { trust, timeoutMs } = target;
-  const pinned = profileTrust(context, profile, trust?.own);
+  const pinned = profileTls(context, profile, trust?.own);
   const options = { fetch: pinned?.fetch ?? context.fetch, timeoutMs };
-  if (updatesFirst) await update(context, profile, options);
-  else updateMeanwhile(context, profile, options);
+  if (updatesFirst) await updateProfile(context, profile, options);
+  else updateProfileInBackground(context, profile, options);
   return { ...target, trust: trust?.authorities === undefined ? pinned : trust };
 }
 
 /** For endpoints from elsewhere: a trust that admits only the cluster of the profile, if any does. */
-function pinnedFor(context: Context, target: Target, profile: Profile): Trust | undefined {
+function pinnedFor(
+  context: Context,
+  target: ClusterTarget,
+  profile: Profile,
+): ClientTls | undefined {
   const { authority, isExternal } = profile;
   const mayBeOwn = (url: string) =>
     url.startsWith("https://") && (!isExternal || profile.endpoints.includes(url));
   if (authority === "" || !target.endpoints.every(mayBeOwn)) return undefined;
   const { authorities, own } = target.trust ?? {};
-  if (authorities !== undefined) return isAmong(authorities, authority) ? target.trust : undefined;
-  const pinned = trusting(context, { authorities: authority, own });
+  if (authorities !== undefined) {
+    return areCertificatesAmong(authorities, authority) ? target.trust : undefined;
+  }
+  const pinned = clientTlsFor(context, { authorities: authority, own });
   return pinned.ok ? pinned.value : undefined;
 }
 
@@ -257,4 +267,35 @@ function givenEndpoints(
     if (warning !== undefined) warn(context, `${source}: ${warning}`);
   }
   return parsed.value.map(urlOf);
+}
+
+/**
+ * Keeps the token of a profile from clusters that were restored from a backup of its own. They have
+ * the same authority, so TLS cannot tell them apart. The result wraps a `fetch`, and first asks each
+ * endpoint that the profile lacks for its origin.
+ */
+function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fetch {
+  const origins = new Map(profile.endpoints.map((url) => [new URL(url).origin, profile.origin]));
+  return (send) => async (input, init) => {
+    const endpoint = new URL(String(input)).origin;
+    if (!origins.has(endpoint)) {
+      // On a kept connection that the client does not know of, a lost write could look refused.
+      const probe = { headers: { connection: "close" }, signal: init?.signal ?? null };
+      const answer = await send(`${endpoint}/v1/authority`, probe);
+      if (answer.status >= 500) return answer; // so that the client tries another node
+      const { origin } = await answer.json().catch(() => null) ?? {};
+      if (typeof origin === "string") origins.set(endpoint, origin);
+      if (origin !== profile.origin) {
+        warn(
+          context,
+          ` ${endpoint} does not belong to the cluster of the profile ` +
+            `${profile.name}, and gets no token; it may be a restored copy, so give --token-file`,
+        );
+      }
+    }
+    if (origins.get(endpoint) === profile.origin) return await send(input, init);
+    const headers = new Headers(init?.headers);
+    headers.delete("authorization");
+    return await send(input, { ...init, headers });
+  };
 }

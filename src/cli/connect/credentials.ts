@@ -15,15 +15,15 @@ import { CommandError, usageError } from "../error.ts";
 import { givenFile } from "../io/given_path.ts";
 import { readPem } from "../config/tls_files.ts";
 
-export type TokenOptions = {
+export type TokenFlags = {
   readonly token?: string | undefined;
   readonly tokenFile?: string | undefined;
 };
 
 const FILE_BYTES_MAX = 4096;
 
-/** From a flag, else from a variable. Undefined if there is none. */
-export function givenToken(context: Context, options: TokenOptions): Secret | undefined {
+/** The token from a flag, else from a variable. Undefined if there is none. */
+export function givenToken(context: Context, options: TokenFlags): Secret | undefined {
   const { token, tokenFile } = options;
   if (token !== undefined && tokenFile !== undefined) {
     throw usageError("give --token or --token-file, not both");
@@ -58,32 +58,39 @@ function checked(source: string, given: string): Secret {
   );
 }
 
-export type TrustOptions = {
+export type TlsFlags = {
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
 };
 
 /** TLS settings, and a `fetch` that uses them. */
-export type Trust = TlsTrust & { readonly fetch: Fetch };
+export type ClientTls = TlsTrust & { readonly fetch: Fetch };
 
-/** From flags, else from variables. Undefined if there are none. */
-export function givenTrust(context: Context, options: TrustOptions): Trust | undefined {
-  return readTrust(context, { ...options, prefix: "KEVA_" }, (trust) => trusting(context, trust));
+/** The TLS settings from flags, else from variables. Undefined if there are none. */
+export function givenClientTls(context: Context, options: TlsFlags): ClientTls | undefined {
+  return withTlsFiles(
+    context,
+    { ...options, prefix: "KEVA_" },
+    (trust) => clientTlsFor(context, trust),
+  );
 }
 
-export function trusting(context: Context, trust: TlsTrust): Result<Trust, string> {
+export function clientTlsFor(context: Context, trust: TlsTrust): Result<ClientTls, string> {
   const made = context.tlsFetch(trust);
   return made.ok ? ok({ ...trust, fetch: made.value }) : made;
 }
 
-/** The same for variables with any `prefix`. `use` makes a client, or says what is wrong. */
-export function readTrust<T>(
+/**
+ * Reads the files that `--cacert`, `--cert` and `--key` name, or the variables with `prefix`. `use`
+ * makes a client from them, or says what is wrong. Undefined if no file is named.
+ */
+export function withTlsFiles<T>(
   context: Context,
-  options: TrustOptions & { readonly prefix: string },
+  options: TlsFlags & { readonly prefix: string },
   use: (trust: TlsTrust) => Result<T, string>,
 ): T | undefined {
-  const path = (name: keyof TrustOptions) =>
+  const path = (name: keyof TlsFlags) =>
     givenFile(context, {
       flag: `--${name}`,
       given: options[name],

@@ -42,7 +42,7 @@ export function loginInvitationText(hash: Hash, invitation: LoginInvitation): st
   const endpoints = invitation.endpoints.slice(0, limits.profileEndpointsMax);
   writer.u8(endpoints.length);
   for (const endpoint of endpoints) writer.text(endpoint);
-  const certificates = certificatesIn(authority);
+  const certificates = derCertificatesIn(authority);
   writer.u8(Number(isExternal)).u8(certificates.length);
   for (const certificate of certificates) writer.bytes(certificate);
   return packInvitation(hash, "user", writer.finish());
@@ -55,8 +55,8 @@ export function parseLoginInvitation(
   return unpackInvitation(hash, text, { kind: "user", read });
 }
 
-/** In DER. Other blocks, such as a private key in the same file, are left out. */
-export function certificatesIn(pem: string): Uint8Array[] {
+/** Other blocks of the PEM text, such as a private key in the same file, are left out. */
+export function derCertificatesIn(pem: string): Uint8Array[] {
   const blocks = parsePem(pem);
   return blocks.ok
     ? blocks.value.filter(({ label }) => label === LABEL).map(({ bytes }) => bytes)

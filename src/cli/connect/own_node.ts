@@ -6,41 +6,41 @@ import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import {
   chooseNode,
-  type ConfigChoice,
+  type ConfigFlags,
+  configInDataDirectory,
   givenIdentity,
-  joinedConfig,
-  type NodeChoice,
+  type NodeFlags,
   readConfig,
   workingDirectory,
 } from "../config/config_file.ts";
 import type { ConnectOptions } from "./connect.ts";
-import type { TokenOptions } from "./credentials.ts";
+import type { TokenFlags } from "./credentials.ts";
 
 export type OwnNode = {
   /** The given flags, with the configuration file that applies. */
-  readonly choice: ConfigChoice & NodeChoice;
+  readonly flags: ConfigFlags & NodeFlags;
   readonly loaded: LoadedConfig;
   readonly config: Config;
 };
 
 /** Throws `CommandError`. */
-export function ownNode(context: Context, given: ConfigChoice & NodeChoice): OwnNode {
-  const choice = { ...given, ...joinedConfig(context, given) };
-  const loaded = readConfig(context, choice);
+export function ownNode(context: Context, given: ConfigFlags & NodeFlags): OwnNode {
+  const flags = { ...given, ...configInDataDirectory(context, given) };
+  const loaded = readConfig(context, flags);
   const lists = (name?: string) => loaded.config.nodes.some(({ identity }) => identity === name);
-  const directory = workingDirectory(context, choice);
+  const directory = workingDirectory(context, flags);
   const isNamed = givenIdentity(context, given) !== undefined || lists(context.hostname());
   const owner = isNamed || directory === undefined
     ? undefined
     : ownerName(context.ports, directory);
-  const named = lists(owner) ? { ...choice, nodeIdentity: owner } : choice;
-  return { choice, loaded, config: chooseNode(context, loaded, named) };
+  const named = lists(owner) ? { ...flags, nodeIdentity: owner } : flags;
+  return { flags, loaded, config: chooseNode(context, loaded, named) };
 }
 
 type OwnAccess = Omit<ConnectOptions, "timeout"> & { readonly node: string };
 
 /** How a command on its machine reaches that node, with the files in its data directory. */
-export function ownAccess(context: Context, given: NodeChoice & TokenOptions): OwnAccess {
+export function ownAccess(context: Context, given: NodeFlags & TokenFlags): OwnAccess {
   const { config } = ownNode(context, given);
   const { self: { identity, address, userPort }, tls, workingDirectory } = config;
   const [tokenFile, cacert] = [

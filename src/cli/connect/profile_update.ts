@@ -17,7 +17,7 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { inform } from "../io/messages.ts";
-import { certificatesIn, certificatesText } from "./login_invitation.ts";
+import { certificatesText, derCertificatesIn } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
 export type UpdateOptions = {
@@ -31,13 +31,21 @@ export type UpdateOptions = {
 /** How long a command that has ended waits for the answers. */
 const GRACE_MS = 500;
 
-export function updateMeanwhile(context: Context, profile: Profile, options: UpdateOptions): void {
+export function updateProfileInBackground(
+  context: Context,
+  profile: Profile,
+  options: UpdateOptions,
+): void {
   const { finishing, ports: { clock } } = context;
   if (finishing === undefined) return;
   const ending = new AbortController();
   let isUntrusted = false;
-  const onFailure = (error: KevaError) => isUntrusted ||= isOfOtherAuthority(error);
-  const updating = update(context, profile, { ...options, signal: ending.signal, onFailure });
+  const onFailure = (error: KevaError) => isUntrusted ||= isUnknownAuthority(error);
+  const updating = updateProfile(context, profile, {
+    ...options,
+    signal: ending.signal,
+    onFailure,
+  });
   finishing.push(async () => {
     const timer = clock.after(GRACE_MS, () => ending.abort());
     await updating.finally(() => timer.cancel());
@@ -51,12 +59,12 @@ export function updateMeanwhile(context: Context, profile: Profile, options: Upd
 }
 
 /** Whether the server's certificate is not signed by a trusted authority. */
-export function isOfOtherAuthority({ code, cause }: KevaError): boolean {
+export function isUnknownAuthority({ code, cause }: KevaError): boolean {
   return code === "tlsFailed" && /UnknownIssuer|BadSignature/.test(String(cause));
 }
 
 /** Returns the current profile. If the cluster or the disk fails, the stored one stays. */
-export async function update(
+export async function updateProfile(
   context: Context,
   profile: Profile,
   options: UpdateOptions,
@@ -88,11 +96,11 @@ export function memberUrls(addresses: readonly string[], reached: string): strin
     const endpoint = parseEndpoint(address, scheme);
     if (!endpoint.ok || isWildcard(bareHost(endpoint.value))) return [];
     const url = urlOf(endpoint.value);
-    return isLocal(url) && !isLocal(reached) ? [] : [url];
+    return isLoopbackUrl(url) && !isLoopbackUrl(reached) ? [] : [url];
   });
 }
 
-export function isLocal(url: string): boolean {
+export function isLoopbackUrl(url: string): boolean {
   const endpoint = parseEndpoint(url);
   return endpoint.ok && isLoopback(bareHost(endpoint.value));
 }
@@ -102,9 +110,9 @@ function bareHost({ host }: Endpoint): string {
 }
 
 /** Whether every certificate in `some` is also in `all`. Both are PEM. */
-export function isAmong(some: string, all: string): boolean {
-  const known = certificatesIn(all);
-  return certificatesIn(some).every((one) => known.some((other) => bytesEqual(one, other)));
+export function areCertificatesAmong(some: string, all: string): boolean {
+  const known = derCertificatesIn(all);
+  return derCertificatesIn(some).every((one) => known.some((other) => bytesEqual(one, other)));
 }
 
 /** The node that has answered comes first, so that later commands do not wait for a dead one. */
@@ -127,13 +135,13 @@ async function newEndpoints(profile: Profile, options: UpdateOptions): Promise<P
 async function newAuthority(profile: Profile, options: UpdateOptions): Promise<Partial<Profile>> {
   if (profile.authority === "" || profile.isExternal) return {};
   const { certificates, origin } = await clientOf(profile, options.fetch).authority(options);
-  const all = certificatesIn(String(certificates));
+  const all = derCertificatesIn(String(certificates));
   const [newest] = all;
   if (newest === undefined) return {};
   const authority = certificatesText(all);
-  const at = certificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
+  const at = derCertificatesIn(profile.authority).findIndex((one) => bytesEqual(one, newest));
   // A node that is cut off may have missed the beginning of a rotation, or its end.
-  const isBehind = at > 0 || (at === 0 && !isAmong(authority, profile.authority));
+  const isBehind = at > 0 || (at === 0 && !areCertificatesAmong(authority, profile.authority));
   // The origin changes when the cluster is restored at the same addresses.
   return isBehind ? {} : { authority, ...typeof origin === "string" && { origin } };
 }

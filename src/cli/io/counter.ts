@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 const INTERVAL_MS = 100;
 const CLEAR_LINE = "\r\x1b[K";
 
-export class Counter {
+export class ProgressCounter {
   items = 0;
   bytes = 0;
   /** The total number of items, if it is known. */
@@ -32,7 +32,7 @@ export class Counter {
     this.addBytes(bytes);
   }
 
-  /** Of something whose items are not counted. */
+  /** Counts bytes that belong to no item. */
   addBytes(bytes: number): void {
     this.bytes += bytes;
     const { stderr, ports: { clock } } = this.#context;
@@ -59,7 +59,7 @@ export class Counter {
   #text(): string {
     const { items, bytes } = this;
     const of = this.itemsTotal === undefined ? "" : ` of ${this.itemsTotal}`;
-    const itemCount = items === 0 ? "" : `${countOf(items)}${of}, `;
+    const itemCount = items === 0 ? "" : `${itemCountText(items)}${of}, `;
     const count = `${this.#verb} ${itemCount}${megabytes(bytes)}`;
     if (this.#bytesTotal === undefined) return count;
     const percent = Math.floor(100 * Math.min(1, bytes / Math.max(1, this.#bytesTotal)));
@@ -67,7 +67,7 @@ export class Counter {
   }
 }
 
-export function countOf(items: number): string {
+export function itemCountText(items: number): string {
   return items === 1 ? "1 item" : `${items} items`;
 }
 

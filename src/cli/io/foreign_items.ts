@@ -8,11 +8,11 @@
  */
 
 import { err, ok, type Result, utf8 } from "../../base/mod.ts";
-import { fromBase64, type ItemLine, looksEncoded, parseItem } from "./item_line.ts";
+import { fromStrictBase64, type ItemLine, looksEncoded, parseItem } from "./item_line.ts";
 
 export const ENCODINGS = ["text", "base64"] as const;
 /** The encoding of `key` and `value`. */
-export type Encoding = typeof ENCODINGS[number];
+export type ItemEncoding = typeof ENCODINGS[number];
 
 /** Fields in Keva's own output that import ignores. */
 const IGNORED = new Set(["revision", "bytes", "consistency", "keyText", "valueText"]);
@@ -33,11 +33,11 @@ const FROM_ETCD = `jq -c '.kvs[] | {key64: .key, value64: (.value // "")}' FILE 
 const FROM_CONSUL = "jq -c '.[] | {key, value64: .value}' FILE | keva import";
 
 export class ItemReader {
-  readonly #encoding: Encoding | undefined;
+  readonly #encoding: ItemEncoding | undefined;
   readonly #warn: (warning: string) => void;
   #isFirst = true;
 
-  constructor(encoding: Encoding | undefined, warn: (warning: string) => void) {
+  constructor(encoding: ItemEncoding | undefined, warn: (warning: string) => void) {
     this.#encoding = encoding;
     this.#warn = warn;
   }
@@ -80,7 +80,7 @@ export class ItemReader {
     const { key, value } = item;
     const isUnclear = revision === undefined
       ? this.#isFirst && looksEncoded(key, value)
-      : fromBase64(String(key)) !== null;
+      : fromStrictBase64(String(key)) !== null;
     if (!isUnclear) return parseItem(item);
     // The first release exported such items as they are: with a content type, and without a revision.
     if (revision !== undefined || !("contentType" in fields)) return err(UNCLEAR);
@@ -100,7 +100,7 @@ function allOf(list: readonly unknown[], read: (item: unknown) => Items): Items 
 }
 
 /** The encoding according to the other fields. Undefined if they do not show it. */
-function encodingOf(fields: Fields): Encoding | undefined {
+function encodingOf(fields: Fields): ItemEncoding | undefined {
   if ("keyText" in fields || "valueText" in fields || "consistency" in fields) return "base64";
   if ("keyBase64" in fields || "valueBase64" in fields) return "text";
   const { key, value, bytes } = fields;
@@ -108,7 +108,7 @@ function encodingOf(fields: Fields): Encoding | undefined {
     return undefined;
   }
   // `keva list --json` writes base64 and the HTTP API text, both with the length of the value.
-  const isBase64 = fromBase64(value)?.length === bytes && fromBase64(key) !== null;
+  const isBase64 = fromStrictBase64(value)?.length === bytes && fromStrictBase64(key) !== null;
   const isText = utf8(value).length === bytes;
   return isBase64 === isText ? undefined : isText ? "text" : "base64";
 }

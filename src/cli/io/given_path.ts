@@ -20,7 +20,7 @@ export function givenPath(context: Pick<Context, "env">, source: PathSource): st
   return path;
 }
 
-/** The same, but a path that looks like a mistake is refused too, unless something has that name. */
+/** Like {@link givenPath}, but refuses a path that looks like a mistake, unless it exists. */
 export function givenFile(context: Context, source: PathSource): string | undefined {
   const path = givenPath(context, source);
   if (path === undefined) return undefined;

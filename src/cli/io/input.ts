@@ -16,20 +16,20 @@ import { CommandError, usageError } from "../error.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
-export type Source = {
+export type InputSource = {
   /** Undefined or "-": standard input. */
   readonly file: string | undefined;
   /** The error if standard input is a terminal, because the command would seem to hang. */
   readonly missing: string;
 };
 
-export type Input = {
+export type OpenedInput = {
   /** Absent for pipes and devices, whose size is unknown. */
   readonly sizeBytes?: number;
   readonly chunks: AsyncIterable<Uint8Array>;
 };
 
-export function openInput(context: Context, { file, missing }: Source): Input {
+export function openInput(context: Context, { file, missing }: InputSource): OpenedInput {
   if (file !== undefined && file !== "-") return openFile(context, file);
   if (context.stdin.isTerminal) throw usageError(missing);
   return { chunks: context.stdin.chunks() };
@@ -39,7 +39,7 @@ export function openInput(context: Context, { file, missing }: Source): Input {
  * Reads the whole input, up to the maximum size of a value. The limit applies while reading,
  * because devices such as /dev/zero have no size.
  */
-export async function readWhole(context: Context, source: Source): Promise<Uint8Array> {
+export async function readWhole(context: Context, source: InputSource): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of openInput(context, source).chunks) {
@@ -53,7 +53,7 @@ export async function readWhole(context: Context, source: Source): Promise<Uint8
   return concat(chunks);
 }
 
-/** From the arguments, into which a terminal may have split it, or from `--file`. */
+/** Reads it from `--file`, or from the arguments, into which a terminal may have split it. */
 export async function readInvitation<T>(
   context: Context,
   { words, file }: { readonly words: readonly string[]; readonly file: string | undefined },
@@ -73,7 +73,7 @@ export async function readInvitation<T>(
 }
 
 /** Opens the file only once, because a pipe cannot be read again. */
-function openFile(context: Context, path: string): Input {
+function openFile(context: Context, path: string): OpenedInput {
   const file = explained(path, () => context.ports.disk.open(path, "read"));
   const sizeBytes = explained(path, () => file.size());
   return { chunks: chunksOf(context, file), ...sizeBytes > 0 && { sizeBytes } };

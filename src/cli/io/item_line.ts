@@ -66,14 +66,16 @@ export function parseItem(json: unknown): Result<ItemLine, string> {
 /** Whether key and value are probably base64: both are valid, and the key is readable text. */
 export function looksEncoded(key: unknown, value: unknown): boolean {
   if (typeof key !== "string" || typeof value !== "string") return false;
-  if (key.length + value.length < ENCODED_LENGTH_MIN || fromBase64(value) === null) return false;
-  const decoded = fromBase64(key);
+  if (key.length + value.length < ENCODED_LENGTH_MIN || fromStrictBase64(value) === null) {
+    return false;
+  }
+  const decoded = fromStrictBase64(key);
   const text = decoded === null ? null : fromUtf8(decoded);
   return text !== null && text.ok && text.value !== "" && printableText(text.value) === text.value;
 }
 
 /** Null if the text is not valid base64. White space and missing padding are not accepted. */
-export function fromBase64(text: string): Uint8Array | null {
+export function fromStrictBase64(text: string): Uint8Array | null {
   if (/\s/.test(text)) return null;
   try {
     return Uint8Array.fromBase64(text, { lastChunkHandling: "strict" });

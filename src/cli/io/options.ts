@@ -58,10 +58,10 @@ export function locationOption<const Flag extends string>(flag: Flag, what: stri
   });
 }
 
-export function addressOption(usual: string) {
+export function addressOption(defaultText: string) {
   return new Option(
     "--address <host>",
-    `the address at which nodes and clients reach this node (default: ${usual})`,
+    `the address at which nodes and clients reach this node (default: ${defaultText})`,
   ).conflicts("listen").argParser((text) => {
     const host = parseHost(text.trim());
     if (host !== null) return host;
@@ -73,7 +73,7 @@ export function addressOption(usual: string) {
 
 export function nodeCountOption<const Flag extends string>(flag: Flag, what: string, max: number) {
   return new Option(`${flag} <number>` as const, what).argParser(
-    wholeNumber(`It must be a number from 1 to ${max}.`, { min: 1, max }),
+    wholeNumberParser(`It must be a number from 1 to ${max}.`, { min: 1, max }),
   );
 }
 
@@ -174,7 +174,7 @@ export function afterRevisionOption() {
   return new Option(
     "--after-revision <revision>",
     "a revision of the cluster that ran last, if that was restored after the backup was made",
-  ).argParser(wholeNumber("It must be a whole number."));
+  ).argParser(wholeNumberParser("It must be a whole number."));
 }
 
 export function versionsOption() {
@@ -183,7 +183,7 @@ export function versionsOption() {
 }
 
 /** Converts the values of the options for reads to options of the client. */
-export function readOptions<Revision>(
+export function clientReadOptions<Revision>(
   { consistency, revision, versions }: {
     readonly consistency: "linearizable" | "stale";
     readonly revision?: Revision | undefined;
@@ -197,7 +197,7 @@ export function revisionOption() {
   return new Option(
     "--if-revision <revision>",
     "only if the key has this revision; 0: only if the key does not exist",
-  ).argParser(wholeNumber("It must be a whole number."));
+  ).argParser(wholeNumberParser("It must be a whole number."));
 }
 
 export function idempotencyKeyOption() {
@@ -211,7 +211,7 @@ export function idempotencyKeyOption() {
 }
 
 /** Converts the values of `revisionOption` and `idempotencyKeyOption` to options of the client. */
-export function writeOptions(
+export function clientWriteOptions(
   { ifRevision, idempotencyKey }: {
     readonly ifRevision?: number | undefined;
     readonly idempotencyKey?: string | undefined;
@@ -228,7 +228,7 @@ export function jsonOption(what: string) {
 }
 
 /** A parser for arguments. By default it accepts up to 15 digits, as a revision has. */
-export function wholeNumber(
+export function wholeNumberParser(
   complaint: string,
   { min = 0, max = 1e15 - 1 } = {},
 ): (text: string) => number {

@@ -7,7 +7,7 @@ import { CommandError } from "../error.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { looksQuoted } from "../io/key_argument.ts";
 import { inform, warn } from "../io/messages.ts";
-import { cannotRun } from "../io/program_failure.ts";
+import { cannotRun } from "./cannot_run.ts";
 
 /** Less than the ten seconds after which Docker kills a container. */
 export const GRACE_SECONDS = 5;

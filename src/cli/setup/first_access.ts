@@ -6,7 +6,12 @@ import type { Config } from "../../config/mod.ts";
 import { ANY_NAME } from "../../members/mod.ts";
 import type { Context } from "../context.ts";
 import { loginInvitationText } from "../connect/login_invitation.ts";
-import { type InitNote, type PrintedInvitation, readInitNote, writeInitNote } from "./init_note.ts";
+import {
+  type InitState,
+  type PrintedInvitation,
+  readInitState,
+  writeInitState,
+} from "./init_state.ts";
 import { locationOf } from "./new_node.ts";
 
 /** The name of the role, and of the first token that has it. */
@@ -17,7 +22,7 @@ const TIMEOUT_MS = 30_000;
 const RETRY_MS = 500;
 const POLL_MS = 50;
 
-type Asked = { readonly client: KevaClient; readonly signal: AbortSignal };
+type NodeClient = { readonly client: KevaClient; readonly signal: AbortSignal };
 
 /** Whether an invitation for `keva login` with the cluster's authority works with these settings. */
 export function admitsLogins({ access, tls }: Config): boolean {
@@ -29,24 +34,24 @@ export function admitsLogins({ access, tls }: Config): boolean {
  * Adds the policy. A backup that has tokens and rules keeps its own. If it has only tokens, their rules
  * may have been in files, so they must not be allowed everything.
  */
-export async function prepareCluster(node: Asked): Promise<void> {
+export async function prepareCluster(node: NodeClient): Promise<void> {
   const { client } = node;
   // A new cluster raises its level only once by itself, and the process may have ended before that.
-  await client.finishUpgrade(patiently(node));
+  await client.finishUpgrade(callOptions(node));
   const { missing, others } = await rulesOf(node);
-  if (others > 0 && (await client.tokens(patiently(node))).length > 0) return;
-  for (const rule of missing) await client.addPolicy(rule, patiently(node));
+  if (others > 0 && (await client.tokens(callOptions(node))).length > 0) return;
+  for (const rule of missing) await client.addPolicy(rule, callOptions(node));
 }
 
-async function rulesOf(node: Asked): Promise<{ missing: string[]; others: number }> {
-  const rules = (await node.client.policy(patiently(node))).rules.map(({ rule }) => rule);
+async function rulesOf(node: NodeClient): Promise<{ missing: string[]; others: number }> {
+  const rules = (await node.client.policy(callOptions(node))).rules.map(({ rule }) => rule);
   return {
     missing: ADMIN_RULES.filter((rule) => !rules.includes(rule)),
     others: rules.filter((rule) => !ADMIN_RULES.includes(rule)).length,
   };
 }
 
-export type Founder = Asked & {
+export type FirstNode = NodeClient & {
   readonly config: Config;
   /** The intended size of the cluster. */
   readonly nodes: number;
@@ -54,31 +59,31 @@ export type Founder = Asked & {
   readonly waits: boolean;
 };
 
-export async function printInvitations(context: Context, node: Founder): Promise<void> {
+export async function printInvitations(context: Context, node: FirstNode): Promise<void> {
   while (true) {
     try {
       return await inviteAndPrint(context, node);
     } catch (error) {
-      const isPassing = error instanceof KevaError && (error.status ?? 503) >= 503;
-      if (!isPassing || !node.waits) throw error;
+      const isTransient = error instanceof KevaError && (error.status ?? 503) >= 503;
+      if (!isTransient || !node.waits) throw error;
       await sleep(context.ports.clock, RETRY_MS);
       node.signal.throwIfAborted();
     }
   }
 }
 
-async function inviteAndPrint(context: Context, node: Founder): Promise<void> {
+async function inviteAndPrint(context: Context, node: FirstNode): Promise<void> {
   const { client, config: { workingDirectory } } = node;
   const { ports: { clock }, stdout } = context;
-  const note = readInitNote(context, workingDirectory) ?? {};
-  const tokens = await client.tokens(patiently(node));
-  const join = await joinInvitation(context, node, note);
-  const login = await loginInvitation(context, node, { note, tokens });
-  await writeInitNote(context, workingDirectory, {
-    from: note.from,
+  const saved = readInitState(context, workingDirectory) ?? {};
+  const tokens = await client.tokens(callOptions(node));
+  const join = await joinInvitation(context, node, saved);
+  const login = await loginInvitation(context, node, { saved, tokens });
+  await writeInitState(context, workingDirectory, {
+    from: saved.from,
     join,
     login,
-    isJoiningOver: note.isJoiningOver || (note.join !== undefined && join === undefined),
+    isJoiningOver: saved.isJoiningOver || (saved.join !== undefined && join === undefined),
     isHandedOver: login === undefined,
   });
   const within = ({ expiresMs }: PrintedInvitation) =>
@@ -102,14 +107,14 @@ function machines(count: number): string {
   return count === 1 ? "one more machine" : `${count} more machines`;
 }
 
-/** The earlier one while it is open; a new one only if that has expired and this node is alone. */
+/** Returns the earlier invitation while it is open, and a new one only if this node is still alone. */
 async function joinInvitation(
   context: Context,
-  node: Founder,
-  { join, isJoiningOver }: InitNote,
+  node: FirstNode,
+  { join, isJoiningOver }: InitState,
 ): Promise<PrintedInvitation & { readonly count: number } | undefined> {
   const { client, config, nodes } = node;
-  const { members, invitations } = await client.members(patiently(node));
+  const { members, invitations } = await client.members(callOptions(node));
   const open = invitations.find(({ name }) => name === ANY_NAME);
   const location = locationText(locationOf(config.self));
   if (open !== undefined && open.expiresMs === join?.expiresMs && join.location === location) {
@@ -120,30 +125,30 @@ async function joinInvitation(
   if (isJoiningOver || wasEnded || members.length > 1 || nodes === 1) return undefined;
   await untilListed(context, node);
   const count = nodes - 1;
-  const { invitation: text, expiresMs } = await client.inviteMembers(count, patiently(node));
+  const { invitation: text, expiresMs } = await client.inviteMembers(count, callOptions(node));
   return { text, expiresMs, location, count };
 }
 
 /** An invitation has the address from the address book, which a node corrects after its start. */
-async function untilListed({ ports: { clock } }: Context, node: Founder): Promise<void> {
+async function untilListed({ ports: { clock } }: Context, node: FirstNode): Promise<void> {
   const { address, peerPort } = node.config.self;
   while (!isWildcard(address)) {
-    const { members: [own] } = await node.client.members(patiently(node));
+    const { members: [own] } = await node.client.members(callOptions(node));
     if (own?.peerAddress.toLowerCase() === hostAndPort(address, peerPort).toLowerCase()) return;
     await sleep(clock, POLL_MS);
   }
 }
 
-/** The earlier one while it is open; a new one only if there has been no administrator. */
+/** Returns the earlier invitation while it is open, and a new one only before the first login. */
 async function loginInvitation(
   { ports: { hash, clock } }: Context,
-  node: Founder,
-  { note: { login, isHandedOver }, tokens }: { note: InitNote; tokens: readonly TokenView[] },
+  node: FirstNode,
+  { saved: { login, isHandedOver }, tokens }: { saved: InitState; tokens: readonly TokenView[] },
 ): Promise<PrintedInvitation | undefined> {
   const { client, config } = node;
   if (isHandedOver || !admitsLogins(config)) return undefined;
   const location = locationText(locationOf(config.self));
-  const open = (await client.userInvitations(patiently(node)))
+  const open = (await client.userInvitations(callOptions(node)))
     .filter(({ roles }) => roles.includes(ADMIN));
   const isOpen = open.some(({ expiresMs }) => expiresMs === login?.expiresMs);
   if (isOpen && login?.location === location) return login;
@@ -152,18 +157,18 @@ async function loginInvitation(
   const { missing, others } = await rulesOf(node);
   const hasAdmin = tokens.some(({ roles }) => others > 0 || roles.includes(ADMIN));
   if (hasAdmin || missing.length > 0) return undefined;
-  const { certificates: authority } = await client.authority(patiently(node));
+  const { certificates: authority } = await client.authority(callOptions(node));
   let name = ADMIN;
   for (let number = 2; tokens.some((one) => one.name === name); number++) {
     name = `${ADMIN}-${number}`;
   }
-  const invited = await client.inviteUser(name, { roles: [ADMIN], ...patiently(node) });
+  const invited = await client.inviteUser(name, { roles: [ADMIN], ...callOptions(node) });
   const endpoints = [`https://${hostAndPort(config.self.address, config.self.userPort)}`];
   const clusterName = config.cluster.name;
   const text = loginInvitationText(hash, { ...invited, clusterName, endpoints, authority });
   return { text, expiresMs: invited.expiresMs, location };
 }
 
-function patiently({ signal }: Asked): { timeoutMs: number; signal: AbortSignal } {
+function callOptions({ signal }: NodeClient): { timeoutMs: number; signal: AbortSignal } {
   return { timeoutMs: TIMEOUT_MS, signal };
 }

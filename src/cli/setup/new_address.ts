@@ -13,12 +13,12 @@ import {
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { resolve } from "../config/config_file.ts";
+import { resolveHost } from "../config/config_file.ts";
 
 export type PortPair = Pick<Location, "peerPort" | "userPort">;
 
-/** Those of the manual. Every user may listen on them. */
-export const USUAL_PORTS: PortPair = { peerPort: 3811, userPort: 3801 };
+/** The manual uses these ports. Every user may listen on them. */
+export const DEFAULT_PORTS: PortPair = { peerPort: 3811, userPort: 3801 };
 
 const PORTS_TRIED_MAX = 100;
 const ROUND_MS = 500;
@@ -37,8 +37,8 @@ export type ChosenHost = {
 
 /** The address of a first node. Throws {@link CommandError} if several are equally likely. */
 export async function firstHost(context: Context): Promise<ChosenHost> {
-  const all = outerAddresses(context);
-  const named = await addressesOf(context, context.hostname());
+  const all = externalAddresses(context);
+  const named = await addressesOfName(context, context.hostname());
   const preferences = [
     ({ device }: { device: string }) => !INNER_DEVICE.test(device),
     ({ host }: { host: string }) => !host.includes(":"),
@@ -62,9 +62,9 @@ export async function firstHost(context: Context): Promise<ChosenHost> {
 export async function listedHost(context: Context, name: string, log: Log): Promise<string> {
   const { clock } = context.ports;
   for (let round = 1;; round++) {
-    const own = outerAddresses(context).map(({ host }) => host);
+    const own = externalAddresses(context).map(({ host }) => host);
     if (own.length === 1) return own[0] as string;
-    const listed = (await addressesOf(context, name)).map(plainHost);
+    const listed = (await addressesOfName(context, name)).map(plainHost);
     const both = own.filter((host) => listed.includes(plainHost(host))).sort();
     const host = both.find((one) => !one.includes(":")) ?? both[0];
     if (host !== undefined) return host;
@@ -79,7 +79,7 @@ export async function listedHost(context: Context, name: string, log: Log): Prom
 }
 
 /** The addresses of this machine that others may be able to reach. */
-export function outerAddresses(
+export function externalAddresses(
   { ports: { network } }: Context,
 ): { host: string; device: string }[] {
   const own = network.ownAddresses?.() ?? [];
@@ -87,19 +87,21 @@ export function outerAddresses(
 }
 
 /** Whether `host` stands for this machine. */
-export async function isHere(context: Context, host: string): Promise<boolean> {
-  const own = outerAddresses(context).map((one) => plainHost(one.host));
-  const found = isAddress(host) || isLoopback(host) ? [host] : await addressesOf(context, host);
+export async function isThisMachine(context: Context, host: string): Promise<boolean> {
+  const own = externalAddresses(context).map((one) => plainHost(one.host));
+  const found = isIpAddress(host) || isLoopback(host)
+    ? [host]
+    : await addressesOfName(context, host);
   return found.some((one) => isLoopback(one) || own.includes(plainHost(one)));
 }
 
 /** Empty if `name` is no host name, or has no address. */
-export async function addressesOf(context: Context, name: string): Promise<string[]> {
-  return parseHost(name) === null ? [] : await resolve(context, name).catch(() => []);
+export async function addressesOfName(context: Context, name: string): Promise<string[]> {
+  return parseHost(name) === null ? [] : await resolveHost(context, name).catch(() => []);
 }
 
 /** Whether `host` is an IP address, and no name. */
-export function isAddress(host: string): boolean {
+export function isIpAddress(host: string): boolean {
   return /:|^[\d.]+$/.test(host);
 }
 
@@ -117,8 +119,8 @@ export async function freePorts(
   { listen, first, taken = [] }: PortSearch,
 ): Promise<PortPair> {
   const isFree = async (port: number) =>
-    port <= 65_535 && !taken.includes(port) && await obstacle(context, listen, port) === null;
-  for (const start of [first, USUAL_PORTS]) {
+    port <= 65_535 && !taken.includes(port) && await listenProblem(context, listen, port) === null;
+  for (const start of [first, DEFAULT_PORTS]) {
     for (let step = 0; step < PORTS_TRIED_MAX; step++) {
       const [peerPort, userPort] = [start.peerPort + step, start.userPort + step];
       if (await isFree(peerPort) && await isFree(userPort)) return { peerPort, userPort };
@@ -128,7 +130,7 @@ export async function freePorts(
 }
 
 /** Why this process cannot listen on the port, or null. Throws if the host is the reason. */
-export async function obstacle(
+export async function listenProblem(
   { ports: { network } }: Context,
   host: string,
   port: number,
@@ -140,7 +142,7 @@ export async function obstacle(
 }
 
 /** Whether another program listens on the port. */
-export async function isInUse(
+export async function isPortInUse(
   { ports: { network } }: Context,
   host: string,
   port: number,

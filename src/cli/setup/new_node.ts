@@ -26,7 +26,7 @@ import type { Context } from "../context.ts";
 import { CommandError, orThrow, usageError } from "../error.ts";
 import { CONFIG_FILE, configPath, parseConfig, readConfig } from "../config/config_file.ts";
 import { readCredentials } from "../config/tls_files.ts";
-import { obstacle } from "./new_address.ts";
+import { listenProblem } from "./new_address.ts";
 
 /** The flags of both commands. */
 export type NewNodeFlags = {
@@ -39,7 +39,7 @@ export type NewNodeFlags = {
 
 export type NewNode = { readonly name: string; readonly location: Location };
 
-/** Those of a new cluster. */
+/** The settings of a new cluster. */
 export const SECURE_SETTINGS = {
   "cluster.may_found": "false",
   "keys.authorized_keys": NO_KEYS_FILE,
@@ -47,7 +47,7 @@ export const SECURE_SETTINGS = {
   "access.clients": "authenticated",
 };
 
-/** From the flag or the variable. */
+/** The name of the node from the flag or the variable. */
 export function givenName(context: Context, flags: NewNodeFlags): string | undefined {
   const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
   if (name === undefined || isNodeName(name)) return name;
@@ -55,7 +55,7 @@ export function givenName(context: Context, flags: NewNodeFlags): string | undef
 }
 
 /** The host name for 1; for higher numbers, with that number. */
-export function usualName(context: Context, number = 1): string {
+export function defaultName(context: Context, number = 1): string {
   const suffix = number === 1 ? "" : `-${number}`;
   const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
   if (isNodeName(name)) return name;
@@ -66,8 +66,8 @@ export function usualName(context: Context, number = 1): string {
  * Keeps other `keva init` and `keva join` away from the directory. The lock of the data does not serve
  * for that, because it is released between their steps. Null if either is held.
  */
-export function claim({ ports: { disk } }: Context, directory: string): DiskLock | null {
-  return onDisk(() => {
+export function lockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
+  return inDataDirectory(() => {
     disk.makeDirectory(directory);
     const own = disk.lock(`${directory}/setup.lock`);
     if (!own.ok) return null;
@@ -77,7 +77,7 @@ export function claim({ ports: { disk } }: Context, directory: string): DiskLock
   });
 }
 
-export function inUse(directory: string): CommandError {
+export function directoryInUse(directory: string): CommandError {
   return new CommandError(
     `${directory} is in use by another process, so its node runs already and nothing was changed; ` +
       "another node needs its own --node-identity and --working-directory",
@@ -85,7 +85,7 @@ export function inUse(directory: string): CommandError {
 }
 
 /** Turns a failure of the disk into a {@link CommandError}. */
-export function onDisk<T>(act: () => T): T {
+export function inDataDirectory<T>(act: () => T): T {
   try {
     return act();
   } catch (error) {
@@ -101,8 +101,8 @@ export function locationOf({ address: host, peerPort, userPort }: NodeConfig): L
 }
 
 /** The first node of a configuration file. Undefined if there is no such file. */
-export function nodeIn(context: Context, configFile: string): NewNode | undefined {
-  if (!onDisk(() => context.ports.disk.exists(configFile))) return undefined;
+export function firstNodeIn(context: Context, configFile: string): NewNode | undefined {
+  if (!inDataDirectory(() => context.ports.disk.exists(configFile))) return undefined;
   const [node] = readConfig(context, { configFile }).config.nodes;
   return node && { name: node.identity, location: locationOf(node) };
 }
@@ -156,7 +156,7 @@ function configText(
 }
 
 /** Refuses flags that contradict the configuration of an earlier run. */
-export function checkFlags({ self }: Config, flags: NewNodeFlags, configFile: string): void {
+export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configFile: string): void {
   const { listen, address } = flags;
   const differs = listen !== undefined
     ? !isSameLocation(listen, locationOf(self))
@@ -179,7 +179,7 @@ export async function checkStart(context: Context, config: Config): Promise<void
   }
   if (config.tls !== undefined) readCredentials(context, config.tls);
   orThrow(readPolicyFiles(context.ports.disk, config.access.policy));
-  const reason = await obstacle(context, listenHost(config, self), self.userPort);
+  const reason = await listenProblem(context, listenHost(config, self), self.userPort);
   if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
 }
 
@@ -198,7 +198,7 @@ export type NodeStart = {
 export function serveText(context: Context, start: NodeStart): string {
   const { configFile, nodeIdentity, workingDirectory } = start;
   const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
-    !onDisk(() => context.ports.disk.exists(configPath(context, {})));
+    !inDataDirectory(() => context.ports.disk.exists(configPath(context, {})));
   const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
   return `keva serve${file} -w ${shellWord(workingDirectory)}`;
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
-import { wordsOf } from "../../../src/cli/io/words.ts";
+import { wordsOf } from "../../../src/cli/commands/shell/words.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { createTestCluster } from "../../../src/mod.ts";
 import { systemClock } from "../../../src/platform/mod.ts";

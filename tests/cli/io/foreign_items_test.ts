@@ -1,7 +1,7 @@
 /** Import of files from other programs and from other commands of Keva. */
 
 import assert from "node:assert/strict";
-import { type Encoding, ItemReader } from "../../../src/cli/io/foreign_items.ts";
+import { type ItemEncoding, ItemReader } from "../../../src/cli/io/foreign_items.ts";
 import { formatItem } from "../../../src/cli/io/item_line.ts";
 import { utf8 } from "../../../src/base/mod.ts";
 import { on, withCluster } from "../real_cluster.ts";
@@ -13,7 +13,10 @@ const [NAME, PORT] = Object.entries(EXPECTED).map(([key, value]) => ({
   value: utf8(value).toBase64(),
 }));
 
-function read(values: readonly unknown[], encoding?: Encoding): Record<string, string> | string {
+function read(
+  values: readonly unknown[],
+  encoding?: ItemEncoding,
+): Record<string, string> | string {
   const reader = new ItemReader(encoding, assert.fail);
   const found: Record<string, string> = {};
   for (const value of values) {

@@ -5,11 +5,11 @@ import type { NodeConfig } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
 import { CommandError } from "../../error.ts";
 import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../config/dev_config.ts";
-import { wholeNumber } from "../../io/options.ts";
+import { wholeNumberParser } from "../../io/options.ts";
 import { ofKind } from "../../io/value_kind.ts";
 import { listenError } from "../../setup/new_address.ts";
 import { Experiments } from "./experiments.ts";
-import { giveOrder, type Order, takeOrders } from "./orders.ts";
+import { type DevOrder, giveOrder, takeOrders } from "./orders.ts";
 import { DevRun } from "./run.ts";
 
 const EPILOGUE = `
@@ -41,11 +41,14 @@ export function devCommand(context: Context) {
       "-p, --port <port>",
       "the port of the first node for clients; each further node has the next one. The port for " +
         "other nodes is ten higher (default: 3801)",
-      wholeNumber(`It must be a port number from 1 to ${PORT_MAX}.`, { min: 1, max: PORT_MAX }),
+      wholeNumberParser(`It must be a port number from 1 to ${PORT_MAX}.`, {
+        min: 1,
+        max: PORT_MAX,
+      }),
     )
     .addHelpText("after", EPILOGUE)
     .action((options) => dev(context, options));
-  const give = async (order: Order) =>
+  const give = async (order: DevOrder) =>
     context.stdout.write(`${await giveOrder(context, command.opts().data, order)}\n`);
   const subcommand = (name: string, summary: string, example: string) =>
     command.command(name).summary(summary).description(`In a running "keva dev": ${summary}.`)

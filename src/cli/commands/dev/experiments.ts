@@ -15,7 +15,7 @@ import {
   markRemoved,
   nextDevNode,
 } from "../../config/dev_config.ts";
-import type { Order } from "./orders.ts";
+import type { DevOrder } from "./orders.ts";
 import type { DevRun } from "./run.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -34,7 +34,7 @@ export class Experiments {
   }
 
   /** Returns what was done. Throws if it cannot be done. */
-  async carryOut(order: Order): Promise<string> {
+  async carryOut(order: DevOrder): Promise<string> {
     switch (order.kind) {
       case "add":
         if (this.#isAdding) throw new CommandError("another node is still being added");

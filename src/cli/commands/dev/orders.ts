@@ -8,7 +8,7 @@ import type { Context } from "../../context.ts";
 import { CommandError, explainError } from "../../error.ts";
 import { readTextFile, writeTextFile } from "../../io/text_file.ts";
 
-export type Order =
+export type DevOrder =
   | { readonly kind: "add"; readonly isSpare: boolean }
   | { readonly kind: "remove" | "kill" | "start"; readonly node: string }
   | { readonly kind: "cut"; readonly node: string; readonly others: readonly string[] }
@@ -20,7 +20,7 @@ const POLL_MS = 100;
 const ORDER = ".order";
 
 /** Returns what was done. Throws {@link CommandError}. */
-export async function giveOrder(context: Context, data: string, order: Order): Promise<string> {
+export async function giveOrder(context: Context, data: string, order: DevOrder): Promise<string> {
   const { disk, clock, random } = context.ports;
   const path = `${folderOf(data)}/${hex(random.bytes(8))}`;
   assertRunning(context, data);
@@ -43,7 +43,7 @@ export async function giveOrder(context: Context, data: string, order: Order): P
 export function takeOrders(
   context: Context,
   data: string,
-  carryOut: (order: Order) => Promise<string>,
+  carryOut: (order: DevOrder) => Promise<string>,
 ): Timer {
   const { disk, clock } = context.ports;
   const folder = folderOf(data);

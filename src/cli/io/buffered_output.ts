@@ -9,7 +9,7 @@
 import type { Clock } from "../../base/mod.ts";
 import { CommandError } from "../error.ts";
 
-export type PatientOutputOptions = {
+export type BufferedOutputOptions = {
   readonly clock: Clock;
   /** Resolves when the text was written. */
   readonly send: (text: string) => Promise<void>;
@@ -24,8 +24,8 @@ const PAUSE_MS = 5_000;
 const BUFFER_CHARACTERS_MAX = 512 * 1024 * 1024;
 const SENT_CHARACTERS_MAX = 1024 * 1024;
 
-export class PatientOutput {
-  readonly #options: PatientOutputOptions;
+export class BufferedOutput {
+  readonly #options: BufferedOutputOptions;
   #buffered: string[] = [];
   #bufferedCharacters = 0;
   #charactersMax = BUFFER_CHARACTERS;
@@ -33,7 +33,7 @@ export class PatientOutput {
   #failure: { readonly reason: unknown } | null = null;
   #madeRoom: (() => void) | null = null;
 
-  constructor(options: PatientOutputOptions) {
+  constructor(options: BufferedOutputOptions) {
     this.#options = options;
   }
 

@@ -3,8 +3,8 @@
  * reveal them. In memory, the history has all lines of the current session.
  */
 
-import { DiskError, fromUtf8, utf8 } from "../../base/mod.ts";
-import type { Context } from "../context.ts";
+import { DiskError, fromUtf8, utf8 } from "../../../base/mod.ts";
+import type { Context } from "../../context.ts";
 import { wordsOf } from "./words.ts";
 
 const FILE = "history";

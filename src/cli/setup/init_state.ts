@@ -7,11 +7,11 @@ import { readTextFile, writeTextFile } from "../io/text_file.ts";
 export type PrintedInvitation = {
   readonly text: string;
   readonly expiresMs: number;
-  /** Of this node at that time, because the invitation leads there. */
+  /** Where this node was at that time, because the invitation leads there. */
   readonly location: string;
 };
 
-export type InitNote = {
+export type InitState = {
   /** The argument of `--from`. */
   readonly from?: string | undefined;
   readonly afterRevision?: number | undefined;
@@ -24,7 +24,7 @@ export type InitNote = {
 };
 
 /** Undefined if `keva init` has not made this directory. */
-export function readInitNote(context: Context, directory: string): InitNote | undefined {
+export function readInitState(context: Context, directory: string): InitState | undefined {
   const text = readTextFile(context, pathIn(directory));
   try {
     return text === undefined ? undefined : { ...JSON.parse(text) };
@@ -35,8 +35,12 @@ export function readInitNote(context: Context, directory: string): InitNote | un
   }
 }
 
-export function writeInitNote(context: Context, directory: string, note: InitNote): Promise<void> {
-  return writeTextFile(context, pathIn(directory), `${JSON.stringify(note)}\n`);
+export function writeInitState(
+  context: Context,
+  directory: string,
+  state: InitState,
+): Promise<void> {
+  return writeTextFile(context, pathIn(directory), `${JSON.stringify(state)}\n`);
 }
 
 function pathIn(directory: string): string {

@@ -4,12 +4,12 @@ import { leaderAmong } from "../../base/mod.ts";
 import { type ClusterStatus, KevaError, parseEndpoints, urlOf } from "../../client/mod.ts";
 import type { Cluster, Member } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { clientOf, type Target } from "./connect.ts";
+import { clientForTarget, type ClusterTarget } from "./connect.ts";
 
-export type Survey = {
+export type ClusterAnswers = {
   /** Each member as it describes itself, or else as another node heard it. Absent: no answer. */
   readonly cluster: Cluster | undefined;
-  /** Of the endpoints that did not answer. */
+  /** Why the other endpoints did not answer. */
   readonly errors: readonly KevaError[];
 };
 
@@ -19,7 +19,10 @@ type Answer = ClusterStatus | KevaError;
 const OTHERS_WAIT_MS = 3_500;
 
 /** Asks the endpoints of `target`, and then the members that they name, within its timeout. */
-export async function survey(context: Context, target: Target): Promise<Survey> {
+export async function askAllNodes(
+  context: Context,
+  target: ClusterTarget,
+): Promise<ClusterAnswers> {
   const { clock } = context.ports;
   const ending = new AbortController();
   const timers = [clock.after(target.timeoutMs, () => ending.abort())];
@@ -46,11 +49,17 @@ export async function survey(context: Context, target: Target): Promise<Survey> 
   };
 }
 
-type Asking = { readonly context: Context; readonly target: Target; readonly signal: AbortSignal };
+type Asking = {
+  readonly context: Context;
+  readonly target: ClusterTarget;
+  readonly signal: AbortSignal;
+};
 
 async function ask({ context, target, signal }: Asking, url: string): Promise<Answer> {
   try {
-    const status = await clientOf(context, { ...target, endpoints: [url] }).status({ signal });
+    const status = await clientForTarget(context, { ...target, endpoints: [url] }).status({
+      signal,
+    });
     return Array.isArray(status.members) ? status : failure("notKeva", `${url} is no Keva node`);
   } catch (error) {
     if (!(error instanceof KevaError)) throw error;

@@ -23,7 +23,7 @@ import { connect, type ConnectOptions } from "../connect/connect.ts";
 import { anyAborted, onSignals } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { clientCommand, secondsFrom, timeoutOption } from "../io/options.ts";
-import { cannotRun } from "../io/program_failure.ts";
+import { cannotRun } from "./cannot_run.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
@@ -37,7 +37,7 @@ const MARGIN = { shareOfTtl: 0.1, msMax: 1_000 };
 /** How often to look for processes that could not be stopped, and to try to keep the lock for them. */
 const RETRY_MS = 250;
 
-export const HOLDING_HELP = `
+export const LOCK_HOLDER_HELP = `
 COMMAND gets the variables KEVA_FENCING_TOKEN, a number that is higher for every later holder,
 KEVA_LOCK_KEY and KEVA_LOCK_LEASE. Signals are passed on to it. If the lease cannot be renewed, or
 keva is killed or frozen, COMMAND and its children get SIGTERM and then SIGKILL, before the lease
@@ -47,7 +47,7 @@ as it can until they end. Without COMMAND, the key is printed and kept until Ctr
 
 Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if the key was lost.`;
 
-export function holdingCommand(name: string) {
+export function lockHolderCommand(name: string) {
   return clientCommand(name)
     .addOption(
       new Option("--ttl <seconds>", "others wait this long for a holder that has died")
@@ -90,7 +90,7 @@ export function splitCommand(
   return { before, command };
 }
 
-export type Holding = ConnectOptions & {
+export type RunWithLockOptions = ConnectOptions & {
   readonly name: Uint8Array;
   readonly value: string;
   /** Empty: hold the lock until a signal arrives. */
@@ -101,19 +101,19 @@ export type Holding = ConnectOptions & {
   readonly grace?: number | undefined;
 };
 
-export async function hold(context: Context, holding: Holding): Promise<void> {
-  const { command, ttl, grace = ttl / 3 } = holding;
+export async function runWithLock(context: Context, options: RunWithLockOptions): Promise<void> {
+  const { command, ttl, grace = ttl / 3 } = options;
   if (grace > ttl / 2) throw usageError(`--grace must be at most half of --ttl, which is ${ttl}`);
-  const client = await connect(context, holding);
+  const client = await connect(context, options);
   const graceMs = command.length === 0 ? 0 : grace * 1000;
   const prepared = command.length === 0 ? null : await context.prepareProgram({ command, graceMs });
   if (prepared?.ok === false) {
     throw cannotRun(command, { isMissing: false, reason: prepared.error });
   }
-  await new Holder(context, { ...holding, graceMs, program: prepared?.value }).run(client);
+  await new Holder(context, { ...options, graceMs, program: prepared?.value }).run(client);
 }
 
-type HolderOptions = Holding & {
+type HolderOptions = RunWithLockOptions & {
   readonly graceMs: number;
   readonly program: GuardedProgram | undefined;
 };

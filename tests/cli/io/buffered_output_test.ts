@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PatientOutput } from "../../../src/cli/io/patient_output.ts";
+import { BufferedOutput } from "../../../src/cli/io/buffered_output.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const MIB = "x".repeat(1024 * 1024);
@@ -9,7 +9,7 @@ function pausing() {
   const clock = new VirtualClock();
   const waiting: (() => void)[] = [];
   let taken = 0;
-  const output = new PatientOutput({
+  const output = new BufferedOutput({
     clock,
     send: (text) =>
       new Promise((resolve) => {
@@ -22,7 +22,7 @@ function pausing() {
   return { clock, output, taken: () => taken, take: () => waiting.shift()?.() };
 }
 
-Deno.test("PatientOutput buffers all output while its reader pauses", async () => {
+Deno.test("BufferedOutput buffers all output while its reader pauses", async () => {
   const { clock, output, taken, take } = pausing();
   let written = 0;
   const writing = (async () => {
@@ -46,9 +46,9 @@ Deno.test("PatientOutput buffers all output while its reader pauses", async () =
   assert.equal(taken(), 60 * MIB.length);
 });
 
-Deno.test("PatientOutput reports a closed output at the next write", async () => {
+Deno.test("BufferedOutput reports a closed output at the next write", async () => {
   const gone = new Error("nobody reads standard output any more");
-  const output = new PatientOutput({
+  const output = new BufferedOutput({
     clock: new VirtualClock(),
     send: () => Promise.reject(gone),
   });

@@ -1,15 +1,15 @@
 /** `keva shell`: reads and runs commands one after another. */
 
 import type { Command } from "@commander-js/extra-typings";
-import { ok, type Result } from "../../base/mod.ts";
-import { placeOf } from "../completion/place.ts";
-import type { Context } from "../context.ts";
-import { CommandError, EXIT_USAGE, usageError } from "../error.ts";
-import { linesOf } from "../io/lines.ts";
-import { clientCommand } from "../io/options.ts";
-import { ShellHistory } from "../io/shell_history.ts";
-import { wordsOf } from "../io/words.ts";
-import { variablesFor } from "../connect/connect.ts";
+import { ok, type Result } from "../../../base/mod.ts";
+import { cursorContextOf } from "../../completion/place.ts";
+import type { Context } from "../../context.ts";
+import { CommandError, EXIT_USAGE, usageError } from "../../error.ts";
+import { linesOf } from "../../io/lines.ts";
+import { clientCommand } from "../../io/options.ts";
+import { ShellHistory } from "./history.ts";
+import { wordsOf } from "./words.ts";
+import { variablesFor } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -135,7 +135,7 @@ class Shell {
 
   /** Completes commands, options and their choices. */
   #complete(word: string, before: readonly string[]): string[] {
-    const { candidates, lead } = placeOf(this.#program, { before, word, after: [] });
+    const { candidates, lead } = cursorContextOf(this.#program, { before, word, after: [] });
     const texts = candidates.map(({ text }) => lead + text);
     if (before.length > 0) return texts.sort();
     return [...texts, ...ENDING.filter((name) => name.startsWith(word))]

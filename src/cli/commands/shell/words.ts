@@ -6,7 +6,7 @@
  * guess what is meant. A wrong guess would change the wrong key or store a wrong value.
  */
 
-import { err, fromUtf8, ok, parseQuotedKey, type Result } from "../../base/mod.ts";
+import { err, fromUtf8, ok, parseQuotedKey, type Result } from "../../../base/mod.ts";
 
 const BLANK = /\s/;
 const ESCAPED = /\$'(?:[^\\']|\\.)*'/suy;

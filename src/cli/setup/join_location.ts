@@ -11,22 +11,34 @@ import {
   plainHost,
   sleep,
 } from "../../base/mod.ts";
-import { type ClusterConfig, usualDirectory } from "../../config/mod.ts";
+import { type ClusterConfig, defaultDirectory } from "../../config/mod.ts";
 import { ANY_NAME, type Invitation } from "../../members/mod.ts";
 import { addressTowards, type Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { CONFIG_FILE, workingDirectory } from "../config/config_file.ts";
-import { addressesOf, freePorts, isAddress, isHere, outerAddresses } from "./new_address.ts";
-import { claim, inUse, type NewNodeFlags, nodeIn, usualName } from "./new_node.ts";
+import {
+  addressesOfName,
+  externalAddresses,
+  freePorts,
+  isIpAddress,
+  isThisMachine,
+} from "./new_address.ts";
+import {
+  defaultName,
+  directoryInUse,
+  firstNodeIn,
+  lockForSetup,
+  type NewNodeFlags,
+} from "./new_node.ts";
 
 /** The configuration with which a node has asked to join, until it has the answer. */
-export const DRAFT_FILE = `${CONFIG_FILE}.join`;
+export const JOIN_DRAFT_FILE = `${CONFIG_FILE}.join`;
 
 const POLL_MS = 50;
 
-export type JoinWish = NewNodeFlags & {
+export type JoinOptions = NewNodeFlags & {
   readonly invitation: Invitation;
   /** Undefined: the node chooses it. */
   readonly name: string | undefined;
@@ -35,25 +47,29 @@ export type JoinWish = NewNodeFlags & {
 
 export type JoinDirectory = {
   readonly path: string;
-  /** For `usualName`. */
+  /** The number in the default name of the node. */
   readonly number: number;
   readonly lock: DiskLock;
 };
 
 /** The given directory; else that of an earlier run on this machine; else the first unused one. */
-export async function joinDirectory(context: Context, wish: JoinWish): Promise<JoinDirectory> {
-  const path = workingDirectory(context, wish) ?? (wish.name && usualDirectory(wish.name));
+export async function joinDirectory(
+  context: Context,
+  options: JoinOptions,
+): Promise<JoinDirectory> {
+  const path = workingDirectory(context, options) ??
+    (options.name && defaultDirectory(options.name));
   if (path !== undefined) {
-    const lock = claim(context, path);
-    if (lock === null) throw inUse(path);
+    const lock = lockForSetup(context, path);
+    if (lock === null) throw directoryInUse(path);
     return { path, number: 1, lock };
   }
   const all = Array.from({ length: limits.nodesMax }, (_, at) => ({
-    path: usualDirectory(usualName(context, at + 1)),
+    path: defaultDirectory(defaultName(context, at + 1)),
     number: at + 1,
   }));
   const used = all.filter(({ path }) => hostIn(context, path) !== undefined);
-  const search = { ...wish, isBeside: await isBesideMember(context, wish.invitation) };
+  const search = { ...options, isBeside: await isBesideMember(context, options.invitation) };
   for (const place of new Set([...used, ...all])) {
     const lock = await tryDirectory(context, place.path, search);
     if (lock !== null) return { ...place, lock };
@@ -65,41 +81,47 @@ export async function joinDirectory(context: Context, wish: JoinWish): Promise<J
 async function tryDirectory(
   context: Context,
   path: string,
-  { invitation, isBeside, timeoutMs, listen, address }: JoinWish & { readonly isBeside: boolean },
+  { invitation, isBeside, timeoutMs, listen, address }: JoinOptions & {
+    readonly isBeside: boolean;
+  },
 ): Promise<DiskLock | null> {
   const { clock, disk, hash } = context.ports;
   const giveUpAt = clock.now() + timeoutMs;
   while (true) {
     const host = hostIn(context, path);
     if (host !== undefined) {
-      if (host !== (listen?.host ?? address) && !await isHere(context, host)) return null;
+      if (host !== (listen?.host ?? address) && !await isThisMachine(context, host)) return null;
       const isOtherNode = isBeside && disk.exists(`${path}/${CONFIG_FILE}`) &&
         !hasJoinedWith({ disk, path }, hash.sha256(invitation.secret));
       if (isOtherNode) return null;
     }
-    const lock = claim(context, path);
+    const lock = lockForSetup(context, path);
     if (lock !== null && hostIn(context, path) === host) return lock;
     lock?.release();
     if (lock === null && isBeside) return null;
     // Without a file, the process that has the directory has not chosen its address yet.
-    if (lock === null && (host !== undefined || clock.now() >= giveUpAt)) throw inUse(path);
+    if (lock === null && (host !== undefined || clock.now() >= giveUpAt)) {
+      throw directoryInUse(path);
+    }
     await sleep(clock, POLL_MS);
   }
 }
 
 function hostIn(context: Context, path: string): string | undefined {
-  const node = nodeIn(context, `${path}/${DRAFT_FILE}`) ??
-    nodeIn(context, `${path}/${CONFIG_FILE}`);
+  const node = firstNodeIn(context, `${path}/${JOIN_DRAFT_FILE}`) ??
+    firstNodeIn(context, `${path}/${CONFIG_FILE}`);
   return node?.location.host;
 }
 
 /** Whether a member runs on this machine. Then somebody wants several nodes here. */
 export async function isBesideMember(context: Context, { contacts }: Invitation): Promise<boolean> {
-  const found = await Promise.all(contacts.map(({ location }) => isHere(context, location.host)));
+  const found = await Promise.all(
+    contacts.map(({ location }) => isThisMachine(context, location.host)),
+  );
   return found.includes(true);
 }
 
-export type LocationSearch = JoinWish & {
+export type LocationSearch = JoinOptions & {
   readonly name: string;
   /** The settings of the new node. */
   readonly config: ClusterConfig;
@@ -133,8 +155,8 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
   if (isLoopback(location.host)) return location.host;
   if (await isNameAddress(context, search)) return name;
   // Without a choice, no connection is needed. The member would log it as refused.
-  const [only, ...more] = outerAddresses(context).filter(({ host }) =>
-    !isAddress(location.host) || host.includes(":") === location.host.includes(":")
+  const [only, ...more] = externalAddresses(context).filter(({ host }) =>
+    !isIpAddress(location.host) || host.includes(":") === location.host.includes(":")
   );
   if (only !== undefined && more.length === 0) return only.host;
   const ports = { ...context.ports, log };
@@ -154,10 +176,10 @@ async function isNameAddress(
   context: Context,
   { invitation, name, config }: LocationSearch,
 ): Promise<boolean> {
-  const usesNames = !isAddress(inviter(invitation).host);
-  const found = await addressesOf(context, name);
+  const usesNames = !isIpAddress(inviter(invitation).host);
+  const found = await addressesOfName(context, name);
   if (invitation.name === ANY_NAME) {
-    return usesNames && outerAddresses(context).some(({ host }) => found.includes(host));
+    return usesNames && externalAddresses(context).some(({ host }) => found.includes(host));
   }
   return config.listen !== undefined || found.some((one) => usesNames || !isLoopback(one));
 }
