@@ -6,12 +6,12 @@
 import { type Clock, limits } from "../../base/mod.ts";
 import type { Item, Revision } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import type { Waker } from "./waker.ts";
+import { Waiter, type Waker } from "./waker.ts";
 
 export type KeyState = {
   readonly key: Uint8Array;
   readonly item: Item | undefined;
-  /** Since the last result. True in the first one. */
+  /** Whether the item differs from that in the last result. True in the first result. */
   readonly changed: boolean;
 };
 
@@ -27,12 +27,14 @@ export type KeyWatchOptions = {
 
 export class KeyWatch {
   readonly #options: KeyWatchOptions;
+  readonly #waiter: Waiter;
+  /** The revisions of the items in the last result; 0 for a key without an item. */
   #revisions: readonly Revision[] = [];
   #isEnded = false;
-  #wake = (): void => {};
 
   constructor(options: KeyWatchOptions) {
     this.#options = options;
+    this.#waiter = new Waiter(options);
   }
 
   /**
@@ -49,14 +51,14 @@ export class KeyWatch {
         void isCurrent().then((is) => is || this.end());
         return states;
       }
-      await this.#sleep(quietAt - clock.now());
+      await this.#wait(quietAt - clock.now());
     }
     return null;
   }
 
   end(): void {
     this.#isEnded = true;
-    this.#wake();
+    this.#waiter.wake();
   }
 
   #look(): KeyState[] {
@@ -69,13 +71,10 @@ export class KeyWatch {
     return states;
   }
 
-  async #sleep(ms: number): Promise<void> {
+  async #wait(waitMs: number): Promise<void> {
     const { keys, waker } = this.#options;
-    // Without keys, any prefix provides the timeout.
-    const prefixes = keys.length > 0 ? keys : [Uint8Array.of(0)];
-    const sleeps = prefixes.map((key) => waker.sleep(key, Math.ceil(ms)));
-    this.#wake = () => sleeps.forEach((sleep) => sleep.wake());
-    await new Promise((resolve) => sleeps.forEach(({ over }) => over.then(resolve)));
-    this.#wake();
+    const cancels = keys.map((key) => waker.listen(key, this.#waiter.wake));
+    await this.#waiter.wait(Math.ceil(waitMs));
+    for (const cancel of cancels) cancel();
   }
 }

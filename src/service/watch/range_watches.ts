@@ -1,11 +1,9 @@
 /**
- * Watches as etcd has them: of any range of keys, many on one stream, and by whole revisions. Like
- * those of `watch.ts` they are only cursors into the history, so a client that does not read needs no
- * memory.
+ * Watches as etcd has them: of any range of keys, many on one stream, and by whole revisions.
  *
  * Invariants:
  * - a watch gets each change once and in order, all of one revision together, or it is ended;
- * - a watch is due, or has no change after its cursor and listens for the next one;
+ * - a watch is due, which means that it has to read the history, or its cursor is listening;
  * - no change of a revision follows a progress that covers it, and no progress is below a change that
  *   was sent. Clients resume after whichever they got last.
  */
@@ -32,10 +30,11 @@ import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "../errors.ts";
-import { type NamedRange, nameOf, SharedBatches } from "./shared_batches.ts";
 import { checkKeys } from "../validation.ts";
-import type { Waker } from "./waker.ts";
-import { isSame, isSameIn, type Watchable, watchableBy } from "./watchable.ts";
+import { afterRevision, LOST, WatchCursor } from "./cursor.ts";
+import { WatchPermissions } from "./permissions.ts";
+import { rangeIdOf, SharedBatches } from "./shared_batches.ts";
+import { Waiter, type Waker } from "./waker.ts";
 
 export type RangeWatchesOptions = {
   readonly replica: Replica;
@@ -64,28 +63,23 @@ export type StreamEvent<W> =
   /** The watch has ended. `revision` is the first one at which a new one can begin. */
   | { kind: "compacted"; watch: W; revision: Revision };
 
-type Watch<W> = NamedRange & {
-  readonly own: W;
-  /** Of all keys in the range. */
-  readonly prefix: Uint8Array;
-  /** Changes up to this revision are not for it, or have been returned. */
-  cursor: Revision;
-  /** The revision of its last change, or the one before its first. */
-  told: Revision;
+type Watch<W> = {
+  readonly request: W;
+  readonly range: KeyRange;
+  readonly rangeId: string;
+  readonly cursor: WatchCursor;
+  /** The revision of the last change that was sent; at first, the one before the watch begins. */
+  lastSent: Revision;
   /** If it was ended by a change of the rules: the revision at which that happened. */
   resumesAt: Revision;
   /** The stream's tick at which it gets a progress, unless changes come before. */
   progressAt: number;
-  /** Null while it is due. */
-  stopListening: (() => void) | null;
 };
 
 const TICK_MS = 1_000;
 /** In the work of a turn, a watch counts as so many changes. */
 const WATCH_WORK = 32;
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
-/** Lower than every history begins, so it leads to `compacted`. */
-const LOST = -1;
 
 export class RangeWatches {
   readonly #options: RangeWatchesOptions;
@@ -106,68 +100,66 @@ export class RangeWatches {
       ? await commands.checkLevel(ACTIONS_LEVEL, commands.deadline())
       : replica.outage && readFailure(replica.outage);
     if (refused !== null) return err(refused);
-    const visible = watchableBy({ access, caller });
-    if (!visible.ok) return visible;
+    const permissions = WatchPermissions.of(access, caller);
+    if (!permissions.ok) return permissions;
     replica.state.history.extend();
-    const options = { ...this.#options, caller, needsLeader, all: this.#all };
-    return ok(new WatchStream(options, visible.value));
+    const options = { ...this.#options, needsLeader, all: this.#all };
+    return ok(new WatchStream(options, permissions.value));
   }
 }
 
 type StreamOptions = RangeWatchesOptions & {
-  readonly caller: Caller;
   readonly needsLeader: boolean;
-  /** Of the watches of all streams. */
+  /** The number of watches on all streams of this node, and the batches that they share. */
   readonly all: { count: number; readonly batches: SharedBatches };
 };
 
 export class WatchStream<W extends RangeWatchRequest> {
   readonly #options: StreamOptions;
   readonly #watches = new Map<W, Watch<W>>();
-  /** Those that have to read the history, in the order in which they will. */
+  /** The watches that have to read the history, in the order in which they will. */
   readonly #due = new Set<Watch<W>>();
-  /** Those that are owed a progress. */
+  /** The watches that have had no change for so long that they get a progress. */
   readonly #quiet = new Set<Watch<W>>();
+  readonly #permissions: WatchPermissions;
+  readonly #waiter: Waiter;
   readonly #timer: Timer;
   #ticks = 0;
   #leaderAtTick = 0;
   /** The client has asked for progress. Until it is sent, no watch goes beyond this revision. */
   #wantedProgress: Revision | null = null;
-  /** It has asked again since. The revision stays, or it would never be reached under load. */
+  /** A further request does not raise `#wantedProgress`, which under load would never be reached. */
   #isAskedAgain = false;
-  /** As of `#version` of the access. */
-  #visible: Watchable;
-  #version: number;
   #failure: ServiceError | null = null;
-  #resume: (() => void) | null = null;
 
-  constructor(options: StreamOptions, visible: Watchable) {
+  constructor(options: StreamOptions, permissions: WatchPermissions) {
     this.#options = options;
-    this.#visible = visible;
-    this.#version = options.access.version;
+    this.#permissions = permissions;
+    this.#waiter = new Waiter(options);
     this.#timer = options.clock.every(TICK_MS, () => this.#tick());
   }
 
   /** Returns the present revision. */
-  add(own: W): Result<Revision, ServiceError> {
-    const { commands, replica, all } = this.#options;
-    const range = rangeOfKeys(own.keys);
-    const refused = checkKeys(own.keys) ?? this.#followRules() ?? this.#refuse(range);
+  add(request: W): Result<Revision, ServiceError> {
+    const { commands, replica, waker, all } = this.#options;
+    const range = rangeOfKeys(request.keys);
+    const refused = checkKeys(request.keys) ?? this.#followRules() ?? this.#checkCount() ??
+      this.#permissions.checkRange(range);
     if (refused !== null) return err(refused);
     const { known } = commands;
-    const isCompacted = own.from !== 0 && own.from < replica.state.compacted;
+    const isCompacted = request.from !== 0 && request.from < replica.state.compacted;
+    const after = request.from === 0 ? known : request.from - 1;
+    const prefix = request.keys instanceof Uint8Array ? request.keys : commonPrefix(range);
     const watch: Watch<W> = {
-      own,
+      request,
       range,
-      name: nameOf(range),
-      prefix: own.keys instanceof Uint8Array ? own.keys : commonPrefix(range),
-      cursor: isCompacted ? LOST : own.from === 0 ? known : own.from - 1,
-      told: own.from === 0 ? known : own.from - 1,
+      rangeId: rangeIdOf(range),
+      cursor: new WatchCursor(waker, prefix, isCompacted ? LOST : afterRevision(after)),
+      lastSent: after,
       resumesAt: 0,
-      progressAt: this.#nextProgressAt(own),
-      stopListening: null,
+      progressAt: this.#nextProgressAt(request),
     };
-    this.#watches.set(own, watch);
+    this.#watches.set(request, watch);
     all.count++;
     // The answer to this call says `known`, so no progress may be below that.
     if (this.#wantedProgress !== null) this.#wantedProgress = known;
@@ -175,11 +167,11 @@ export class WatchStream<W extends RangeWatchRequest> {
     return ok(known);
   }
 
-  remove(own: W): void {
-    const watch = this.#watches.get(own);
+  remove(request: W): void {
+    const watch = this.#watches.get(request);
     if (watch === undefined) return;
-    watch.stopListening?.();
-    this.#watches.delete(own);
+    watch.cursor.stopListening();
+    this.#watches.delete(request);
     this.#due.delete(watch);
     this.#quiet.delete(watch);
     this.#options.all.count--;
@@ -208,15 +200,17 @@ export class WatchStream<W extends RangeWatchRequest> {
 
   /**
    * To be sent before the stream is ended. A quiet watch would otherwise resume at an old revision,
-   * which a node that has restarted no longer has. A node with wrong data says nothing.
+   * which a node that has restarted no longer has. A node whose data may be wrong sends none.
    */
   lastProgress(): StreamEvent<W>[] {
-    const { waker, replica: { state, outage } } = this.#options;
+    const { waker, replica: { outage } } = this.#options;
     if ((outage !== null && outage.code !== "stopping") || this.#followRules() !== null) return [];
     waker.look();
     return this.#watches.values().flatMap((watch): StreamEvent<W>[] => {
-      const revision = watch.stopListening === null ? watch.cursor : state.applied;
-      return revision > watch.told ? [{ kind: "progress", watch: watch.own, revision }] : [];
+      const { revision } = watch.cursor;
+      return revision > watch.lastSent
+        ? [{ kind: "progress", watch: watch.request, revision }]
+        : [];
     }).toArray();
   }
 
@@ -228,55 +222,48 @@ export class WatchStream<W extends RangeWatchRequest> {
       (!isBehind && (this.#wantedProgress !== null || this.#quiet.size > 0));
     if (hasWork || this.#failure !== null) return await clock.yield();
     const stop = isBehind ? replica.advances.listen(() => this.wake()) : null;
-    await new Promise<void>((resolve) => this.#resume = resolve);
+    await this.#waiter.wait();
     stop?.();
   }
 
   /** Ends `wait`. */
   wake(): void {
-    if (this.#resume !== null) this.#options.waker.inTurn(this.#resume);
-    this.#resume = null;
+    this.#waiter.wake();
   }
 
   /** Must be called. May be called repeatedly. */
   end(): void {
     this.#timer.cancel();
     this.#options.all.batches.clear();
-    for (const own of this.#watches.keys()) this.remove(own);
+    for (const request of this.#watches.keys()) this.remove(request);
     this.wake();
   }
 
-  #refuse(range: KeyRange): ServiceError | null {
-    const { access, caller, all } = this.#options;
-    if (this.#watches.size >= limits.watchesPerStreamMax || all.count >= limits.rangeWatchesMax) {
-      const detail = `A stream has at most ${limits.watchesPerStreamMax} watches, and a node ` +
-        `${limits.rangeWatchesMax}.`;
-      return refusal("overloaded", detail);
-    }
-    if (this.#visible.includes === null || this.#visible.partsOf(range).length > 0) return null;
-    return access.refuseRange(caller, "watch", range) ?? access.refuseRange(caller, "read", range);
+  #checkCount(): ServiceError | null {
+    const { watchesPerStreamMax: streamMax, rangeWatchesMax: nodeMax } = limits;
+    if (this.#watches.size < streamMax && this.#options.all.count < nodeMax) return null;
+    return refusal(
+      "overloaded",
+      `A stream has at most ${streamMax} watches, and a node ${nodeMax}.`,
+    );
   }
 
   /** A watch in which the caller may see other keys than before ends, so that it reads all again. */
   #followRules(): ServiceError | null {
-    const { version } = this.#options.access;
-    if (version === this.#version) return null;
-    const visible = watchableBy(this.#options);
-    if (!visible.ok) return visible.error;
-    if (!isSame(this.#visible, visible.value)) {
-      for (const watch of this.#watches.values()) {
-        if (isSameIn(watch.range, this.#visible, visible.value)) continue;
-        [watch.cursor, watch.resumesAt] = [LOST, this.#options.replica.state.applied];
-        this.#makeDue(watch);
-      }
+    const differs = this.#permissions.update();
+    if (!differs.ok) return differs.error;
+    if (differs.value === null) return null;
+    for (const watch of this.#watches.values()) {
+      if (!differs.value(watch.range)) continue;
+      watch.cursor.moveTo(LOST);
+      watch.resumesAt = this.#options.replica.state.applied;
+      this.#makeDue(watch);
     }
-    [this.#visible, this.#version] = [visible.value, version];
     return null;
   }
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
     const { replica: { state }, all } = this.#options;
-    const { includes } = this.#visible;
     let [countMax, bytesMax]: [number, number] = [
       limits.streamChangesPerTurnMax,
       limits.watchBytesPerTurnMax,
@@ -285,34 +272,38 @@ export class WatchStream<W extends RangeWatchRequest> {
     for (const watch of this.#due.values().take(this.#due.size)) {
       if (countMax <= 0 || bytesMax <= 0) return;
       this.#due.delete(watch);
-      const { own, cursor } = watch;
-      const batch = all.batches.read(state, watch, { upTo, countMax, bytesMax });
+      const { request, range, rangeId, cursor } = watch;
+      const query = { range, rangeId, upTo, countMax, bytesMax };
+      const batch = all.batches.read(state, cursor.revision, query);
       if (batch === null) {
         const revision = Math.max(state.compacted, state.history.pastFloor + 1, watch.resumesAt);
-        events.push({ kind: "compacted", watch: own, revision });
-        this.remove(own);
+        events.push({ kind: "compacted", watch: request, revision });
+        this.remove(request);
         countMax -= WATCH_WORK;
         continue;
       }
-      const changes = includes ? batch.changes.filter(({ key }) => includes(key)) : batch.changes;
-      const wanted = own.wants ? changes.filter(own.wants) : changes;
+      const changes = this.#permissions.filter(batch.changes);
+      const wanted = request.wants ? changes.filter(request.wants) : changes;
       if (wanted.length > 0) {
-        events.push({ kind: "changes", watch: own, revision: batch.upTo, changes: wanted });
-        watch.told = (wanted.at(-1) as Change).revision;
-        watch.progressAt = this.#nextProgressAt(own);
+        events.push({ kind: "changes", watch: request, revision: batch.upTo, changes: wanted });
+        watch.lastSent = (wanted.at(-1) as Change).revision;
+        watch.progressAt = this.#nextProgressAt(request);
         this.#quiet.delete(watch);
       }
       countMax -= WATCH_WORK + batch.examined;
       bytesMax -= batch.bytes;
-      watch.cursor = Math.max(cursor, batch.upTo);
-      if (watch.cursor < state.applied) this.#due.add(watch);
-      else this.#listen(watch);
+      cursor.skipTo(batch.upTo);
+      if (cursor.revision < state.applied) this.#due.add(watch);
+      else cursor.listen(() => this.#makeDue(watch));
     }
   }
 
-  /** Not for watches from the future, whose clients would resume too early. They ask again. */
+  /**
+   * Sends nothing while a watch begins at a later revision, because its client would resume too early.
+   * Clients ask again then.
+   */
   #takeWantedProgress(events: StreamEvent<W>[], revision: Revision): void {
-    if (this.#due.values().some(({ cursor }) => cursor < revision)) return;
+    if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;
     const { known } = this.#options.commands;
     this.#wantedProgress = this.#isAskedAgain && known > revision ? known : null;
     this.#isAskedAgain = false;
@@ -325,23 +316,14 @@ export class WatchStream<W extends RangeWatchRequest> {
       const watch of this.#quiet.values().take(limits.streamChangesPerTurnMax / WATCH_WORK + 1)
     ) {
       this.#quiet.delete(watch);
-      const position = watch.stopListening === null ? watch.cursor : revision;
+      const position = watch.cursor.revision;
       // A watch that is lost, or begins at the first revision and has read nothing, has no position.
-      if (watch.cursor > revision || position < 1) continue;
-      events.push({ kind: "progress", watch: watch.own, revision: position });
+      if (position > revision || position < 1) continue;
+      events.push({ kind: "progress", watch: watch.request, revision: position });
     }
   }
 
-  #listen(watch: Watch<W>): void {
-    watch.stopListening = this.#options.waker.listen(watch.prefix, ({ revision }) => {
-      watch.cursor = Math.max(watch.cursor, revision);
-      this.#makeDue(watch);
-    });
-  }
-
   #makeDue(watch: Watch<W>): void {
-    watch.stopListening?.();
-    watch.stopListening = null;
     this.#due.add(watch);
     this.wake();
   }
@@ -351,7 +333,7 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   #tick(): void {
-    const { replica, needsLeader, access } = this.#options;
+    const { replica, needsLeader } = this.#options;
     this.#ticks++;
     this.#options.all.batches.clear();
     if (replica.leader !== null) this.#leaderAtTick = this.#ticks;
@@ -359,10 +341,10 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (needsLeader && leaderlessMs >= limits.leaderlessMsMax) this.#failure = NO_LEADER;
     for (const watch of this.#watches.values()) {
       if (watch.progressAt > this.#ticks) continue;
-      watch.progressAt = this.#nextProgressAt(watch.own);
+      watch.progressAt = this.#nextProgressAt(watch.request);
       this.#quiet.add(watch);
     }
-    const hasNews = this.#failure !== null || access.version !== this.#version;
+    const hasNews = this.#failure !== null || this.#permissions.isOutdated;
     if (hasNews || this.#quiet.size > 0) this.wake();
   }
 }

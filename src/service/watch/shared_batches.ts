@@ -8,10 +8,8 @@ import type { EntryBatch, EntryQuery, KeyRange, KvState, Revision } from "../../
 
 const BATCHES_MAX = 16;
 
-/** `name` is from {@link nameOf}. */
-export type NamedRange = { readonly range: KeyRange; readonly name: string };
-
-export function nameOf({ start, end }: KeyRange): string {
+/** Equal ranges, and only those, have the same id. */
+export function rangeIdOf({ start, end }: KeyRange): string {
   return `${start.length} ${latin1Text(start)}${end === null ? "" : ` ${latin1Text(end)}`}`;
 }
 
@@ -20,24 +18,21 @@ export class SharedBatches {
   #history: unknown;
   #upTo: Revision = 0;
 
-  /** As `History.entriesSince`, but a batch that is shared has examined only its own changes. */
+  /** Like `History.entriesSince`. A batch that is used again counts only its changes as examined. */
   read(
     { history }: KvState,
-    { range, name, cursor }: NamedRange & { readonly cursor: Revision },
-    query: Omit<EntryQuery, "range">,
+    after: Revision,
+    query: EntryQuery & { readonly rangeId: string },
   ): EntryBatch | null {
-    const { upTo, countMax, bytesMax } = query;
+    const { upTo, rangeId } = query;
     if (history !== this.#history || upTo !== this.#upTo) this.clear();
     [this.#history, this.#upTo] = [history, upTo];
-    const known = this.#batches.get(name);
-    if (known?.after === cursor) return known.batch;
-    const batch = history.entriesSince(cursor, { range, upTo, countMax, bytesMax });
+    const known = this.#batches.get(rangeId);
+    if (known?.after === after) return known.batch;
+    const batch = history.entriesSince(after, query);
     if (batch !== null && batch.changes.length > 0) {
       if (this.#batches.size >= BATCHES_MAX) this.#batches.clear();
-      this.#batches.set(name, {
-        after: cursor,
-        batch: { ...batch, examined: batch.changes.length },
-      });
+      this.#batches.set(rangeId, { after, batch: { ...batch, examined: batch.changes.length } });
     }
     return batch;
   }

@@ -1,12 +1,12 @@
 /**
- * Wakes waiting watches when a key under their prefix changes, when rules change, or after a
- * timeout. A write takes no time for watches of other prefixes.
+ * Wakes waiting watches when a key under their prefix changes, or when rules change. A write takes no
+ * time for watches of other prefixes.
  *
  * Invariant: no key under the prefix of a watch has changed between the time when it began to wait
  * and the cursor with which it is woken.
  */
 
-import { type ChangeNotifier, type Clock, latin1Text, limits } from "../../base/mod.ts";
+import { type ChangeNotifier, type Clock, latin1Text, limits, type Timer } from "../../base/mod.ts";
 import type { Cursor } from "../../kv/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 
@@ -17,15 +17,8 @@ export type WakerOptions = {
   readonly rules: ChangeNotifier;
 };
 
-export type Sleep = {
-  /** Resolves when the watch must look at the changes after this cursor. */
-  readonly over: Promise<Cursor>;
-  /** Ends it early. */
-  wake(): void;
-};
-
 type Sleeper = {
-  /** The part of its prefix that is compared. */
+  /** The first `COMPARED_BYTES` of the prefix of the watch. */
   readonly start: string;
   readonly onWake: (upTo: Cursor) => void;
 };
@@ -41,13 +34,13 @@ export class Waker {
   readonly #asleep = new Map<string, Set<Sleeper>>();
   /** How many keys of `#asleep` have each length. */
   readonly #lengths = new Map<number, number>();
-  /** Each resumes a watch. */
+  /** The functions that resume the watches which were woken and have not run yet. */
   readonly #due = new Set<() => void>();
   #isWaking = false;
   /** The number of changes in the last `look`. */
   #examined = 0;
-  /** Functions that stop listening. */
-  #silence: readonly (() => void)[] = [];
+  /** While any watch waits, the waker listens to the replica and the rules. These functions end that. */
+  #unsubscribe: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
   #seen: Cursor;
 
@@ -56,24 +49,17 @@ export class Waker {
     this.#seen = options.replica.state.now;
   }
 
-  /** The watch must have looked at all changes before this call. */
-  sleep(prefix: Uint8Array, timeoutMs: number): Sleep {
-    const { promise: over, resolve } = Promise.withResolvers<Cursor>();
-    const sleeper = this.#sleeper(prefix, (upTo) => {
-      timer.cancel();
-      this.inTurn(() => resolve(upTo));
-    });
-    const wake = (): void => this.#wake([sleeper], this.#seen);
-    const timer = this.#options.clock.after(timeoutMs, wake);
-    return { over, wake };
+  /** No waiting watch has a change up to this cursor. */
+  get seen(): Cursor {
+    return this.#seen;
   }
 
-  /**
-   * Like `sleep` without a timeout, but calls `onWake` at once, which must do little. The result cancels
-   * it.
-   */
-  listen(prefix: Uint8Array, onWake: (upTo: Cursor) => void): () => void {
-    const sleeper = this.#sleeper(prefix, onWake);
+  /** Calls `onWake` once, as soon as a change is noticed. Returns a function that cancels it. */
+  listen(prefix: Uint8Array, onWake: Sleeper["onWake"]): () => void {
+    this.look();
+    const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
+    const sleeper = { start, onWake };
+    this.#add(sleeper);
     return () => void this.#remove(sleeper);
   }
 
@@ -91,19 +77,11 @@ export class Waker {
     this.#seen = state.now;
     if (this.#asleep.size === 0) return;
     this.#examined = 0;
-    const isWhole = state.history.keysSince(before, (key) => this.#concern(key, before));
+    const isWhole = state.history.keysSince(before, (key) => this.#wakeFor(key, before));
     if (!isWhole) this.#wakeAll(before);
   }
 
-  #sleeper(prefix: Uint8Array, onWake: Sleeper["onWake"]): Sleeper {
-    this.look();
-    const start = latin1Text(prefix, 0, Math.min(prefix.length, COMPARED_BYTES));
-    const sleeper = { start, onWake };
-    this.#add(sleeper);
-    return sleeper;
-  }
-
-  #concern(key: Uint8Array, before: Cursor): void {
+  #wakeFor(key: Uint8Array, before: Cursor): void {
     this.#examined++;
     if (this.#asleep.size === 0) return;
     const start = latin1Text(key, 0, Math.min(key.length, COMPARED_BYTES));
@@ -142,7 +120,7 @@ export class Waker {
     const { start } = sleeper;
     if (this.#asleep.size === 0) {
       const { replica, rules } = this.#options;
-      this.#silence = [
+      this.#unsubscribe = [
         replica.advances.listen(() => this.look()),
         rules.listen(() => this.#wakeAll(this.#seen)),
       ];
@@ -163,7 +141,33 @@ export class Waker {
     const alike = (this.#lengths.get(start.length) as number) - 1;
     if (alike > 0) this.#lengths.set(start.length, alike);
     else this.#lengths.delete(start.length);
-    if (this.#asleep.size === 0) { for (const silence of this.#silence) silence(); }
+    if (this.#asleep.size === 0) { for (const unsubscribe of this.#unsubscribe) unsubscribe(); }
     return true;
   }
+}
+
+/** Lets a watch, or a stream of watches, wait until it is woken and has its turn. */
+export class Waiter {
+  readonly #waker: Waker;
+  readonly #clock: Clock;
+  #resume: (() => void) | null = null;
+  #timer: Timer | undefined;
+
+  constructor({ waker, clock }: { readonly waker: Waker; readonly clock: Clock }) {
+    this.#waker = waker;
+    this.#clock = clock;
+  }
+
+  wait(timeoutMs?: number): Promise<void> {
+    this.#timer = timeoutMs === undefined ? undefined : this.#clock.after(timeoutMs, this.wake);
+    return new Promise((resolve) => this.#resume = resolve);
+  }
+
+  /** Does nothing unless `wait` is pending. */
+  readonly wake = (): void => {
+    if (this.#resume === null) return;
+    this.#timer?.cancel();
+    this.#waker.inTurn(this.#resume);
+    this.#resume = null;
+  };
 }

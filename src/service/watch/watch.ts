@@ -1,10 +1,8 @@
 /**
  * The changes under a prefix, for one caller.
  *
- * A watch does not buffer changes: it is a cursor into the node's history of recent changes, so a
- * slow caller needs no memory. If the history no longer has the changes after the cursor, the
- * caller gets a `reset` and has to read the items again. The same happens when it may see other
- * keys than before.
+ * If the history no longer has the changes after the cursor of the watch, the caller gets a `reset` and
+ * has to read the items again. The same happens when it may see other keys than before.
  *
  * Invariant: `next` gives every change under the prefix once and in order, or a `reset`.
  */
@@ -15,8 +13,9 @@ import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import type { Consistency } from "../types.ts";
-import type { Sleep, Waker } from "./waker.ts";
-import { isSame, type Watchable, watchableBy } from "./watchable.ts";
+import { LOST, WatchCursor } from "./cursor.ts";
+import { WatchPermissions } from "./permissions.ts";
+import { Waiter, type Waker } from "./waker.ts";
 
 export type WatchEvent =
   /** Without `at`, the item is older than the watch. */
@@ -56,13 +55,11 @@ export type WatchOptions = {
   readonly caller: Caller;
 };
 
-/** History never has the changes after this cursor, so it leads to a reset. */
-const LOST: Cursor = { revision: -1, position: Infinity };
-
 export class Watch {
   readonly #options: WatchOptions;
-  readonly #prefix: Uint8Array;
-  #cursor: Cursor;
+  readonly #permissions: WatchPermissions;
+  readonly #cursor: WatchCursor;
+  readonly #waiter: Waiter;
   #lastEventsAtMs: number;
   /** There are more changes or items than one turn of the event loop may process. */
   #more = false;
@@ -70,28 +67,27 @@ export class Watch {
   #items: Iterator<[key: Uint8Array, item: Item]> | null = null;
   #view: View | null = null;
   #ended = false;
-  /** As of `#version` of the access. */
-  #visible: Watchable;
-  #version: number;
-  #sleep: Sleep | null = null;
 
   /** An error if the caller may not watch anything, or if that cannot be decided yet. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
-    const visible = watchableBy(options);
-    return visible.ok ? ok(new Watch(options, visible.value)) : visible;
+    const permissions = WatchPermissions.of(options.access, options.caller);
+    return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
   }
 
-  private constructor(options: WatchOptions, visible: Watchable) {
-    const { replica, request } = options;
+  private constructor(options: WatchOptions, permissions: WatchPermissions) {
+    const { replica, request, waker } = options;
     this.#options = options;
-    this.#visible = visible;
-    this.#version = options.access.version;
-    this.#prefix = request.prefix;
+    this.#permissions = permissions;
+    this.#waiter = new Waiter(options);
     const { now } = replica.state;
     const { after = now } = request;
-    this.#cursor = after.revision > now.revision ? LOST : after;
+    this.#cursor = new WatchCursor(
+      waker,
+      request.prefix,
+      after.revision > now.revision ? LOST : after,
+    );
     this.#lastEventsAtMs = options.clock.now();
-    if (request.initial && request.after === undefined) this.#begin();
+    if (request.initial && request.after === undefined) this.#beginInitial();
   }
 
   /** All changes up to this revision have been returned. */
@@ -102,7 +98,7 @@ export class Watch {
   /** Waits for the next events; null after `end`, or after a reset without initial items. */
   async next(): Promise<readonly WatchEvent[] | null> {
     while (!this.#ended) {
-      const events = this.#look();
+      const events = this.#take();
       if (events.length > 0) return this.#returned(events);
       const waitMs = this.#lastEventsAtMs + limits.watchProgressIntervalMs -
         this.#options.clock.now();
@@ -113,42 +109,27 @@ export class Watch {
     return null;
   }
 
-  #look(): WatchEvent[] {
-    const events = this.#follow();
-    if (events !== null) return events;
-    return this.#items === null ? this.#changes() : this.#initial(this.#items);
-  }
-
-  /**
-   * Must be called, because the view of the initial items uses memory. May be called repeatedly.
-   */
+  /** Must be called, because the view of the initial items uses memory. May be called repeatedly. */
   end(): void {
     this.#ended = true;
     this.#view?.close();
-    this.#sleep?.wake();
+    this.#waiter.wake();
   }
 
-  /**
-   * Checks again what the caller may see; null if that has not changed. Otherwise its copy of the
-   * items may have too many or too few of them, so the watch begins again with a reset.
-   */
-  #follow(): WatchEvent[] | null {
-    const { version } = this.#options.access;
-    if (version === this.#version) return null;
-    this.#version = version;
-    const visible = watchableBy(this.#options);
-    if (!visible.ok) {
+  #take(): WatchEvent[] {
+    const difference = this.#permissions.update();
+    if (!difference.ok) {
       this.#ended = true;
-      return [{ kind: "closed", error: visible.error }];
+      return [{ kind: "closed", error: difference.error }];
     }
-    const before = this.#visible;
-    this.#visible = visible.value;
-    return isSame(before, visible.value) ? null : [this.#reset()];
+    // The caller's copy of the items may now have too many or too few of them.
+    if (difference.value !== null) return [this.#reset()];
+    return this.#items === null ? this.#changes() : this.#initial(this.#items);
   }
 
-  #begin(): void {
+  #beginInitial(): void {
     const { replica, request } = this.#options;
-    this.#cursor = replica.state.now;
+    this.#cursor.moveTo(replica.state.now);
     this.#view?.close();
     this.#view = replica.state.view();
     this.#items = this.#view.items(request.prefix)[Symbol.iterator]();
@@ -169,31 +150,26 @@ export class Watch {
         break;
       }
       const [key, item] = next.value;
-      if (this.#isVisible(key)) events.push({ kind: "put", key, item });
+      if (this.#permissions.includes(key)) events.push({ kind: "put", key, item });
       bytes += key.length + item.value.length;
     }
     return events;
   }
 
   #changes(): WatchEvent[] {
-    const { history } = this.#options.replica.state;
+    const { replica: { state }, request: { prefix } } = this.#options;
     const { watchChangesPerTurnMax: countMax, watchBytesPerTurnMax: bytesMax } = limits;
-    const stretch = history.since(this.#cursor, { countMax, bytesMax, prefix: this.#prefix });
-    if (stretch === null) return [this.#reset()];
-    this.#cursor = stretch.upTo;
-    this.#more = stretch.more;
-    return stretch.changes.filter(({ key }) => this.#isVisible(key)).map(eventOf);
-  }
-
-  #isVisible(key: Uint8Array): boolean {
-    const { includes } = this.#visible;
-    return includes === null || includes(key);
+    const batch = state.history.since(this.#cursor.position, { countMax, bytesMax, prefix });
+    if (batch === null) return [this.#reset()];
+    this.#cursor.moveTo(batch.upTo);
+    this.#more = batch.more;
+    return this.#permissions.filter(batch.changes).map(eventOf);
   }
 
   #reset(): WatchEvent {
     const { replica, request } = this.#options;
-    this.#cursor = replica.state.now;
-    if (request.initial) this.#begin();
+    this.#cursor.moveTo(replica.state.now);
+    if (request.initial) this.#beginInitial();
     else this.#ended = true;
     return { kind: "reset", revision: this.#cursor.revision };
   }
@@ -205,15 +181,15 @@ export class Watch {
 
   /** Lets a caller that resumes later skip changes that it need not see. */
   #progress(): WatchEvent {
-    this.#cursor = this.#options.replica.state.now;
+    this.#cursor.moveTo(this.#options.replica.state.now);
     return { kind: "progress", revision: this.#cursor.revision };
   }
 
   /** Waits for a change under the prefix, for at most `waitMs`. */
   async #wait(waitMs: number): Promise<void> {
-    this.#sleep = this.#options.waker.sleep(this.#prefix, waitMs);
-    this.#cursor = await this.#sleep.over;
-    this.#sleep = null;
+    this.#cursor.listen(this.#waiter.wake);
+    await this.#waiter.wait(waitMs);
+    this.#cursor.stopListening();
   }
 }
 

@@ -23,15 +23,15 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-progress-overtakes-events",
     story: "A request for progress is answered while watches still have earlier events to send.",
     ...of(WATCHES, readsInSteps),
-    find: "    if (this.#due.values().some(({ cursor }) => cursor < revision)) return;\n",
+    find: "    if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;\n",
     replace: "",
   },
   {
     name: "etcd-future-watch-gets-old-events",
     story: "A watch from a revision that its node has not reached begins at the present one.",
     ...of(WATCHES),
-    find: "watch.cursor = Math.max(cursor, batch.upTo);",
-    replace: "watch.cursor = batch.upTo;",
+    find: "cursor.skipTo(batch.upTo);",
+    replace: "cursor.moveTo(afterRevision(batch.upTo));",
   },
   {
     name: "etcd-future-watch-gets-old-progress",
@@ -47,10 +47,9 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
       WATCHES,
       ({ limits, watcherRestMsMax }) => watcherRestMsMax > 0 && limits.historyBytes < 1e5,
     ),
-    find: "const { own, cursor } = watch;",
+    find: "const query = {",
     replace:
-      "if (watch.cursor !== LOST) watch.cursor = Math.max(watch.cursor, state.history.pastFloor);\n" +
-      "const { own, cursor } = watch;",
+      "if (cursor.position !== LOST) cursor.skipTo(state.history.pastFloor);\nconst query = {",
   },
   {
     name: "etcd-event-twice",
@@ -63,7 +62,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     name: "etcd-compaction-loses-deletion",
     story: "A watch lacks the deletions of the revision that was compacted.",
     ...of(WATCHES),
-    find: "changes = includes ? batch.changes.filter(({ key }) => includes(key)) : batch.changes;",
+    find: "changes = this.#permissions.filter(batch.changes);",
     replace:
       "changes = batch.changes.filter((one) => !one.deleted || one.revision !== state.compacted);",
   },

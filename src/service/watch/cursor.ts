@@ -1,0 +1,69 @@
+/**
+ * The position of a watch in the history of changes. Watches buffer no changes, so a slow client needs
+ * no memory. A cursor that has read everything listens for the next change under its prefix. Meanwhile
+ * it moves past the changes of other keys, so an idle watch does not fall out of the history.
+ */
+
+import type { Cursor, Revision } from "../../kv/mod.ts";
+import type { Waker } from "./waker.ts";
+
+/** The history never has the changes after this position. */
+export const LOST = afterRevision(-1);
+
+export function afterRevision(revision: Revision): Cursor {
+  return { revision, position: Infinity };
+}
+
+export class WatchCursor {
+  readonly #waker: Waker;
+  readonly #prefix: Uint8Array;
+  #position: Cursor;
+  /** Null unless the cursor is listening. */
+  #cancel: (() => void) | null = null;
+
+  constructor(waker: Waker, prefix: Uint8Array, position: Cursor) {
+    this.#waker = waker;
+    this.#prefix = prefix;
+    this.#position = position;
+  }
+
+  /** The watch has had all of its changes up to here. */
+  get position(): Cursor {
+    if (this.#cancel !== null) this.skipTo(this.#waker.seen.revision);
+    return this.#position;
+  }
+
+  get revision(): Revision {
+    return this.position.revision;
+  }
+
+  /** Also stops listening. */
+  moveTo(position: Cursor): void {
+    this.stopListening();
+    this.#position = position;
+  }
+
+  /** Never moves back, because a watch may begin at a revision that this node has not reached. */
+  skipTo(revision: Revision): void {
+    if (revision >= this.#position.revision) this.#position = afterRevision(revision);
+  }
+
+  /**
+   * Calls `onWake` once, when a key under the prefix or the rules may have changed. The watch must have
+   * read all changes before this call, and `onWake` must only schedule its work.
+   */
+  listen(onWake: () => void): void {
+    this.#cancel = this.#waker.listen(this.#prefix, ({ revision }) => {
+      this.#cancel = null;
+      this.skipTo(revision);
+      onWake();
+    });
+  }
+
+  stopListening(): void {
+    if (this.#cancel === null) return;
+    this.#cancel();
+    this.#cancel = null;
+    this.skipTo(this.#waker.seen.revision);
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * The keys whose changes a caller gets, while tokens and rules change. A change contains the value, so
+ * the caller must be allowed both to watch and to read the key.
+ */
+
+import { sameBounds } from "../../access/mod.ts";
+import { bytesEqual, ok, type Result } from "../../base/mod.ts";
+import type { Change, KeyRange } from "../../kv/mod.ts";
+import type { Access, Caller, VisibleKeys } from "../access.ts";
+import type { ServiceError } from "../errors.ts";
+import { intersection } from "../kv/key_ranges.ts";
+
+type Grants = { readonly watch: VisibleKeys; readonly read: VisibleKeys };
+
+/** Tells whether the caller may see other keys in a range than before. */
+type Difference = (range: KeyRange) => boolean;
+
+const UNCHANGED = ok(null);
+
+export class WatchPermissions {
+  readonly #access: Access;
+  readonly #caller: Caller;
+  /** The grants are those of this version of the rules. */
+  #version: number;
+  #grants: Grants;
+
+  /** An error if the caller may not watch anything, or if that cannot be decided yet. */
+  static of(access: Access, caller: Caller): Result<WatchPermissions, ServiceError> {
+    const grants = grantsOf(access, caller);
+    return grants.ok ? ok(new WatchPermissions(access, caller, grants.value)) : grants;
+  }
+
+  private constructor(access: Access, caller: Caller, grants: Grants) {
+    this.#access = access;
+    this.#caller = caller;
+    this.#version = access.version;
+    this.#grants = grants;
+  }
+
+  get isOutdated(): boolean {
+    return this.#access.version !== this.#version;
+  }
+
+  /** Adopts the present rules. Null if the caller may see the same keys; an error ends its watches. */
+  update(): Result<Difference | null, ServiceError> {
+    if (!this.isOutdated) return UNCHANGED;
+    const grants = grantsOf(this.#access, this.#caller);
+    if (!grants.ok) return grants;
+    const [before, after] = [this.#grants, grants.value];
+    this.#version = this.#access.version;
+    this.#grants = after;
+    if (sameKeys(before.watch, after.watch) && sameKeys(before.read, after.read)) return UNCHANGED;
+    return ok((range) => !sameRanges(partsOf(range, before), partsOf(range, after)));
+  }
+
+  includes(key: Uint8Array): boolean {
+    const { watch, read } = this.#grants;
+    return (watch.includes?.(key) ?? true) && (read.includes?.(key) ?? true);
+  }
+
+  /** Without rules the result is `changes` itself, so that watches can share its encoding. */
+  filter(changes: readonly Change[]): readonly Change[] {
+    return this.#includesAll ? changes : changes.filter(({ key }) => this.includes(key));
+  }
+
+  /** Refuses a range in which the caller may see no key. */
+  checkRange(range: KeyRange): ServiceError | null {
+    if (this.#includesAll || partsOf(range, this.#grants).length > 0) return null;
+    return this.#access.refuseRange(this.#caller, "watch", range) ??
+      this.#access.refuseRange(this.#caller, "read", range);
+  }
+
+  get #includesAll(): boolean {
+    return this.#grants.watch.includes === null && this.#grants.read.includes === null;
+  }
+}
+
+function grantsOf(access: Access, caller: Caller): Result<Grants, ServiceError> {
+  const watch = access.readable(caller, "watch");
+  if (!watch.ok) return watch;
+  const read = access.readable(caller, "read");
+  return read.ok ? ok({ watch: watch.value, read: read.value }) : read;
+}
+
+function partsOf(range: KeyRange, { watch, read }: Grants): KeyRange[] {
+  return intersection(range, watch.ranges()).flatMap((part) => intersection(part, read.ranges()));
+}
+
+function sameKeys({ bounds: a }: VisibleKeys, { bounds: b }: VisibleKeys): boolean {
+  return a === null || b === null ? a === b : sameBounds(a, b);
+}
+
+function sameRanges(a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
+  return a.length === b.length && a.every(({ start, end }, at) => {
+    const other = b[at] as KeyRange;
+    return bytesEqual(start, other.start) &&
+      (end === null || other.end === null ? end === other.end : bytesEqual(end, other.end));
+  });
+}
