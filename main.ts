@@ -1,4 +1,4 @@
-/** The program `keva`: runs the command line with the real ports. Client threads start here too. */
+/** The program `keva`: runs the command line with the real ports. */
 
 import manifest from "./deno.json" with { type: "json" };
 import { type Context, reportCrash, run, runsNode, startsPrograms } from "./src/cli/mod.ts";
@@ -9,62 +9,47 @@ import {
   guardIfAsked,
   gunzip,
   inputPrograms,
-  isThread,
   launchIfFirstProcess,
   outside,
   prepareForNode,
   realPorts,
   thisProcess,
-  threadsRunning,
-  threadStarted,
   tlsDialer,
   tlsFetch,
 } from "./src/platform/mod.ts";
-import type { ThreadSetup } from "./src/server/mod.ts";
 
-/** Loaded only when it is used, because most commands need no node and start faster without it. */
-const server = () => import("./src/server/mod.ts");
+await launchIfFirstProcess();
+await guardIfAsked();
+// Before the variables are changed below.
+const [prepareProgram, findProgram] = [guardedPrograms(), inputPrograms()];
+const openBrowser = browserOpener();
+// Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
+Deno.env.set("DENO_TLS_CA_STORE", "");
+// Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
+const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
+Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
-if (isThread) {
-  threadStarted(async (channel, setup: ThreadSetup) =>
-    (await server()).runClientThread(channel, setup)
-  );
-} else await runCommand();
+const process = thisProcess();
+if (runsNode(process.args)) prepareForNode();
+if (!startsPrograms(process.args)) await giveUpChildren();
+const ports = realPorts();
 
-async function runCommand(): Promise<void> {
-  await launchIfFirstProcess();
-  await guardIfAsked();
-  // Before the variables are changed below.
-  const [prepareProgram, findProgram] = [guardedPrograms(), inputPrograms()];
-  const openBrowser = browserOpener();
-  // Otherwise the runtime trusts public certificate authorities in addition to the configured ones.
-  Deno.env.set("DENO_TLS_CA_STORE", "");
-  // Otherwise requests to this machine would go through the proxy that HTTP_PROXY sets.
-  const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
-  Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
+const context: Context = {
+  ...process,
+  env: { ...process.env("KEVA_"), ...process.env("DKV_"), ...process.env("ETCDCTL_") },
+  version: manifest.version,
+  ports,
+  fetch,
+  tlsFetch,
+  tlsDialer,
+  outside: outside(),
+  gunzip,
+  prepareProgram,
+  findProgram,
+  openBrowser,
+  // Loaded only when it is used, because most commands need no node and start faster without it.
+  startNode: async (options) => (await import("./src/server/mod.ts")).KevaNode.start(options),
+};
 
-  const process = thisProcess();
-  if (runsNode(process.args)) prepareForNode();
-  if (!startsPrograms(process.args)) await giveUpChildren();
-  const ports = realPorts();
-
-  const context: Context = {
-    ...process,
-    env: { ...process.env("KEVA_"), ...process.env("DKV_"), ...process.env("ETCDCTL_") },
-    version: manifest.version,
-    ports,
-    fetch,
-    tlsFetch,
-    tlsDialer,
-    outside: outside(),
-    gunzip,
-    prepareProgram,
-    findProgram,
-    openBrowser,
-    startNode: async (options) =>
-      (await server()).KevaNode.start({ ...options, threads: threadsRunning(import.meta.url) }),
-  };
-
-  process.onCrash((error) => reportCrash(context, error));
-  await process.end(await run(context));
-}
+process.onCrash((error) => reportCrash(context, error));
+await process.end(await run(context));

@@ -98,7 +98,7 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["http1", "grpc", "metrics"],
     ["rest", "dkv", "distkv", "mokv", "deno_kv", "etcd", "page"],
     ["server"],
-    ["threads", "proxy"],
+    ["proxy"],
   ],
   cli: [["io"], ["config", "reports"], ["connect"], ["setup", "backup", "programs", "completion"], [
     "commands",

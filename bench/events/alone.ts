@@ -1,4 +1,4 @@
-/** Measures a single node, without and with client threads. */
+/** Measures a single node. */
 
 import type { Goal, Series } from "../comparison.ts";
 import { fill, measure, type Sample, untilIdle } from "../measure.ts";
@@ -7,32 +7,23 @@ import { type Workload, workloadName } from "../workload.ts";
 import { type Experiment, onEach, rssBytes, seriesOf, type Stage, USUAL } from "./experiment.ts";
 
 const ROUNDS = 9;
-const THREADED = { alone: true, settings: "http.client_threads = 2\n" } as const;
 const EVEN: Goal = { of: "keva", relation: "≤", bound: 5 };
 const AHEAD: Goal = { of: "ratio", relation: "≥", bound: 1 };
-/** `gain` is the goal for two client threads, compared with none. */
 const LOADS = [
-  { readShare: 1, clients: 64, gain: 1.2 },
-  { readShare: 1, clients: 256, gain: 1.2 },
-  { readShare: 1, clients: 512, gain: null },
-  { readShare: 0, clients: 64, gain: 1.2 },
-  { readShare: 0, clients: 256, gain: 1.2 },
-  { readShare: 0.8, clients: 64, gain: 0.95 },
-  { readShare: 0.8, clients: 256, gain: 0.95 },
+  { readShare: 1, clients: 64 },
+  { readShare: 1, clients: 256 },
+  { readShare: 1, clients: 512 },
+  { readShare: 0, clients: 64 },
+  { readShare: 0, clients: 256 },
+  { readShare: 0.8, clients: 64 },
+  { readShare: 0.8, clients: 256 },
 ] as const;
 
 type Seen = Partial<Record<TargetName, Sample[]>>;
 
 export const alone: Experiment = {
   name: "one node alone",
-  run: (stage) =>
-    withEach(
-      stage,
-      (targets) =>
-        stage.targets.includes("keva")
-          ? stage.with("keva", (threaded) => measureAll(targets, threaded), THREADED)
-          : measureAll(targets),
-    ),
+  run: (stage) => withEach(stage, measureAll),
 };
 
 /** Without a rest, in which garbage would be collected. */
@@ -48,30 +39,21 @@ export const aloneMemory: Experiment = {
   },
 };
 
-async function measureAll(plain: readonly Target[], threaded?: Target): Promise<Series[]> {
-  const targets = threaded ? [...plain, threaded] : plain;
+async function measureAll(targets: readonly Target[]): Promise<Series[]> {
   await Promise.all(targets.map((target) => fill(target, USUAL)));
   const series: Series[] = [];
-  for (const { gain, ...load } of LOADS) {
+  for (const load of LOADS) {
     const workload: Workload = { data: USUAL, ...load, hot: false, perSecond: null };
-    const [seen, withThreads]: [Seen, Sample[]] = [{}, []];
+    const seen: Seen = {};
     // In turn, so that a change of the machine's speed affects all of them.
     for (let round = 0; round < ROUNDS; round++) {
       for (const target of targets) {
         const sample = await measure(target, { workload, warmupMs: 300, measureMs: 1_000 });
-        (target === threaded ? withThreads : seen[target.name] ??= []).push(sample);
+        (seen[target.name] ??= []).push(sample);
         if (load.readShare < 1) await untilIdle(targets);
       }
     }
-    const what = `one node, ${workloadName(workload)}`;
-    series.push(...rowsOf(what, seen));
-    if (threaded === undefined) continue;
-    const keva = withThreads.map((one, at) => one.perSecond / (seen.keva?.[at]?.perSecond ?? NaN));
-    series.push(...rowsOf(`${what}, 2 threads`, { ...seen, keva: withThreads }), {
-      name: `${what}: 2 threads to none`,
-      goal: gain && { of: "keva", relation: "≥", bound: gain },
-      values: { keva },
-    });
+    series.push(...rowsOf(`one node, ${workloadName(workload)}`, seen));
   }
   return series;
 }

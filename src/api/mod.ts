@@ -29,5 +29,3 @@ export { type InProcessFetch, InProcessHttp } from "./server/in_process.ts";
 export { serveWhileLoading } from "./server/loading.ts";
 export { routes } from "./server/routes.ts";
 export { type HttpOptions, type HttpServer, serveHttp } from "./server/server.ts";
-export { serveInThread, type ThreadSettings } from "./threads/client_thread.ts";
-export { serveHttpInThreads, type ThreadedServer } from "./threads/server.ts";

@@ -361,7 +361,7 @@ export const limits = {
    */
   controlFramesPerSecondMax: 2_000,
 
-  /** The highest value for `http.client_threads`. */
+  /** The highest value for `http.client_threads`, which is accepted but ignored. */
   clientThreadsCeiling: 16,
   /** File descriptors that the runtime needs for a thread. */
   openFilesPerThread: 16,
@@ -372,24 +372,6 @@ export const limits = {
   fileThreadsMax: 12,
   /** A file that a running node reads again, such as its configuration. Larger: refused. */
   copiedFileBytesMax: 1 * MIB,
-  /**
-   * The runtime accepts so many connections before a thread can refuse one. Their file descriptors
-   * are reserved for each thread, because the log could find none meanwhile.
-   */
-  acceptedAtOnce: 128,
-  /**
-   * A body that is copied to a client thread with its response. Longer: it is fetched in pieces, so
-   * that clients which do not read cannot fill the memory with copies.
-   */
-  threadBodyBytesMax: 16 * KIB,
-  threadPieceBytes: 64 * KIB,
-  /**
-   * Unanswered questions of a client thread about requests that it has not passed on. More: a request is
-   * refused only after its body has arrived, and an error has the form of the HTTP API.
-   */
-  threadQuestionsMax: 1_024,
-  /** A client thread that does not answer the main thread. Longer: the process ends. */
-  threadSilenceMsMax: 15_000,
 
   /** The candidates for one Tab, and the pages of keys that are read for them. More: left out. */
   completionsMax: 200,

@@ -9,6 +9,7 @@
 
 export * from "./abortable_body.ts";
 export * from "./address.ts";
+export * from "./address_limit.ts";
 export * from "./assert.ts";
 export * from "./authority_name.ts";
 export * from "./change_notifier.ts";
@@ -38,5 +39,4 @@ export * from "./text.ts";
 export * from "./text_file.ts";
 export * from "./turns.ts";
 export * from "./variables.ts";
-export * from "./counts.ts";
 export * from "./deno_values.ts";

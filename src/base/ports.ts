@@ -101,35 +101,6 @@ export interface Process {
   collectGarbage?(): void;
 }
 
-// --- Threads ----------------------------------------------------------------------------------
-
-/** Messages between two threads. They arrive completely and in order. */
-export interface Channel {
-  /** Sends a copy of the pieces as one message, which must not be empty. */
-  send(pieces: readonly Uint8Array[]): void;
-  /** Must be called once, also by a side that only sends. */
-  receive(onMessage: (message: Uint8Array) => void): void;
-  close(): void;
-}
-
-export interface Threads {
-  /**
-   * Starts a thread with a copy of `setup`, in which shared memory stays shared. Closing the channel
-   * ends the thread. `onFailure` is called if an exception ends it.
-   */
-  start(setup: unknown, onFailure: (reason: string) => void): Channel;
-}
-
-/**
- * Threads cannot share a Map, so addresses are counted by their hash. Two of them rarely have the same
- * count, and a client cannot find such a pair without the key.
- */
-export type SharedAddresses = {
-  readonly total: BigInt64Array;
-  readonly byHash: Int32Array;
-  readonly key: { readonly low: number; readonly high: number };
-};
-
 // --- Disk -------------------------------------------------------------------------------------
 
 export type DiskErrorCode = "missing" | "exists" | "full" | "denied" | "busy" | "io";
@@ -265,9 +236,6 @@ export interface DiskLock extends Pick<DiskFile, "isAtPath"> {
 
 export type Address = { readonly host: string; readonly port: number };
 
-/** `isShared`: several threads listen on it, and the system gives each connection to one of them. */
-export type ListenAddress = Address & { readonly isShared?: boolean };
-
 /** What Network calls reject with. `inUse` only from `listen`. */
 export class NetworkError extends Error {
   override readonly name = "NetworkError";
@@ -312,7 +280,7 @@ export interface Listener {
 }
 
 export interface Network {
-  listen(address: ListenAddress, accept: (connection: Connection) => void): Promise<Listener>;
+  listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>;
   /** Rejects with {@link NetworkError} after `timeoutMs` at the latest. */
   dial(address: Address, timeoutMs: number): Promise<Connection>;
   /**
@@ -343,7 +311,7 @@ export interface TlsNetwork {
   /** Why these certificates cannot be `clientAuthorities`, or null. `check` includes this. */
   checkAuthorities?(pem: string): string | null;
   /** The credentials must have passed `check`. */
-  listen(address: ListenAddress, options: TlsListenOptions): Promise<TlsListener>;
+  listen(address: Address, options: TlsListenOptions): Promise<TlsListener>;
 }
 
 /** Everything is PEM. */
@@ -387,8 +355,6 @@ export type TlsListenOptions = {
   readonly credentials: TlsCredentials;
   /** Whether clients must have a certificate. Only with `clientAuthorities` or `issued`. */
   readonly clientsCertified: boolean;
-  /** Where all threads count their unfinished handshakes. */
-  readonly sharedHandshakes?: SharedAddresses;
   readonly accept: (connection: Connection) => void;
   /**
    * Called for each client that failed the handshake, or exceeded a limit on unfinished handshakes.

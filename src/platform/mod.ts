@@ -48,7 +48,6 @@ export * from "./process/privileges.ts";
 export * from "./process/process.ts";
 export * from "./random.ts";
 export * from "./tls/secure_network.ts";
-export * from "./threads.ts";
 export * from "./tls/tls_dial.ts";
 export { tlsFetch } from "./tls/tls_fetch.ts";
 export * from "./tls/tls_network.ts";

@@ -18,7 +18,6 @@ import {
   type TlsCredentials,
 } from "../base/mod.ts";
 import { clientHosts, type Config, isAuthenticated, listenHost } from "../config/mod.ts";
-import { type ClientThreads, startClientThreads } from "./client_threads.ts";
 import { ClusterTls, type ClusterTlsOptions, credentialsWhileLoading } from "./cluster_tls.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
@@ -58,7 +57,6 @@ export type FileBudget = { readonly connectionsMax: number; readonly openFilesMa
 type Backend = FileBudget & {
   readonly node: Node;
   readonly keyRing: KeyRing | undefined;
-  readonly threads: ClientThreads | undefined;
   /** Closes the server of {@link openLoadingPort}, if there is one. */
   readonly freePort: () => Promise<void>;
 };
@@ -204,7 +202,7 @@ async function policyOf(
 
 async function serveClients(
   nodeOptions: KevaNodeOptions,
-  { node, service, hold, connectionsMax, openFilesMax, threads, clusterTls }:
+  { node, service, hold, connectionsMax, openFilesMax, clusterTls }:
     & Backend
     & Pick<ClientApi, "clusterTls">
     & Required<Pick<HttpOptions, "service" | "hold">>,
@@ -214,10 +212,8 @@ async function serveClients(
   const tls = portTls(nodeOptions, clusterTls?.credentials);
   const network = new UserPort({ ports, log, tls });
   try {
-    const threaded = threads && await startClientThreads(options, { ...threads, ports, tls });
-    const http = threaded ?? await serveHttp({ ...options, network });
-    const port = { listener: threaded ?? network, counters: http.counters };
-    clusterTls?.start(port);
+    const http = await serveHttp({ ...options, network });
+    clusterTls?.start({ listener: network, counters: http.counters });
     const certificate = nodeTls &&
       await ServerCertificate.open({
         ports,
@@ -225,14 +221,14 @@ async function serveClients(
         tls: nodeTls,
         hosts: clientHosts(config),
         counters: http.counters,
-        listener: clusterTls ?? { use: (files) => port.listener.use(complete(files)) },
+        listener: clusterTls ?? { use: (files) => network.use(complete(files)) },
       });
     node.reportClients(() => {
       const { open, reads, writes, certificateEndsAtMs: expiresMs } = http.counters;
       const configured = config.limits.connectionsMax;
       const isRenewed = clusterTls?.isRenewing ?? false;
       return {
-        connections: { open: open.value, max: connectionsMax, configured },
+        connections: { open, max: connectionsMax, configured },
         ...openFilesMax !== undefined && { openFilesMax },
         ...expiresMs !== null && { certificate: { expiresMs, isRenewed } },
         reads: reads.counts,

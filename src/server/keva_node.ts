@@ -16,7 +16,6 @@ import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
 import { ed25519 } from "../platform/mod.ts";
 import { backupPlan } from "./backup_plan.ts";
-import { clientThreadsOf } from "./client_threads.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
 import { Loading } from "./loading.ts";
@@ -86,9 +85,10 @@ export class KevaNode {
     if (!authorised.ok) return err({ reason: authorised.error });
     const halted = Promise.withResolvers<string>();
     const halt = { isPermanent: false };
-    const threads = clientThreadsOf(options, halted.resolve);
+    if (config.http.clientThreads) {
+      log.warn("http.client_threads is ignored: the main thread serves all clients");
+    }
     const reserved = limits.openFilesReserved +
-      (threads?.count ?? 0) * (limits.openFilesPerThread + limits.acceptedAtOnce) +
       (config.tls === undefined ? 0 : limits.halfOpenClientsMax);
     const files = affordable(config.limits.connectionsMax, reserved, ports.process, log);
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
@@ -156,7 +156,7 @@ export class KevaNode {
       authorised: authorised.value,
     });
     const freePort = () => loading.freePort();
-    const api = await openClientApi(options, { node, keyRing, ...files, threads, freePort });
+    const api = await openClientApi(options, { node, keyRing, ...files, freePort });
     if (!api.ok) {
       await loading.abort();
       await node.stop(0);

@@ -7,7 +7,6 @@
  * May import: every folder but cli.
  */
 
-export { runClientThread, type ThreadSetup } from "./client_threads.ts";
 export type { OpenOptions } from "./embedded_options.ts";
 export { KevaNode } from "./keva_node.ts";
 export type { KevaNodeOptions } from "./options.ts";

@@ -1,7 +1,7 @@
 /** What a node is started with. */
 
 import type { Outside } from "../backup/mod.ts";
-import type { CertificateSigner, Log, SecureNetwork, Threads, TlsNetwork } from "../base/mod.ts";
+import type { CertificateSigner, Log, SecureNetwork, TlsNetwork } from "../base/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports } from "../node/mod.ts";
 import type { NodeKeys } from "../service/mod.ts";
@@ -22,8 +22,6 @@ export type KevaNodeOptions = {
   readonly tls?: NodeTls | undefined;
   /** How to reach stores for backups. Absent: with the variables of this process. */
   readonly outside?: Outside;
-  /** For `http.client_threads`. Absent: that setting is ignored. */
-  readonly threads?: Threads | undefined;
   /** False: only this program reaches the node, by `KevaNode.client()`. */
   readonly http?: boolean;
   /** For `keva replica`. `tend` gets the inner node, whose type is no part of the library. */

@@ -2,8 +2,8 @@
 
 import type { TlsCounters } from "../api/mod.ts";
 import type {
+  Address,
   Connection,
-  ListenAddress,
   Listener,
   Log,
   Network,
@@ -31,7 +31,7 @@ export class UserPort {
   }
 
   async listen(
-    address: ListenAddress,
+    address: Address,
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener> {
@@ -42,7 +42,7 @@ export class UserPort {
       accept,
       // Logged at debug level only, so that strangers cannot fill the log.
       refused: ({ host }, reason) => {
-        counters.handshakesFailed.add(1);
+        counters.handshakesFailed++;
         log.debug("client refused", { host, reason });
       },
     });

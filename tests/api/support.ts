@@ -23,7 +23,6 @@ import { fakeSigner } from "../support/fake_signer.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimNetwork } from "../support/sim_network.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
-import { MemoryThreads } from "./threads/memory_threads.ts";
 
 export type Options = {
   readonly limits?: Partial<HttpLimits>;
@@ -35,29 +34,13 @@ export type Options = {
   readonly authority?: boolean;
   /** Split the transmitted bytes into random pieces. */
   readonly fragment?: boolean;
-  /** Two client threads serve the connections. */
-  readonly threads?: boolean;
 };
-
-/** A test that runs without and with client threads. It gets the function that starts a server. */
-export function serverTest(
-  name: string,
-  run: (start: typeof Harness.start) => Promise<void>,
-): void {
-  for (const threads of [false, true]) {
-    Deno.test(
-      threads ? `${name}, with client threads` : name,
-      () => run((options) => Harness.start({ ...options, threads })),
-    );
-  }
-}
 
 export class Harness {
   readonly clock = new VirtualClock();
   readonly replica = new FakeReplica();
   readonly logged: string[] = [];
   readonly operatorToken: string = "";
-  readonly threads: MemoryThreads | undefined;
   readonly network: SimNetwork;
   readonly server: HttpServer;
 
@@ -92,8 +75,7 @@ export class Harness {
       await createAuthority({ ...authority, replica }, 0);
     }
     const valueBytesMax = options.valueBytesMax ?? 1024;
-    const threads = options.threads ? new MemoryThreads(clock) : undefined;
-    const server = await (threads?.serve ?? serveHttp)({
+    const server = await serveHttp({
       network: network.on("server"),
       clock,
       log,
@@ -114,7 +96,6 @@ export class Harness {
     return Object.assign(new Harness(network, clock, server), {
       replica,
       logged,
-      threads,
       operatorToken: operator.text.reveal(),
     });
   }

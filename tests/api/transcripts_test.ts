@@ -195,12 +195,6 @@ for (const name of scripts) {
   Deno.test(`serveHttp() conversation ${name}, cut into random pieces`, async () => {
     assert.equal(await runScript(name, { fragment: true }), read(name));
   });
-
-  Deno.test(`serveHttp() conversation ${name}, with client threads`, async () => {
-    for (const fragment of [false, true]) {
-      assert.equal(await runScript(name, { fragment, threads: true }), read(name));
-    }
-  });
 }
 
 /**

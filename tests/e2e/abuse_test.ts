@@ -33,7 +33,6 @@ const P99_TIMES_MAX = 20;
 const BASELINE_MS = 4_000;
 
 clusterTest("abuse: thousands of slow and silent connections do not disturb other clients", {
-  alsoWithThreads: true,
   settings: SETTINGS,
   openFilesMax: OPEN_FILES,
   needs: [LINUX],

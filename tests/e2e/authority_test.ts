@@ -3,13 +3,7 @@
 import assert from "node:assert/strict";
 import { CURL, ETCDCTL, program } from "../support/needs.ts";
 import { pause, until } from "../support/wait.ts";
-import {
-  CLIENT_THREADS,
-  type Cluster,
-  clusterTest,
-  type Node,
-  PATIENT,
-} from "./support/cluster.ts";
+import { type Cluster, clusterTest, type Node, PATIENT } from "./support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { type ClientTls, HttpClient } from "./support/http.ts";
 import { bytesOf, get, put, textOf } from "./support/kv.ts";
@@ -66,7 +60,7 @@ clusterTest("authority: no request fails during renewals and a rotation", {
   const [n1, n2, n3] = cluster.nodes as [Node, Node, Node];
   n1.start();
   n2.start();
-  n3.startElsewhere(n3.data, ["--set", CLIENT_THREADS.replaceAll(/\s/g, "")]);
+  n3.start();
   for (const node of cluster.nodes) await verified(node, () => pemOf(n1));
   const newClient = async (): Promise<ClientTls> => {
     const pair = await admin(cluster, n1, "ca", "issue", "web");
@@ -210,7 +204,7 @@ clusterTest("authority: invitations end with the certificate that has made them"
   settings: `${AUTHORITY}${AUTHENTICATED}${PATIENT.settings}`,
 }, async ({ cluster }) => {
   const [node] = cluster.nodes as [Node];
-  node.startElsewhere(node.data, ["--set", CLIENT_THREADS.replaceAll(/\s/g, "")]);
+  node.start();
   await verified(node, () => pemOf(node));
   // Both certificates have one name, as when one has replaced the other.
   for (const name of ["stolen", "kept"]) {

@@ -123,7 +123,6 @@ async function loadBalancer({ nodes }: Cluster): Promise<AsyncDisposable & { por
 const certificates = await newCertificates("deno");
 
 clusterTest("Deno KV: HTTPS, a policy for one database, and a revoked token", {
-  alsoWithThreads: true,
   nodes: 1,
   settings: `${TLS}[access]\nclients = "authenticated"\npolicy = "policy.csv"\n`,
   tls: clientTls(certificates, [certificates.ca]),

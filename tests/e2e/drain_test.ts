@@ -9,7 +9,7 @@ import { Load } from "./support/load.ts";
 
 clusterTest(
   "keva drain: all nodes restart in turn, and requests fail only where they can be repeated",
-  { alsoWithThreads: true },
+  {},
   async ({ cluster, random }) => {
     await cluster.start();
     const ledger = new Ledger();

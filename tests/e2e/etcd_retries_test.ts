@@ -93,7 +93,7 @@ testWith(
     const client = new RunningProcess(await goClient(), { args: ["stalled", node.endpoint] });
     try {
       for (const count of [1, 2]) {
-        await until("a response is given up", () => node.server.counters.timeouts.value >= count);
+        await until("a response is given up", () => node.server.counters.timeouts >= count);
         client.signal("SIGUSR1");
       }
       assert.equal((await client.end()).code, 0, client.text);

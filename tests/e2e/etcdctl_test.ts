@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import { ETCDCTL } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { CLIENT_THREADS, type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
+import { type Cluster, clusterTest, PATIENT } from "./support/cluster.ts";
 import { ETCDCTL_TIMEOUTS } from "./support/etcd.ts";
 import { textOf } from "./support/kv.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
@@ -132,10 +132,10 @@ async function members(etcdctl: Etcdctl, cluster: Cluster): Promise<void> {
   assert.match(await etcdctl.refused(`member remove ${listed[0]?.[0]}`), /keva member remove/);
 }
 
-clusterTest("etcdctl: keys, leases, locks, elections and members, with client threads", {
+clusterTest("etcdctl: keys, leases, locks, elections and members", {
   ...PATIENT,
   needs: [ETCDCTL],
-  settings: CLIENT_THREADS + PATIENT.settings,
+  settings: PATIENT.settings,
 }, async ({ cluster }) => {
   await cluster.start();
   await using etcdctl = new Etcdctl(cluster);

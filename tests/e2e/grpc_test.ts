@@ -127,7 +127,6 @@ clusterTest("HTTP/2: curl and h2load", {
 clusterTest("HTTP/2: many long writes at once, directly and through HAProxy", {
   nodes: 1,
   settings: "[limits]\nrequest_timeout_ms = 60000\n",
-  alsoWithThreads: true,
   needs: [H2LOAD, program("haproxy", "haproxy", "-v")],
 }, async ({ cluster }) => {
   await cluster.start();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { program } from "../support/needs.ts";
 import { until } from "../support/wait.ts";
-import { CLIENT_THREADS, clusterTest, type Node } from "./support/cluster.ts";
+import { clusterTest, type Node } from "./support/cluster.ts";
 import { HttpClient } from "./support/http.ts";
 import { KEYED, keysFor } from "./support/keys.ts";
 import { printed } from "./support/process.ts";
@@ -11,7 +11,6 @@ import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./suppo
 
 const needs = [program("prlimit (Debian: util-linux)", "prlimit", "--version")];
 const certificates = await newCertificates("files");
-/** Enough that each of two client threads gets one. */
 const CONNECTIONS = 24;
 
 /** Connects to both ports while the node cannot accept. Resolves when it has taken them all. */
@@ -35,29 +34,25 @@ async function connectWithoutFiles(node: Node): Promise<void> {
 }
 
 for (const isSecure of [false, true]) {
-  for (const threads of ["", CLIENT_THREADS]) {
-    const tls = clientTls(certificates, [certificates.ca]);
-    const name = `${isSecure ? "TLS" : "plain"} ports accept again${
-      threads && ", with client threads"
-    }`;
-    clusterTest(`no file descriptors: ${name}`, {
-      nodes: 1,
-      needs,
-      settings: threads + (isSecure ? KEYED + TLS : ""),
-      ...isSecure && { tls },
-    }, async ({ cluster }) => {
-      if (isSecure) await keysFor(cluster);
-      writePair(cluster, "server", certificates.server);
-      replaceFile(`${cluster.directory}/ca.pem`, certificates.ca.certificate);
-      await cluster.start();
-      const node = cluster.node("n1");
-      for (let time = 0; time < 2; time++) await connectWithoutFiles(node);
-      const client = new HttpClient(node.userPort, node.address, isSecure ? tls : undefined);
-      assert.equal((await client.request("GET", "/readyz")).status, 200);
-      client.close();
-      assert.equal((await node.stop()).code, 0);
-    });
-  }
+  const tls = clientTls(certificates, [certificates.ca]);
+  const name = `${isSecure ? "TLS" : "plain"} ports accept again`;
+  clusterTest(`no file descriptors: ${name}`, {
+    nodes: 1,
+    needs,
+    settings: isSecure ? KEYED + TLS : "",
+    ...isSecure && { tls },
+  }, async ({ cluster }) => {
+    if (isSecure) await keysFor(cluster);
+    writePair(cluster, "server", certificates.server);
+    replaceFile(`${cluster.directory}/ca.pem`, certificates.ca.certificate);
+    await cluster.start();
+    const node = cluster.node("n1");
+    for (let time = 0; time < 2; time++) await connectWithoutFiles(node);
+    const client = new HttpClient(node.userPort, node.address, isSecure ? tls : undefined);
+    assert.equal((await client.request("GET", "/readyz")).status, 200);
+    client.close();
+    assert.equal((await node.stop()).code, 0);
+  });
 }
 
 clusterTest("a node raises its soft limit on open files to the hard one", {

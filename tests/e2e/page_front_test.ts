@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { until } from "../support/wait.ts";
 import { BROWSER, openBrowser } from "./browser/chromium.ts";
-import { BINARY, CLIENT_THREADS, type Cluster, clusterTest } from "./support/cluster.ts";
+import { BINARY, type Cluster, clusterTest } from "./support/cluster.ts";
 import { bytesOf } from "./support/kv.ts";
 import { RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
@@ -26,7 +26,7 @@ async function start(cluster: Cluster): Promise<void> {
 
 clusterTest("page: over TLS it has HTTP/2, and stored values cannot run in its origin", {
   nodes: 1,
-  settings: CLIENT_THREADS + TLS,
+  settings: TLS,
   tls,
   needs: [BROWSER],
 }, async ({ cluster }) => {

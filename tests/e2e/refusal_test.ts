@@ -52,6 +52,18 @@ clusterTest("serve: refuses a directory in use", {}, async ({ cluster }) => {
   assert.equal((await put(node.client, bytesOf("k"), bytesOf("v"))).effect, "done");
 });
 
+clusterTest("serve: refuses a port for clients in use", { nodes: 1 }, async ({ cluster }) => {
+  await cluster.start();
+  const [node] = cluster.nodes as [Node];
+  const samePort = await reconfigured(
+    cluster,
+    (text) => text.replace(String(node.peerPort), String(freePorts(1)[0])),
+  );
+  const { code, stderr } = await serve(cluster, node.name, `${cluster.directory}/other`, samePort);
+  assert.equal(code, 1);
+  assert.match(stderr, /cannot listen for clients: .* in use by another process/);
+});
+
 clusterTest("serve: refuses a file in place of a directory", {}, async ({ cluster }) => {
   const [node] = cluster.nodes as [Node];
   Deno.writeTextFileSync(node.data, "not a directory");

@@ -41,7 +41,6 @@ async function curlAs(cluster: Cluster, node: Node, pair: Pair): ReturnType<type
 
 clusterTest("tls: requests with a certificate, with a token, and with neither", {
   needs: [CURL],
-  alsoWithThreads: true,
   settings: `${TLS}[access]\nclients = "authenticated"\n`,
   tls: clientTls(first, [first.ca]),
 }, async ({ cluster }) => {
@@ -111,7 +110,6 @@ clusterTest("tls: requests with a certificate, with a token, and with neither", 
 
 clusterTest("tls: common names of any form are callers of their own", {
   needs: [CURL],
-  alsoWithThreads: true,
   nodes: 1,
   settings: `${TLS}[access]\nclients = "authenticated"\npolicy = "policy.csv"\n`,
   tls: clientTls(first, [first.ca]),
@@ -292,7 +290,6 @@ clusterTest("tls: a client is not too slow if it is the node that has paused", {
 });
 
 clusterTest("tls: a certificate is renewed under load without a failed request", {
-  alsoWithThreads: true,
   settings: `${TLS}client_certificates = "required"\n[limits]\nrequest_timeout_ms = 60000\n`,
   tls: clientTls(first, [first.ca, second.ca]),
 }, async ({ cluster, random }) => {

@@ -39,7 +39,6 @@ async function asOperator(cluster: Cluster, node: Node, args: string[]): Promise
 }
 
 clusterTest("tokens: creating and revoking one takes effect on all nodes immediately", {
-  alsoWithThreads: true,
   settings: SETTINGS,
 }, async ({ cluster }) => {
   await keysFor(cluster);

@@ -1,7 +1,7 @@
 /** How a node gets and renews its certificate from the authority of the cluster. */
 
 import assert from "node:assert/strict";
-import { Count, DiskError, type TlsCredentials, utf8 } from "../../src/base/mod.ts";
+import { DiskError, type TlsCredentials, utf8 } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { ClusterTls } from "../../src/server/cluster_tls.ts";
@@ -35,7 +35,7 @@ function machine() {
   const start = async (...given: Parameters<typeof open>) => {
     const tls = valueOf(await open(...given));
     const used: TlsCredentials[] = [tls.credentials];
-    const counters = { handshakesFailed: new Count(), certificateEndsAtMs: null as number | null };
+    const counters = { handshakesFailed: 0, certificateEndsAtMs: null as number | null };
     tls.start({ listener: { use: (next) => void used.push(next) }, counters });
     await clock.advance(2_000);
     const authority = { ...ports, log, inUse: tls };

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import {
   type Address,
-  Count,
   err,
   type Network,
   ok,
@@ -48,7 +47,7 @@ async function opened(first: TlsCredentials) {
     log,
     tls: { credentials: first, clientsCertified: false },
   });
-  const counters = { handshakesFailed: new Count(), certificateEndsAtMs: null as number | null };
+  const counters = { handshakesFailed: 0, certificateEndsAtMs: null as number | null };
   await port.listen(ADDRESS, () => {}, counters);
   const tls = { credentials: first, source: () => files.now };
   const certificate = await ServerCertificate.open({
@@ -65,7 +64,7 @@ async function opened(first: TlsCredentials) {
 
 Deno.test("UserPort counts refused connections, and logs them at debug level only", async () => {
   const { counters, said } = await opened(credentials(90));
-  assert.equal(counters.handshakesFailed.value, 1);
+  assert.equal(counters.handshakesFailed, 1);
   assert.deepEqual(said(), ["debug client refused", "info certificate in use"]);
 });
 

@@ -4,25 +4,29 @@
  * each announce a large body would shut everybody else out.
  */
 
-import { assert, Count } from "../../base/mod.ts";
+import { assert } from "../../base/mod.ts";
 
 export class BodyMemory {
   readonly #bytesMax: number;
-  readonly #held: Count;
+  #heldBytes = 0;
 
-  constructor(bytesMax: number, held = new Count()) {
+  constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.#held = held;
   }
 
-  /** False, and nothing reserved, when that would be too much. */
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
+  /** Returns false, and reserves nothing, if the limit would be exceeded. */
   reserve(bytes: number): boolean {
-    if (this.#held.add(bytes) <= this.#bytesMax) return true;
-    this.release(bytes);
-    return false;
+    if (this.#heldBytes + bytes > this.#bytesMax) return false;
+    this.#heldBytes += bytes;
+    return true;
   }
 
   release(bytes: number): void {
-    assert(this.#held.add(-bytes) >= 0, "only reserved body memory is released");
+    this.#heldBytes -= bytes;
+    assert(this.#heldBytes >= 0, "only reserved body memory is released");
   }
 }

@@ -3,20 +3,19 @@
 import type { Clock, Log } from "../../base/mod.ts";
 import type { Http2Budget } from "./http2_budget.ts";
 import type { BodyMemory } from "./body_memory.ts";
-import type { HttpCounters, RouteCounter } from "./counters.ts";
+import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import type { HttpError } from "./errors.ts";
-import type { HttpLimits } from "./limits.ts";
-import type { ArrivingRequest } from "./request.ts";
-import type { RequestLimits } from "./limits.ts";
+import type { HttpLimits, RequestLimits } from "./limits.ts";
+import type { Request } from "./request.ts";
 import type { Response } from "./response.ts";
 import type { DateHeader } from "./date_header.ts";
 
-/** The `Router`, which answers later if it is in another thread. */
+/** Answers requests: the `Router` of a node, or that of a loading node or of `keva ui`. */
 export interface Routing {
-  readonly counter: Pick<RouteCounter, "answered">;
-  refuse(request: ArrivingRequest): Response | null | Promise<Response | null>;
-  problem(request: ArrivingRequest, error: HttpError): Response | Promise<Response>;
-  handle(request: ArrivingRequest): Response | Promise<Response>;
+  readonly counter: AnswerCounter;
+  refuse(request: Request): Response | null;
+  problem(request: Request, error: HttpError): Response;
+  handle(request: Request): Response | Promise<Response>;
 }
 
 /** What new requests must wait for before they are handled, or null. It takes seconds at most. */

@@ -1,6 +1,6 @@
 /** Counters of the HTTP server, for metrics. */
 
-import { Count, type Distribution, Histogram } from "../../base/mod.ts";
+import { type Distribution, Histogram } from "../../base/mod.ts";
 import type { RequestCounts } from "../../wire/mod.ts";
 
 /** Statuses are from 100 to 599. */
@@ -66,51 +66,28 @@ export class RouteCounter {
 /** Updated by the TLS listener. */
 export type TlsCounters = {
   /** Connections whose TLS handshake failed. */
-  readonly handshakesFailed: Count;
+  handshakesFailed: number;
   /** When the server certificate expires, in milliseconds since 1970; null: there is none. */
   certificateEndsAtMs: number | null;
 };
 
-const COUNTS = [
-  "open",
-  "accepted",
-  "refused",
-  "handshakesFailed",
-  "malformed",
-  "timeouts",
-] as const;
-
-export type SharedCounters = Readonly<Record<typeof COUNTS[number], BigInt64Array>>;
-
 export class HttpCounters implements TlsCounters {
-  /** Open connections; accepted ones so far; and ones refused because of a limit. */
-  readonly open: Count;
-  readonly accepted: Count;
-  readonly refused: Count;
-  readonly handshakesFailed: Count;
+  /** The connections that are open now. */
+  open = 0;
+  accepted = 0;
+  /** Connections that were refused because of a limit or a shutdown. */
+  refused = 0;
+  handshakesFailed = 0;
   certificateEndsAtMs: number | null = null;
   /** Requests that were not valid HTTP or exceeded a limit. */
-  readonly malformed: Count;
+  malformed = 0;
   /** Connections ended because the client took too long. */
-  readonly timeouts: Count;
+  timeouts = 0;
   /** Requests without a route. */
   readonly other = new RouteCounter("other", "other");
   readonly reads = new TrafficCounter();
   readonly writes = new TrafficCounter();
   readonly #routes: RouteCounter[] = [];
-
-  constructor(shared?: SharedCounters) {
-    this.open = new Count(shared?.open);
-    this.accepted = new Count(shared?.accepted);
-    this.refused = new Count(shared?.refused);
-    this.handshakesFailed = new Count(shared?.handshakesFailed);
-    this.malformed = new Count(shared?.malformed);
-    this.timeouts = new Count(shared?.timeouts);
-  }
-
-  static sharedMemory(): SharedCounters {
-    return Object.fromEntries(COUNTS.map((name) => [name, Count.sharedMemory()])) as SharedCounters;
-  }
 
   get routes(): readonly RouteCounter[] {
     return [...this.#routes, this.other];

@@ -44,7 +44,7 @@ export type SpecialPaths = {
 
 export type RequestLimits = HeadLimits & {
   readonly bodyBytesMax: number;
-  readonly paths?: SpecialPaths;
+  readonly paths?: SpecialPaths | undefined;
 };
 
 /** Besides a value in base64, for keys and the rest of a message. */

@@ -1,5 +1,3 @@
-import type { ByteWriter } from "../../base/mod.ts";
-
 /**
  * A request, independent of the connection on which it arrived.
  *
@@ -31,14 +29,6 @@ export interface Request {
 export interface RequestStream {
   /** Waits for the next bytes; null at the end, and when the response has ended. */
   next(): Promise<Uint8Array | null>;
-}
-
-/** A request on its connection, from where it can be passed to another thread. */
-export interface ArrivingRequest extends Request {
-  /** Whether all of its body has been received. */
-  readonly hasArrived: boolean;
-  /** Writes the length of the rest, then each name and value after its length. Lengths are u32. */
-  writeHeaders(writer: ByteWriter): void;
 }
 
 /** Adds the value of a repeated header. Clients of HTTP/2 send each cookie as a header of its own. */

@@ -11,15 +11,13 @@ export type Response = {
   readonly headers: Readonly<Record<string, string>>;
   /** Text must be ASCII. Null for the statuses that have no body: 204 and 304. */
   readonly body: Uint8Array | string | null;
-  /** Instead of `body`, if its bytes are made as the client reads, or fetched from another thread. */
+  /** Instead of `body`, if its bytes are made as the client reads. */
   readonly longBody?: {
     readonly length: number;
     /** The memory that it keeps in use until it is sent. */
     readonly heldBytes: number;
     readonly pieces: ResponseStream;
   };
-  /** Its bytes are parts of messages from another thread. */
-  readonly isRemote?: true;
   /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
   readonly stream?: ResponseStream;
   /** Called after the body or stream. Only HTTP/2 sends them. */

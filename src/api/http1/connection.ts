@@ -15,7 +15,8 @@
 import { AssertionError, type Connection, EMPTY, limits, NetworkError } from "../../base/mod.ts";
 import { Http2Connection, type Http2Start } from "../http2/connection.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import type { Routing, ServerContext } from "../http/context.ts";
+import type { ServerContext } from "../http/context.ts";
+import type { AnswerCounter } from "../http/counters.ts";
 import type { HttpLimits } from "../http/limits.ts";
 import { RequestReader } from "./request_reader.ts";
 import {
@@ -31,7 +32,7 @@ type Phase = "idle" | "head" | "body" | "serving" | "writing" | "lingering" | "c
 
 type Pending = {
   readonly answer: Response | Promise<Response>;
-  readonly counter: Routing["counter"];
+  readonly counter: AnswerCounter;
   readonly headOnly: boolean;
   readonly keepAlive: boolean;
   readonly minorVersion: number;
@@ -111,7 +112,7 @@ export class ServerConnection {
     const { limits, counters } = this.#context;
     const timeoutMs = phaseTimeoutMs(this.#phase, limits);
     if (nowMs - this.#phaseStartMs < timeoutMs) return;
-    if (this.#phase !== "idle" && this.#phase !== "lingering") counters.timeouts.add(1);
+    if (this.#phase !== "idle" && this.#phase !== "lingering") counters.timeouts++;
     const unfinished = (this.#phase === "head" || this.#phase === "body") &&
       this.#reader.midRequest;
     if (!unfinished) return this.close();
@@ -157,7 +158,7 @@ export class ServerConnection {
         case "error": {
           const first = this.#reader.http2Bytes;
           if (first !== null) return await this.#serveHttp2({ first, refused: null });
-          this.#context.counters.malformed.add(1);
+          this.#context.counters.malformed++;
           await this.#flush();
           if (this.#over) break;
           await this.#sendLast(problemResponse(this.#reader.error as HttpError));
@@ -198,13 +199,8 @@ export class ServerConnection {
    * Called before a body is read. Refuses the request, or sends `100 Continue` if the client waits
    * for it.
    */
-  async #decide(refused: ReturnType<Routing["refuse"]>): Promise<void> {
+  async #decide(refused: Response | null): Promise<void> {
     const reader = this.#reader;
-    if (refused instanceof Promise) {
-      this.#enter("serving");
-      refused = await refused;
-      if (this.#over) return;
-    }
     if (refused !== null) {
       this.#push(closing(refused));
       return await this.#flush();

@@ -10,7 +10,7 @@
  * - offsets are relative to the start of the head, because the caller may move it between calls.
  */
 
-import { type ByteWriter, latin1Text } from "../../base/mod.ts";
+import { latin1Text } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
   BAD,
@@ -127,21 +127,6 @@ export class HeadParser {
       found = joinValues(name, found, value);
     }
     return found;
-  }
-
-  /** See `ArrivingRequest.writeHeaders`. */
-  writeFields(writer: ByteWriter, bytes: Uint8Array, start: number): void {
-    const fields = this.#fields;
-    const end = 4 * this.#fieldCount;
-    let total = 0;
-    for (let at = 0; at < end; at += 2) {
-      total += 4 + (fields[at + 1] as number) - (fields[at] as number);
-    }
-    writer.u32(total);
-    for (let at = 0; at < end; at += 2) {
-      const length = (fields[at + 1] as number) - (fields[at] as number);
-      writer.u32(length).part(bytes, start + (fields[at] as number), length);
-    }
   }
 
   /** The offset that the current line, with its CR LF, must not exceed. */

@@ -14,7 +14,7 @@
  *   until the next `space()`, which comes after the answer.
  */
 
-import { assert, type ByteWriter, type Connection, EMPTY, latin1Text } from "../../base/mod.ts";
+import { assert, type Connection, EMPTY, latin1Text } from "../../base/mod.ts";
 import { startsWith } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
@@ -22,15 +22,14 @@ import { BodyDecoder } from "./body_decoder.ts";
 import type { BodyMemory } from "../http/body_memory.ts";
 import { HeadParser } from "./head_parser.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
-import { CHUNKED } from "../http/request.ts";
-import type { ArrivingRequest } from "../http/request.ts";
+import { CHUNKED, type Request } from "../http/request.ts";
 
 /** For most requests. Every connection has such a buffer, and a longer head makes it grow. */
 const BUFFER_BYTES = 2 * 1024;
 /** Reads into less than this are not worth their system call. */
 const SPACE_BYTES_MIN = 1024;
 
-export class RequestReader implements ArrivingRequest {
+export class RequestReader implements Request {
   readonly certified: string | undefined;
   readonly fingerprint: string | undefined;
   readonly isSecure: boolean;
@@ -87,16 +86,6 @@ export class RequestReader implements ArrivingRequest {
   header(name: string): string | null {
     this.#assertHead();
     return this.#head.field(this.#buffer, this.#start, name);
-  }
-
-  writeHeaders(writer: ByteWriter): void {
-    this.#head.writeFields(writer, this.#buffer, this.#start);
-  }
-
-  /** Valid before `acceptBody`. */
-  get hasArrived(): boolean {
-    const { bodyLength } = this.#head;
-    return bodyLength !== CHUNKED && bodyLength <= this.#end - this.#at;
   }
 
   get bodyRoomBytes(): number {
@@ -165,7 +154,7 @@ export class RequestReader implements ArrivingRequest {
   acceptBody(): void {
     assert(this.#state === "decide", "a head that announces a body");
     const { bodyLength } = this.#head;
-    this.#inPlace = this.hasArrived;
+    this.#inPlace = bodyLength !== CHUNKED && bodyLength <= this.#end - this.#at;
     this.#state = "body";
     if (this.#inPlace) return;
     this.#decoder.start(bodyLength);

@@ -130,11 +130,11 @@ export class Http2Connection implements StreamOwner {
     if (nowMs >= this.#closeAt) return this.close();
     if (this.#isOver) return;
     if (nowMs - this.sender.writingSince >= limits.bodyTimeoutMs) {
-      counters.timeouts.add(1);
+      counters.timeouts++;
       return this.close();
     }
     if (nowMs - this.#incompleteSince >= limits.headerTimeoutMs) {
-      counters.timeouts.add(1);
+      counters.timeouts++;
       const reason = `a frame or header block took more than ${limits.headerTimeoutMs} ms`;
       return this.#abort(Code.enhanceYourCalm, reason);
     }
@@ -159,7 +159,7 @@ export class Http2Connection implements StreamOwner {
 
   closed({ id }: Stream): void {
     this.#streams.delete(id);
-    this.context.http2.streams.add(-1);
+    this.context.http2.streams--;
     if (this.#streams.size > 0) return;
     this.#idleSince = this.context.clock.now();
     if (this.#phase === "finishing") this.#hangUp();
@@ -224,7 +224,7 @@ export class Http2Connection implements StreamOwner {
       }
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
-      this.context.counters.malformed.add(1);
+      this.context.counters.malformed++;
       this.#abort(error.code, error.message);
     }
     return false;
@@ -265,7 +265,7 @@ export class Http2Connection implements StreamOwner {
     }
     const stream = new Stream(id, request, this);
     this.#streams.set(id, stream);
-    http2.streams.add(1);
+    http2.streams++;
     this.#lastAccepted = id;
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
@@ -294,7 +294,7 @@ export class Http2Connection implements StreamOwner {
     const { limits: { streamsPerConnectionMax, streamsMax }, http2 } = this.context;
     const { size } = this.#streams;
     return size < streamsPerConnectionMax &&
-      (size < limits.streamsPerConnectionMin || http2.streams.value < streamsMax);
+      (size < limits.streamsPerConnectionMin || http2.streams < streamsMax);
   }
 
   #takeData(frame: Frame): void {

@@ -3,10 +3,10 @@
  * refused here too, with the same error.
  */
 
-import { type ByteWriter, type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
+import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
 import { isHost, isTarget } from "../http/ascii.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { type ArrivingRequest, joinValues, type RequestStream } from "../http/request.ts";
+import { joinValues, type Request, type RequestStream } from "../http/request.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { quote } from "../http/target.ts";
 import type { Field } from "./hpack_tables.ts";
@@ -26,7 +26,7 @@ const WRONG_IN_VALUE = /[^\t -~\x80-\xff]|^[\t ]|[\t ]$/;
 /** What HTTP/1.1 needs for colon, space and line end. */
 const LINE_EXTRA_BYTES = 4;
 
-export class Http2Request implements ArrivingRequest {
+export class Http2Request implements Request {
   readonly isHttp2 = true;
   readonly isSecure: boolean;
   readonly certified: string | undefined;
@@ -37,7 +37,6 @@ export class Http2Request implements ArrivingRequest {
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
   input: RequestStream | undefined;
-  hasArrived = false;
   /** Both follow from its path. */
   isDuplex = false;
   bodyBytesMax: number;
@@ -70,15 +69,6 @@ export class Http2Request implements ArrivingRequest {
       if (field[0] === name) found = joinValues(name, found, field[1]);
     }
     return name === "host" ? this.header(":authority") || found : found;
-  }
-
-  writeHeaders(writer: ByteWriter): void {
-    const texts = ["host", this.header("host") ?? ""];
-    for (const { 0: name, 1: value } of this.#fields) {
-      if (name[0] !== ":" && name !== "host") texts.push(name, value);
-    }
-    writer.u32(texts.reduce((total, { length }) => total + 4 + length, 0));
-    for (const text of texts) writer.latin1(text);
   }
 
   #readTarget(limits: RequestLimits): HttpError | null {

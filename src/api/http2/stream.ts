@@ -11,7 +11,7 @@
  * - a gRPC write that was handled is never reset, because clients would send it again.
  */
 
-import { AssertionError, EMPTY, latin1Bytes, NetworkError, withoutRest } from "../../base/mod.ts";
+import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod.ts";
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
@@ -75,6 +75,7 @@ export class Stream implements Source {
   readonly #owner: StreamOwner;
   readonly #request: Http2Request;
   #phase: "body" | "serving" | "responding" | "lingering" | "closed" = "body";
+  #isRequestComplete = false;
   #isHandling = false;
   #isMalformed = false;
   #receiveWindow = WINDOW_DEFAULT;
@@ -99,15 +100,13 @@ export class Stream implements Source {
 
   /** `refused`: the response to every request of this connection. */
   begin(isComplete: boolean, refused: Response | null): void {
-    const { router, clock } = this.#owner.context;
     const request = this.#request;
-    this.#request.hasArrived = isComplete;
+    this.#isRequestComplete = isComplete;
     if (refused !== null) return this.#respond(refused);
     if (request.error !== null) return this.#refuse(request.error);
     if (request.isDuplex) return this.#beginDuplex();
     if (isComplete) return this.#complete();
-    this.#waitingSince = clock.now();
-    whenReady(router.refuse(request), (early) => this.#decide(early));
+    this.#awaitBody();
   }
 
   get isDuplex(): boolean {
@@ -121,19 +120,21 @@ export class Stream implements Source {
       sender.frames.windowUpdate(this.id, WINDOW_DEFAULT - this.#receiveWindow);
       this.#receiveWindow = WINDOW_DEFAULT;
     });
-    if (this.#request.hasArrived) this.#input.end();
+    if (this.#isRequestComplete) this.#input.end();
     this.#phase = "serving";
     handlers.enter(this);
   }
 
   /** Refuses the request before its body has arrived, or asks for the body. */
-  #decide(refused: Response | null): void {
-    const { context: { router }, sender } = this.#owner;
-    if (this.#phase !== "body") return;
+  #awaitBody(): void {
+    const { context: { router, clock }, sender } = this.#owner;
+    const refused = router.refuse(this.#request);
     if (refused !== null) {
       router.counter.answered(refused.countedStatus ?? refused.status, 0);
-      this.#respond(refused);
-    } else if (this.#request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
+      return this.#respond(refused);
+    }
+    this.#waitingSince = clock.now();
+    if (this.#request.header("expect") !== null) sender.head(this.id, CONTINUE, false);
   }
 
   receiveData({ flags, payload, length }: Frame): void {
@@ -174,8 +175,8 @@ export class Stream implements Source {
 
   /** Whether the content of a further frame of the request is needed. */
   #takesMore(isLast: boolean): boolean {
-    if (this.#request.hasArrived) this.reset(Code.streamClosed);
-    else this.#request.hasArrived = isLast;
+    if (this.#isRequestComplete) this.reset(Code.streamClosed);
+    else this.#isRequestComplete = isLast;
     if (this.#phase === "lingering" && isLast) this.close();
     const isAnswering = this.#phase === "serving" || this.#phase === "responding";
     return this.#phase === "body" || (this.#input !== null && isAnswering);
@@ -238,7 +239,7 @@ export class Stream implements Source {
     }
     this.#noteProgress(nowMs);
     if (nowMs - this.#waitingSince < limits.bodyTimeoutMs || uploads.isWaiting(this)) return;
-    counters.timeouts.add(1);
+    counters.timeouts++;
     if (this.#phase !== "body") return this.giveUp(Code.cancel);
     const detail = `The body of the request took more than ${limits.bodyTimeoutMs} ms.`;
     this.#fail(refusal("requestTimeout", detail));
@@ -306,18 +307,13 @@ export class Stream implements Source {
   }
 
   #refuse(error: HttpError): void {
-    this.#owner.context.counters.malformed.add(1);
+    this.#owner.context.counters.malformed++;
     this.#isMalformed = error.code === "malformedRequest";
     this.#fail(error);
   }
 
   #fail(error: HttpError): void {
-    this.#phase = "serving";
-    this.#waitingSince = Infinity;
-    whenReady(
-      this.#owner.context.router.problem(this.#request, error),
-      (one) => this.#respond(one),
-    );
+    this.#respond(this.#owner.context.router.problem(this.#request, error));
   }
 
   #respond(response: Response): void {
@@ -343,14 +339,9 @@ export class Stream implements Source {
     if (this.unsent.length === 0) return;
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
-    // The value of a key is sent from the memory of the store. A client thread has a copy of one piece.
-    const isValue = isKeyTarget(this.#request.target);
-    if (this.#response?.isRemote) {
-      // Otherwise the other responses of the same message would stay in memory too.
-      this.unsent = withoutRest(this.unsent);
-      this.#response = { ...this.#response, body: null };
-    } else if (isValue) return;
-    this.#countUnsent(isValue ? bytes.length : this.#response?.longBody?.heldBytes ?? bytes.length);
+    // The value of a key is sent from the memory of the store.
+    if (isKeyTarget(this.#request.target)) return;
+    this.#countUnsent(this.#response?.longBody?.heldBytes ?? bytes.length);
   }
 
   async #pull(stream: ResponseStream): Promise<void> {
@@ -381,7 +372,7 @@ export class Stream implements Source {
 
   /** The rest of a refused request is discarded for a while, because curl fails on an early reset. */
   #finish(): void {
-    if (this.#request.hasArrived) return this.close();
+    if (this.#isRequestComplete) return this.close();
     this.#phase = "lingering";
     this.#input?.close();
     this.#openWindow(); // or a proxy would hold back other requests behind this one
@@ -402,9 +393,4 @@ export class Stream implements Source {
     this.#owner.uploads.leave(this);
     this.#owner.handlers.leave(this);
   }
-}
-
-function whenReady<T>(value: T | Promise<T>, use: (value: T) => void): void {
-  if (value instanceof Promise) void value.then(use);
-  else use(value);
 }

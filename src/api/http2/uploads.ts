@@ -9,8 +9,9 @@
  * as with HTTP/1.1, a body that does not fit into `BodyMemory` is refused.
  */
 
-import { type Count, limits } from "../../base/mod.ts";
+import { limits } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
+import type { Http2Budget } from "../http/http2_budget.ts";
 
 type Upload = {
   /** Since when nothing of its body has arrived, or Infinity if no more is expected. */
@@ -21,14 +22,14 @@ type Upload = {
 export class Uploads {
   readonly #active = new Set<Upload>();
   readonly #waiting = new Set<Upload>();
-  readonly #ofServer: Count;
-  readonly #ofServerMax: number;
+  readonly #budget: Http2Budget;
+  readonly #longBodiesMax: number;
   /** Lasts until the connection has no long body left, because each further one would stall again. */
   #hasStalled = false;
 
   constructor({ http2, limits: { bodyBytesInFlightMax, bodyBytesMax } }: ServerContext) {
-    this.#ofServer = http2.longBodies;
-    this.#ofServerMax = Math.floor(limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax);
+    this.#budget = http2;
+    this.#longBodiesMax = Math.floor(limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax);
   }
 
   /** May be called repeatedly. */
@@ -45,7 +46,7 @@ export class Uploads {
   /** The memory of its body is free. */
   leave(one: Upload): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
-    this.#ofServer.add(-1);
+    this.#budget.longBodies--;
     if (this.#active.size === 0) this.#hasStalled = false;
     this.#admit();
   }
@@ -66,11 +67,11 @@ export class Uploads {
   #admit(): void {
     for (const one of this.#waiting) {
       const hasRoom = this.#active.size < limits.longBodiesPerConnectionMin ||
-        this.#ofServer.value < this.#ofServerMax;
+        this.#budget.longBodies < this.#longBodiesMax;
       if (!hasRoom && !this.#hasStalled) return;
       this.#waiting.delete(one);
       this.#active.add(one);
-      this.#ofServer.add(1);
+      this.#budget.longBodies++;
       one.allowLongBody();
     }
   }

@@ -26,17 +26,13 @@ export function httpFamilies(counters: HttpCounters): Family[] {
         distribution: seconds(durationMs),
       })),
     ),
-    gauge("keva_http_connections", "Open connections.", open.value),
-    counter("keva_http_connections_accepted_total", "Connections accepted.", accepted.value),
-    counter(
-      "keva_http_connections_refused_total",
-      "Connections turned away by a cap.",
-      refused.value,
-    ),
+    gauge("keva_http_connections", "Open connections.", open),
+    counter("keva_http_connections_accepted_total", "Connections accepted.", accepted),
+    counter("keva_http_connections_refused_total", "Connections turned away by a cap.", refused),
     counter(
       "keva_http_handshakes_failed_total",
       "Connections that ended before TLS had let them in.",
-      handshakesFailed.value,
+      handshakesFailed,
     ),
     ...certificateEndsAtMs === null ? [] : [
       gauge(
@@ -48,12 +44,12 @@ export function httpFamilies(counters: HttpCounters): Family[] {
     counter(
       "keva_http_requests_malformed_total",
       "Requests that were not valid HTTP or broke a limit.",
-      malformed.value,
+      malformed,
     ),
     counter(
       "keva_http_timeouts_total",
       "Connections ended because the client took too long.",
-      timeouts.value,
+      timeouts,
     ),
   ];
 }

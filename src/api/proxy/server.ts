@@ -50,18 +50,11 @@ const NEW_LINK = "press Enter in the terminal of keva ui for a new link.";
 export async function servePageProxy(options: PageProxyOptions): Promise<PageProxy> {
   const sessions = new Sessions(options);
   const upstream = new Upstream(options);
-  const settings = {
+  const server = await serveConnections({
+    ...options,
     limits: httpLimits(limits.valueBytesCeiling, {}),
     hosts: [],
     dated: true,
-    paths: {
-      duplex: new Set<string>(),
-      wrappingValues: new Set<string>(),
-      writingMethods: new Set<string>(),
-    },
-  };
-  const server = await serveConnections(settings, {
-    ...options,
     address: { host: HOST, port: options.port },
     router: new ProxyRouter(sessions, upstream),
     counters: new HttpCounters(),

@@ -21,15 +21,15 @@ const LOADING = refusal("joining", "The node has started, and is loading its dat
 export async function serveWhileLoading(
   options: Omit<HttpOptions, "service">,
 ): Promise<Pick<HttpServer, "drain">> {
-  const { hosts, dated } = options;
   const counters = new HttpCounters();
   const router: Routing = { counter: counters.other, refuse: answer, handle: answer, problem };
   const server = await serveConnections({
+    ...options,
     limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}),
-    hosts,
-    dated,
     paths: specialPaths,
-  }, { ...options, router, counters });
+    router,
+    counters,
+  });
   server.setOutage(true); // so that no client keeps a connection to this server
   return server;
 }

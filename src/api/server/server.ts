@@ -5,16 +5,13 @@ import {
   AddressLimit,
   type Clock,
   type Connection,
-  Count,
-  type ListenAddress,
   type Listener,
   type Log,
-  type SharedAddresses,
   sleep,
 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
 import { endpoints, specialPaths } from "./endpoints.ts";
-import { Http2Budget, type SharedBudget } from "../http/http2_budget.ts";
+import { Http2Budget } from "../http/http2_budget.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyMemory } from "../http/body_memory.ts";
 import { ServerConnection } from "../http1/connection.ts";
@@ -29,7 +26,7 @@ import { Router } from "../http/router.ts";
 /** A `Network`, or one that also counts the TLS connections that it refuses. */
 export type ClientNetwork = {
   listen(
-    address: ListenAddress,
+    address: Address,
     accept: (connection: Connection) => void,
     counters: TlsCounters,
   ): Promise<Listener>;
@@ -46,7 +43,6 @@ export type HttpOptions = {
   readonly hosts: readonly string[];
   /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
   readonly dated?: boolean;
-  /** Client threads ignore it. */
   readonly hold?: Hold;
 };
 
@@ -64,30 +60,14 @@ export type HttpServer = {
   close(): void;
 };
 
-/** The same for all threads of a server. */
-export type ConnectionSettings = {
+type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
   readonly limits: HttpLimits;
-  readonly hosts: HttpOptions["hosts"];
-  readonly dated: HttpOptions["dated"];
-  readonly paths: SpecialPaths;
-  /** Where threads count what the limits apply to. */
-  readonly shared?: {
-    readonly connections: SharedAddresses;
-    readonly refused: BigInt64Array;
-    readonly bodyBytes: BigInt64Array;
-    readonly busyThreads: BigInt64Array;
-    readonly http2: SharedBudget;
-  };
-};
-
-type ConnectionParts = Pick<HttpOptions, "network" | "clock" | "log" | "hold"> & {
-  readonly address: ListenAddress;
+  readonly paths?: SpecialPaths;
   readonly router: Routing;
   readonly counters: HttpCounters;
 };
 
-/** The part of a server that runs in each thread with connections. */
-export type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
+type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
   /** Whether the node serves no clients although it runs. Do not call it after `drain`. */
   setOutage(isOut: boolean): void;
 };
@@ -113,12 +93,12 @@ const ACCEPT_TURNS = 128;
 
 /** Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
-  const { log, service, hosts, dated } = options;
+  const { log, service } = options;
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
   const counters = new HttpCounters();
   const router = new Router({ routes: endpoints, service, log, counters });
-  const settings = { limits, hosts, dated, paths: specialPaths };
-  const server = await serveConnections(settings, { ...options, router, counters });
+  const paths = specialPaths;
+  const server = await serveConnections({ ...options, limits, paths, router, counters });
   const follow = () => server.setOutage(service.isOut);
   follow();
   const unfollow = service.outages.listen(follow);
@@ -136,24 +116,24 @@ export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   };
 }
 
-export async function serveConnections(
-  { limits, hosts, dated, paths, shared }: ConnectionSettings,
-  { network, address, clock, log, router, hold, counters }: ConnectionParts,
-): Promise<ConnectionServer> {
+/** Serves HTTP with any router. Rejects with a NetworkError if it cannot listen on `address`. */
+export async function serveConnections(options: ConnectionOptions): Promise<ConnectionServer> {
+  const { network, address, clock, log, limits, hosts, dated, paths, router, hold, counters } =
+    options;
   const context: ServerContext = {
     clock,
     date: dated ? new DateHeader(clock) : undefined,
     log,
     limits,
     requests: { ...limits, hosts: new Hosts(hosts), paths },
-    memory: new BodyMemory(limits.bodyBytesInFlightMax, new Count(shared?.bodyBytes)),
-    http2: new Http2Budget(limits.unsentBytesMax, shared?.http2),
+    memory: new BodyMemory(limits.bodyBytesInFlightMax),
+    http2: new Http2Budget(limits.unsentBytesMax),
     router,
     hold,
     counters,
     draining: false,
   };
-  const connections = new Connections(context, shared);
+  const connections = new Connections(context);
   const listener = await network.listen(
     address,
     (connection) => connections.accept(connection),
@@ -199,16 +179,16 @@ async function waitForLateRequests(
   { clock, counters }: ServerContext,
   graceMs: number,
 ): Promise<void> {
-  if (counters.open.value === 0) {
+  if (counters.open === 0) {
     // Connections that came during a pause of this process may not have been accepted yet.
-    const refused = counters.refused.value;
+    const refused = counters.refused;
     // In a busy process turns are long, and a few of them are enough.
     for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < graceMs; turn++) {
       const startedAt = clock.now();
       await clock.yield();
       ms += Math.min(clock.now() - startedAt, DRAIN_STEP_MS);
     }
-    if (counters.refused.value === refused) return;
+    if (counters.refused === refused) return;
   }
   for (let ms = 0; ms < graceMs; ms += DRAIN_STEP_MS) await sleep(clock, DRAIN_STEP_MS);
 }
@@ -219,20 +199,13 @@ class Connections {
   readonly #serving = new Set<ServerConnection>();
   /** Refused connections whose response has not been sent yet. */
   readonly #refused = new Set<ServerConnection>();
-  /** Their number in all threads. */
-  readonly #refusedCount: Count;
-  /** During a shutdown: the threads that may have requests, and whether this is one of them. */
-  readonly #busyThreads: Count;
-  #isBusy = false;
   #isRefusing = false;
   #whenEmpty: (() => void) | null = null;
 
-  constructor(context: ServerContext, shared: ConnectionSettings["shared"]) {
+  constructor(context: ServerContext) {
     const { connectionsMax: max, connectionsPerAddressMax: perAddressMax } = context.limits;
     this.#context = context;
-    this.#admission = new AddressLimit({ max, perAddressMax, shared: shared?.connections });
-    this.#refusedCount = new Count(shared?.refused);
-    this.#busyThreads = new Count(shared?.busyThreads);
+    this.#admission = new AddressLimit({ max, perAddressMax });
   }
 
   get size(): number {
@@ -244,30 +217,27 @@ class Connections {
     const { counters, limits } = this.#context;
     const reason = this.#isRefusing ? "stopping" : this.#admission.enter(host);
     if (reason === null) {
-      counters.accepted.add(1);
+      counters.accepted++;
       const served = new ServerConnection(connection, this.#context);
       this.#track(this.#serving, served, served.run(), () => this.#admission.leave(host));
       return;
     }
-    counters.refused.add(1);
-    if (this.#refusedCount.value >= limits.refusedConnectionsMax) return connection.close();
-    this.#refusedCount.add(1);
+    counters.refused++;
+    if (this.#refused.size >= limits.refusedConnectionsMax) return connection.close();
     const refused = new ServerConnection(connection, this.#context);
     const ended = refused.dismiss(closing(problemResponse(refusalOf(reason, limits))));
-    this.#track(this.#refused, refused, ended, () => this.#refusedCount.add(-1));
+    this.#track(this.#refused, refused, ended);
   }
 
   expire(nowMs: number): void {
     for (const connection of this.#serving) connection.expire(nowMs);
     for (const connection of this.#refused) connection.expire(nowMs);
-    this.#context.http2.enforce();
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
   /** From now on, new connections get a refusal. */
   refuse(): void {
     this.#isRefusing = true;
-    this.#setBusy(true);
     this.endStreams();
   }
 
@@ -298,16 +268,16 @@ class Connections {
     set: Set<ServerConnection>,
     connection: ServerConnection,
     ended: Promise<void>,
-    after: () => void,
+    after?: () => void,
   ): void {
     const { counters } = this.#context;
     set.add(connection);
-    counters.open.add(1);
+    counters.open++;
     // A rejection is a failed assertion. It is not handled, so that it ends the process.
     void ended.finally(() => {
       set.delete(connection);
-      counters.open.add(-1);
-      after();
+      counters.open--;
+      after?.();
       if (this.#whenEmpty !== null) this.#closeIdle();
     });
   }
@@ -316,14 +286,8 @@ class Connections {
   #closeIdle(): void {
     const all = [...this.#serving];
     this.endStreams(); // some may have begun HTTP/2 only now
-    this.#setBusy(all.some((connection) => !connection.idle));
-    if (this.#busyThreads.value === 0) all.forEach((connection) => connection.close());
+    if (all.every((connection) => connection.idle)) all.forEach((connection) => connection.close());
     if (this.size === 0) this.#whenEmpty?.();
-  }
-
-  #setBusy(isBusy: boolean): void {
-    this.#busyThreads.add(Number(isBusy) - Number(this.#isBusy));
-    this.#isBusy = isBusy;
   }
 }
 

@@ -6,7 +6,6 @@ import type { Server } from "node:net";
 import {
   type Address,
   type Connection,
-  type ListenAddress,
   type Listener,
   type Network,
   NetworkError,
@@ -57,7 +56,7 @@ export const network: Network = {
  * other side does not read.
  */
 async function listen(
-  address: ListenAddress,
+  address: Address,
   accept: (connection: Connection) => void,
 ): Promise<Listener> {
   // Loaded on demand. Otherwise a bundle would load it in every process.
@@ -69,12 +68,11 @@ async function listen(
   return await listenOn(server, address);
 }
 
-export async function listenOn(server: Server, address: ListenAddress): Promise<Listener> {
+export async function listenOn(server: Server, address: Address): Promise<Listener> {
   await mapErrors(address, () =>
     new Promise<void>((resolve, reject) => {
       server.once("error", reject);
-      const { host, port, isShared: reusePort = false } = address;
-      server.listen({ host, port, reusePort }, () => resolve());
+      server.listen({ host: address.host, port: address.port }, () => resolve());
     }));
   server.on("error", () => {}); // an error of one connection must not end the process
   const retries = setInterval(() => retryAccept(server), ACCEPT_RETRY_MS);

@@ -9,7 +9,6 @@ import {
   type Address,
   type Connection,
   limits,
-  type ListenAddress,
   type TlsCredentials,
   type TlsListener,
   type TlsListenOptions,
@@ -26,14 +25,13 @@ const UNTRUSTED = "it has no certificate of a configured authority";
 const UNLISTED = "its certificate was revoked, or was not issued as a client certificate";
 
 export async function listenForClients(
-  address: ListenAddress,
-  { credentials, clientsCertified, sharedHandshakes, accept, refused }: TlsListenOptions,
+  address: Address,
+  { credentials, clientsCertified, accept, refused }: TlsListenOptions,
 ): Promise<TlsListener> {
   const isAsked = (credentials.clientAuthorities ?? credentials.issued) !== undefined;
   const handshakes = new UnfinishedHandshakes({
     max: limits.halfOpenClientsMax,
     perAddressMax: limits.halfOpenClientsPerAddressMax,
-    shared: sharedHandshakes,
     timeoutMs: limits.clientHandshakeTimeoutMs,
     unproven: UNFINISHED,
     refused,

@@ -4,7 +4,7 @@
  */
 
 import type { TlsOptions, TLSSocket } from "node:tls";
-import type { Address, ListenAddress } from "../../base/mod.ts";
+import type { Address } from "../../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isOfBrowser, peekAtHello } from "./client_hello.ts";
 import { socketClosed } from "../workarounds/free_memory.ts";
@@ -41,7 +41,7 @@ const VERSION = { minVersion: "TLSv1.3" } as const;
 const NO_TIMER = { handshakeTimeout: -1 } as const;
 
 export async function listenTls(
-  address: ListenAddress,
+  address: Address,
   { context, settings, browserProtocols, handshakes, encrypted }: TlsServerOptions,
 ): Promise<TlsServer> {
   // Loaded on demand. Otherwise a bundle would load them in every process.

@@ -135,7 +135,7 @@ export class EtcdClient {
   }
 }
 
-/** With and without client threads, on a cluster of the newest level. */
+/** A test on a cluster of the newest level. */
 export function etcdTest(
   name: string,
   options: Options,

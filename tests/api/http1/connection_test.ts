@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { httpDate } from "../../../src/api/http/date_header.ts";
 import { latin1Bytes, limits } from "../../../src/base/mod.ts";
-import { gate, item, request, serverTest, statuses } from "../support.ts";
+import { gate, Harness, item, request, statuses } from "../support.ts";
 import { fc } from "../../support/property.ts";
 
 const GET = request("GET /v1/storage/key/a");
@@ -11,10 +11,10 @@ const LIVE = request("GET /livez");
 /** A timeout can be one sweep late; the network takes some more time. */
 const SLACK_MS = 300;
 
-serverTest(
+Deno.test(
   "ServerConnection starts pipelined reads together and answers them in order",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     harness.replica.store("a", item("A"));
     const open = gate(harness);
     const client = await harness.connect();
@@ -29,10 +29,10 @@ serverTest(
   },
 );
 
-serverTest(
+Deno.test(
   "ServerConnection does not start a request before the previous write has ended",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const open = gate(harness);
     const client = await harness.connect();
     const put = request("PUT /v1/storage/key/a", [], "1");
@@ -46,8 +46,8 @@ serverTest(
   },
 );
 
-serverTest("ServerConnection gives a length to a refused call of gRPC", async (start) => {
-  const harness = await start();
+Deno.test("ServerConnection gives a length to a refused call of gRPC", async () => {
+  const harness = await Harness.start();
   const client = await harness.connect();
   const call = request("POST /etcdserverpb.KV/Range", ["Authorization: Bearer wrong"], "");
   assert.match(await client.exchange(call), /grpc-status: 16\r\n[^]*Content-Length: 0\r\n/);
@@ -67,8 +67,8 @@ Deno.test("httpDate() formats times like Date.toUTCString()", () => {
   );
 });
 
-serverTest("ServerConnection limits the pipelined requests that it starts", async (start) => {
-  const harness = await start({ limits: { pipelinedRequestsMax: 3 } });
+Deno.test("ServerConnection limits the pipelined requests that it starts", async () => {
+  const harness = await Harness.start({ limits: { pipelinedRequestsMax: 3 } });
   const open = gate(harness);
   const client = await harness.connect();
   await client.exchange(GET.repeat(10));
@@ -79,8 +79,8 @@ serverTest("ServerConnection limits the pipelined requests that it starts", asyn
   await harness.stop();
 });
 
-serverTest("ServerConnection writes batches and bodies larger than its buffer", async (start) => {
-  const harness = await start();
+Deno.test("ServerConnection writes batches and bodies larger than its buffer", async () => {
+  const harness = await Harness.start();
   for (const size of [4096, 16 * 1024, 16 * 1024 + 1, 300_000]) {
     harness.replica.store("a", new Uint8Array(size).fill(97));
     const client = await harness.connect();
@@ -94,10 +94,10 @@ serverTest("ServerConnection writes batches and bodies larger than its buffer", 
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "ServerConnection stops serving a client that does not read its responses",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     harness.replica.store("a", new Uint8Array(300_000));
     const network = harness.network.on("deaf");
     const dialed = network.dial({ host: "server", port: 380 }, 1000);
@@ -106,16 +106,16 @@ serverTest(
     void deaf.write(latin1Bytes(GET.repeat(50)));
     await harness.clock.advance(1000);
     assert.ok(harness.replica.linearizeCalls <= 64, "what is not answered is not read on");
-    assert.equal(harness.server.counters.open.value, 1);
+    assert.equal(harness.server.counters.open, 1);
     await harness.clock.advance(limits.bodyTimeoutMs + SLACK_MS);
-    assert.equal(harness.server.counters.open.value, 0);
-    assert.equal(harness.server.counters.timeouts.value, 1);
+    assert.equal(harness.server.counters.open, 0);
+    assert.equal(harness.server.counters.timeouts, 1);
     await harness.stop();
   },
 );
 
-serverTest("ServerConnection closes a connection that sends nothing", async (start) => {
-  const harness = await start();
+Deno.test("ServerConnection closes a connection that sends nothing", async () => {
+  const harness = await Harness.start();
   const client = await harness.connect();
   await harness.clock.advance(limits.headerTimeoutMs - 10);
   assert.equal(client.ended, false);
@@ -125,10 +125,10 @@ serverTest("ServerConnection closes a connection that sends nothing", async (sta
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "ServerConnection limits the time for a head from its first byte, however slowly it arrives",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const client = await harness.connect();
     assert.deepEqual(statuses(await client.exchange(LIVE)), [200]);
     await harness.clock.advance(limits.idleTimeoutMs - 1000);
@@ -144,8 +144,8 @@ serverTest(
   },
 );
 
-serverTest("ServerConnection serves others while 100 connections are slow", async (start) => {
-  const harness = await start();
+Deno.test("ServerConnection serves others while 100 connections are slow", async () => {
+  const harness = await Harness.start();
   const slow = [];
   for (let i = 0; i < 100; i++) slow.push(await harness.connect());
   for (const client of slow) client.send("GET /livez HTTP/1.1\r\nX: ");
@@ -156,30 +156,30 @@ serverTest("ServerConnection serves others while 100 connections are slow", asyn
   }
   await harness.clock.advance(1500);
   for (const client of slow) assert.deepEqual(statuses(client.take()), [408]);
-  assert.equal(harness.server.counters.timeouts.value, 100);
+  assert.equal(harness.server.counters.timeouts, 100);
   await harness.clock.advance(limits.lingerTimeoutMs + SLACK_MS);
-  assert.equal(harness.server.counters.open.value, 0);
+  assert.equal(harness.server.counters.open, 0);
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "ServerConnection waits at most the linger time for a client to close",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const dialed = harness.network.on("client").dial({ host: "server", port: 380 }, 1000);
     await harness.clock.advance(5);
     const connection = await dialed;
     void connection.write(latin1Bytes("nonsense\r\n"));
     await harness.clock.advance(limits.lingerTimeoutMs - 100);
-    assert.equal(harness.server.counters.open.value, 1, "time to read the 400");
+    assert.equal(harness.server.counters.open, 1, "time to read the 400");
     await harness.clock.advance(100 + SLACK_MS);
-    assert.equal(harness.server.counters.open.value, 0);
+    assert.equal(harness.server.counters.open, 0);
     await harness.stop();
   },
 );
 
-serverTest("ServerConnection answers a client that has half-closed", async (start) => {
-  const harness = await start();
+Deno.test("ServerConnection answers a client that has half-closed", async () => {
+  const harness = await Harness.start();
   const client = await harness.connect();
   client.send(LIVE);
   await client.endWriting();
@@ -189,9 +189,9 @@ serverTest("ServerConnection answers a client that has half-closed", async (star
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "ServerConnection logs nothing if a client resets the connection, at any time",
-  async (start) => {
+  async () => {
     for (
       const text of [
         "",
@@ -201,7 +201,7 @@ serverTest(
         request("PUT /v1/storage/key/a", [], "xx").slice(0, -1),
       ]
     ) {
-      const harness = await start();
+      const harness = await Harness.start();
       const open = gate(harness);
       const client = await harness.connect();
       client.send(text);
@@ -209,7 +209,7 @@ serverTest(
       harness.network.reset("client", "server");
       open();
       await harness.clock.advance(10);
-      assert.equal(harness.server.counters.open.value, 0);
+      assert.equal(harness.server.counters.open, 0);
       assert.deepEqual(harness.logged, []);
       await harness.stop();
     }

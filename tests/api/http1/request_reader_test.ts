@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { Count, latin1Bytes } from "../../../src/base/mod.ts";
+import { latin1Bytes } from "../../../src/base/mod.ts";
 import { BodyMemory } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
@@ -24,8 +24,8 @@ function parse(
   cuts: readonly number[] = [],
   limits = LIMITS,
 ): string[] {
-  const held = new Count();
-  const reader = new RequestReader(limits, new BodyMemory(1e9, held));
+  const memory = new BodyMemory(1e9);
+  const reader = new RequestReader(limits, memory);
   const seen: string[] = [];
   const offsets = [...cuts, bytes.length].filter((cut) => cut <= bytes.length).sort((a, b) =>
     a - b
@@ -43,7 +43,7 @@ function parse(
     }
   }
   reader.release();
-  assert.equal(held.value, 0);
+  assert.equal(memory.heldBytes, 0);
   return seen;
 }
 
@@ -270,8 +270,7 @@ Deno.test("RequestReader holds to every limit at one less, at it, and at one mor
 });
 
 Deno.test("RequestReader takes memory for what came, and refuses when there is none left", () => {
-  const held = new Count();
-  const memory = new BodyMemory(150, held);
+  const memory = new BodyMemory(150);
   const reader = () => new RequestReader(LIMITS, memory);
   const begin = (body: string): [RequestReader, string] => {
     const made = reader();
@@ -288,17 +287,17 @@ Deno.test("RequestReader takes memory for what came, and refuses when there is n
   };
   const [idle, idleEvent] = begin("");
   assert.equal(idleEvent, "more");
-  assert.equal(held.value, 0, "an announced body costs nothing");
+  assert.equal(memory.heldBytes, 0, "an announced body costs nothing");
   const [first, firstEvent] = begin("x".repeat(100));
   assert.equal(firstEvent, "request");
-  assert.equal(held.value, 100);
+  assert.equal(memory.heldBytes, 100);
   const [second, secondEvent] = begin("x");
   assert.equal(secondEvent, "error");
   assert.equal(second.error?.code, "memoryLimit");
   first.finish();
-  assert.equal(held.value, 100, "held until the request is answered");
+  assert.equal(memory.heldBytes, 100, "held until the request is answered");
   for (const one of [first, second, idle]) one.release();
-  assert.equal(held.value, 0);
+  assert.equal(memory.heldBytes, 0);
   assert.equal(begin("x")[1], "more");
 });
 

@@ -12,7 +12,7 @@ import {
 } from "../../../src/api/http2/frames.ts";
 import { HpackDecoder, writeField } from "../../../src/api/http2/hpack.ts";
 import { latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
-import { type Client, type Harness, type Options, serverTest } from "../support.ts";
+import { type Client, Harness, type Options } from "../support.ts";
 
 type Sent = {
   readonly headers?: Readonly<Record<string, string>>;
@@ -128,8 +128,8 @@ export function http2Test(
   options: Options,
   run: (client: Http2Client, harness: Harness) => Promise<void>,
 ): void {
-  serverTest(name, async (start) => {
-    const harness = await start(options);
+  Deno.test(name, async () => {
+    const harness = await Harness.start(options);
     await run(await Http2Client.of(harness), harness);
     await harness.stop();
     assert.deepEqual(harness.logged.filter((line) => line.startsWith("error")), []);

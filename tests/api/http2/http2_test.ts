@@ -13,8 +13,7 @@ import {
 } from "../../../src/api/http2/frames.ts";
 import { httpLimits } from "../../../src/api/http/limits.ts";
 import { Http2Request } from "../../../src/api/http2/request.ts";
-import { Codec } from "../../../src/api/threads/codec.ts";
-import { ByteReader, ByteWriter, concat, limits } from "../../../src/base/mod.ts";
+import { limits } from "../../../src/base/mod.ts";
 import { until } from "../../support/wait.ts";
 import { Http2Client, http2Test, writeRequest } from "./client.ts";
 import { gate, Harness, item, request, statuses } from "../support.ts";
@@ -135,15 +134,10 @@ http2Test("HTTP/2: an empty :authority names no host, unless Host does", {}, asy
   );
 });
 
-Deno.test("HTTP/2: cookies are joined with semicolons, also for the main thread", () => {
+Deno.test("HTTP/2: cookies are joined with semicolons", () => {
   const fields = [["cookie", "a=1"], ["accept", "x"], ["cookie", "b=2"], ["accept", "y"]] as const;
   const request = new Http2Request(fields, httpLimits(1, {}), {});
-  const writer = new ByteWriter();
-  new Codec().writeRequest(writer, request);
-  const passed = new Codec().readRequest(new ByteReader(concat(writer.pieces())), assert.fail);
-  for (const one of [request, passed]) {
-    assert.deepEqual([one.header("cookie"), one.header("accept")], ["a=1; b=2", "x, y"]);
-  }
+  assert.deepEqual([request.header("cookie"), request.header("accept")], ["a=1; b=2", "x, y"]);
 });
 
 for (const [kind, stream] of [["used", 1], ["skipped", 3]] as const) {
@@ -243,7 +237,6 @@ http2Test("HTTP/2: the connection with the most unread responses loses one", {
   await client.wait();
   const other = await Http2Client.of(harness);
   const answer = await other.ask("GET /key/a");
-  if (harness.threads) await harness.clock.advance(250);
   await client.wait();
   assert.deepEqual(unread.flatMap(({ reset }) => reset ?? []), [Code.enhanceYourCalm]);
   assert.equal(answer.reset, undefined);
@@ -295,7 +288,7 @@ for (const [name, [code, send, count = 1]] of Object.entries(FATAL)) {
     client.begin(`PUT ${KEY}`, { isOpen: true });
     times(count, () => send(client.frames));
     await client.wait();
-    assert.deepEqual([client.goAways, server.counters.open.value], [[{ last: 1, code }], 0]);
+    assert.deepEqual([client.goAways, server.counters.open], [[{ last: 1, code }], 0]);
   });
 }
 

@@ -3,7 +3,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { ResponseWriter } from "../../../src/api/http1/response_writer.ts";
 import { PageFiles } from "../../../src/api/page/files.ts";
 import { EMPTY, latin1Text } from "../../../src/base/mod.ts";
-import { request, serverTest, statuses } from "../support.ts";
+import { Harness, request, statuses } from "../support.ts";
 
 const HTML = "<title>Keva</title>";
 
@@ -42,8 +42,8 @@ Deno.test("page: other names are not found", async () => {
   }
 });
 
-serverTest("page: browsers are sent to it without a token, and programs are not", async (start) => {
-  const harness = await start({ authenticated: true });
+Deno.test("page: browsers are sent to it without a token, and programs are not", async () => {
+  const harness = await Harness.start({ authenticated: true });
   const browser = ["Accept: text/html,application/xhtml+xml,*/*;q=0.8"];
   for (const text of [request("GET /", browser), request("GET /ui")]) {
     assert.match(await harness.exchange(text), /^HTTP\/1.1 302 [^]*\r\nLocation: ui\/\r\n/);

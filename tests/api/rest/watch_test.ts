@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import { type Harness, serverTest } from "../support.ts";
+import { Harness } from "../support.ts";
 
 const HEAD = "Host: n1\r\nAccept: text/event-stream\r\n";
 
@@ -32,10 +32,10 @@ function told(text: string): string[] {
     .map(([, kind, data]) => [kind, JSON.parse(data as string).key].filter(Boolean).join(" "));
 }
 
-serverTest(
+Deno.test(
   "a watch that breaks before its first event continues from its beginning",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const first = await harness.connect();
     const text = await first.exchange(get(""));
     assert.deepEqual(told(text), ["progress"]);
@@ -47,10 +47,10 @@ serverTest(
   },
 );
 
-serverTest(
+Deno.test(
   "a watch that breaks during its initial items starts again with a reset",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     for (const key of ["a", "b", "c"]) change(harness, "put", key);
     for (const parameters of ["?initial=true", "?initial=true&prefix=b"]) {
       const first = await harness.connect();
@@ -69,8 +69,8 @@ serverTest(
   },
 );
 
-serverTest("a watch that breaks during the items after a reset starts again", async (start) => {
-  const harness = await start();
+Deno.test("a watch that breaks during the items after a reset starts again", async () => {
+  const harness = await Harness.start();
   change(harness, "put", "old");
   for (let left = limits.historyBytes / limits.changeBytesMin + 1; left > 0; left--) {
     change(harness, "put", "new");
@@ -86,10 +86,10 @@ serverTest("a watch that breaks during the items after a reset starts again", as
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "a watch continues after the cluster was restored from an older backup",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     change(harness, "put", "a");
     const cases = [["", "reset"], ["?initial=true", "reset, put a, synced"]] as const;
     for (const id of ["2", "99.3", "999999999999999"]) {
@@ -109,8 +109,8 @@ serverTest(
   },
 );
 
-serverTest("a watch gets a response and waits while there is no leader", async (start) => {
-  const harness = await start();
+Deno.test("a watch gets a response and waits while there is no leader", async () => {
+  const harness = await Harness.start();
   change(harness, "put", "a");
   // The last one begins in the future: it gets one `closed` event, and its stream ends.
   for (

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { AssertionError, latin1Bytes, ok, sleep } from "../../../src/base/mod.ts";
 import { BodyMemory } from "../../../src/api/http/body_memory.ts";
-import { gate, request, serverTest, statuses } from "../support.ts";
+import { gate, Harness, request, statuses } from "../support.ts";
 
 const GET = request("GET /v1/storage/key/a");
 const LIVE = request("GET /livez");
 
-serverTest("serveHttp() turns connections away beyond the cap in all", async (start) => {
-  const harness = await start({ limits: { connectionsMax: 2 } });
+Deno.test("serveHttp() turns connections away beyond the cap in all", async () => {
+  const harness = await Harness.start({ limits: { connectionsMax: 2 } });
   const first = await harness.connect("a");
   await harness.connect("b");
   const third = await harness.connect("c");
@@ -19,7 +19,7 @@ serverTest("serveHttp() turns connections away beyond the cap in all", async (st
   assert.match(answer, /Retry-After: 1\r\n/);
   assert.match(answer, /"code":"tooManyConnections"/);
   assert.ok(third.ended);
-  assert.equal(harness.server.counters.refused.value, 1);
+  assert.equal(harness.server.counters.refused, 1);
   first.close();
   await harness.clock.advance(10);
   const fourth = await harness.connect("d");
@@ -27,8 +27,8 @@ serverTest("serveHttp() turns connections away beyond the cap in all", async (st
   await harness.stop();
 });
 
-serverTest("serveHttp() turns connections away beyond the cap of their address", async (start) => {
-  const harness = await start({ limits: { connectionsPerAddressMax: 1 } });
+Deno.test("serveHttp() turns connections away beyond the cap of their address", async () => {
+  const harness = await Harness.start({ limits: { connectionsPerAddressMax: 1 } });
   await harness.connect("a");
   const second = await harness.connect("a");
   assert.deepEqual(statuses(await second.exchange(LIVE)), [503]);
@@ -37,17 +37,19 @@ serverTest("serveHttp() turns connections away beyond the cap of their address",
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "serveHttp() closes without a word when too many are being turned away",
-  async (start) => {
-    const harness = await start({ limits: { connectionsMax: 0, refusedConnectionsMax: 1 } });
+  async () => {
+    const harness = await Harness.start({
+      limits: { connectionsMax: 0, refusedConnectionsMax: 1 },
+    });
     const network = harness.network.on("a");
     const dial = () => network.dial({ host: "server", port: 380 }, 1000);
     const dialed = [dial(), dial()];
     await harness.clock.advance(5);
     await Promise.all(dialed);
-    assert.equal(harness.server.counters.open.value, 1);
-    assert.equal(harness.server.counters.refused.value, 2);
+    assert.equal(harness.server.counters.open, 1);
+    assert.equal(harness.server.counters.refused, 2);
     await harness.stop();
   },
 );
@@ -61,8 +63,8 @@ Deno.test("BodyMemory refuses beyond its bound and asserts what is released", ()
   assert.throws(() => memory.release(1), AssertionError);
 });
 
-serverTest("serveHttp() refuses bodies with 503 before memory runs out", async (start) => {
-  const harness = await start({ limits: { bodyBytesInFlightMax: 1500 } });
+Deno.test("serveHttp() refuses bodies with 503 before memory runs out", async () => {
+  const harness = await Harness.start({ limits: { bodyBytesInFlightMax: 1500 } });
   const open = gate(harness);
   // Chunked, since a body that comes along with its head takes no memory of its own.
   const head = request("PUT /v1/storage/key/a", ["Transfer-Encoding: chunked"]);
@@ -81,10 +83,10 @@ serverTest("serveHttp() refuses bodies with 503 before memory runs out", async (
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "HttpServer.drain() answers what is under way, closes, then ends the idle",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const open = gate(harness);
     const busy = await harness.connect();
     const idle = await harness.connect();
@@ -103,14 +105,14 @@ serverTest(
     assert.match(busy.take(), /204 No Content[^]*Connection: close/);
     assert.equal(busy.ended && fresh.ended && drained, true);
     await draining;
-    assert.equal(harness.server.counters.open.value, 0);
+    assert.equal(harness.server.counters.open, 0);
   },
 );
 
-serverTest(
+Deno.test(
   "HttpServer.drain() sends new connections elsewhere, and soon refuses them",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     gate(harness);
     const busy = await harness.connect();
     await busy.exchange(GET);
@@ -129,23 +131,23 @@ serverTest(
   },
 );
 
-serverTest(
+Deno.test(
   "HttpServer.drain() ends early when all are idle, at once when there are none",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const client = await harness.connect();
     await client.exchange(LIVE);
     const draining = harness.server.drain(5000);
     await harness.clock.advance(500);
     assert.equal(client.ended, true);
     await draining;
-    const empty = await start();
+    const empty = await Harness.start();
     await Promise.all([empty.server.drain(5000), empty.clock.settle()]);
   },
 );
 
-serverTest("HttpServer.drain() lets a half-sent request arrive", async (start) => {
-  const harness = await start();
+Deno.test("HttpServer.drain() lets a half-sent request arrive", async () => {
+  const harness = await Harness.start();
   const client = await harness.connect();
   const put = request("PUT /v1/storage/key/a", [], "0123456789");
   await client.exchange(put.slice(0, -5));
@@ -158,8 +160,8 @@ serverTest("HttpServer.drain() lets a half-sent request arrive", async (start) =
   await draining;
 });
 
-serverTest("HttpServer.drain() closes everything at its deadline", async (start) => {
-  const harness = await start();
+Deno.test("HttpServer.drain() closes everything at its deadline", async () => {
+  const harness = await Harness.start();
   gate(harness);
   const client = await harness.connect();
   await client.exchange(GET);
@@ -173,10 +175,10 @@ serverTest("HttpServer.drain() closes everything at its deadline", async (start)
 
 const WATCH = request("GET /v1/storage/watch");
 
-serverTest(
+Deno.test(
   "HttpServer.drain() ends streams, so that those who watch go on elsewhere",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const client = await harness.connect();
     assert.match(await client.exchange(WATCH), /200 OK/);
     const drained = harness.server.drain(5000);
@@ -188,10 +190,10 @@ serverTest(
   },
 );
 
-serverTest(
+Deno.test(
   "a drained node ends watches, and each other connection after one more answer",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const [watching, idle, busy] = [
       await harness.connect(),
       await harness.connect(),
@@ -224,21 +226,21 @@ serverTest(
   },
 );
 
-serverTest("serveHttp() lets a stream go when its client hangs up", async (start) => {
-  const harness = await start();
+Deno.test("serveHttp() lets a stream go when its client hangs up", async () => {
+  const harness = await Harness.start();
   const client = await harness.connect();
   await client.exchange(WATCH);
-  assert.equal(harness.server.counters.open.value, 1);
+  assert.equal(harness.server.counters.open, 1);
   client.close();
   await harness.clock.advance(10);
-  assert.equal(harness.server.counters.open.value, 0);
+  assert.equal(harness.server.counters.open, 0);
   await harness.stop();
 });
 
-serverTest(
+Deno.test(
   "serveHttp() ends a stream whose client does not read, and holds nothing for him",
-  async (start) => {
-    const harness = await start({ limits: { bodyTimeoutMs: 1000 } });
+  async () => {
+    const harness = await Harness.start({ limits: { bodyTimeoutMs: 1000 } });
     const dialed = harness.network.on("client").dial({ host: "server", port: 380 }, 1000);
     await harness.clock.advance(2);
     const connection = await dialed;
@@ -250,16 +252,16 @@ serverTest(
       await harness.clock.advance(1);
     }
     await harness.clock.advance(2000);
-    assert.equal(harness.server.counters.open.value, 0);
-    assert.equal(harness.server.counters.timeouts.value, 1);
+    assert.equal(harness.server.counters.open, 0);
+    assert.equal(harness.server.counters.timeouts, 1);
     await harness.stop();
   },
 );
 
-serverTest(
+Deno.test(
   "HttpServer.drain() breaks a backup, so that it does not look complete",
-  async (start) => {
-    const harness = await start();
+  async () => {
+    const harness = await Harness.start();
     const backup = harness.replica.backup();
     assert.ok(backup.ok);
     const pause = () => sleep(harness.clock, 50);

@@ -149,7 +149,7 @@ for (const scheme of ["http", "https"] as const) {
       await (await fetch(`${url}large`, { method: "PUT", body: new Uint8Array(MIB) })).text();
       const connection = await connect();
       await connection.write(latin1Bytes(request("GET /v1/storage/key/large").repeat(50)));
-      await until("all given up", () => server.counters.open.value === 0);
+      await until("all given up", () => server.counters.open === 0);
       connection.close();
     }, limits);
   });
@@ -160,7 +160,7 @@ for (const scheme of ["http", "https"] as const) {
         Array.from({ length: 20 }, (_, i) => fetch(url + i).then((it) => it.body?.cancel())),
       );
       await server.drain(2000);
-      assert.equal(server.counters.open.value, 0);
+      assert.equal(server.counters.open, 0);
       await assert.rejects(connect);
     });
   });

@@ -1,10 +1,10 @@
 /** Which requests count as the reads and writes of clients. */
 
 import assert from "node:assert/strict";
-import { serverTest } from "../support.ts";
+import { Harness } from "../support.ts";
 
-serverTest("reads, writes and their errors are counted, but no probes", async (start) => {
-  const harness = await start();
+Deno.test("reads, writes and their errors are counted, but no probes", async () => {
+  const harness = await Harness.start();
   const ask = (line: string) =>
     harness.exchange(
       `${line} HTTP/1.1\r\nHost: n1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`,

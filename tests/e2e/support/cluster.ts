@@ -24,13 +24,8 @@ export const SINGLE_BINARY = need(
   () => isSingleBinary(BINARY),
 );
 
-/** Runs every test with so many client threads. */
-const THREADS = Deno.env.get("E2E_CLIENT_THREADS");
-
 /** A node opens a file for each connection to learn its limit, which takes a seventh of its start. */
 const FEWER_CONNECTIONS = { KEVA_LIMITS_CONNECTIONS_MAX: "1024" };
-
-export const CLIENT_THREADS = "http.client_threads = 2\n";
 
 /** For clients that repeat nothing: on a busy machine, they must meet no timeout and no election. */
 export const PATIENT = { waitTime: 10, settings: "[limits]\nrequest_timeout_ms = 60000\n" };
@@ -109,7 +104,7 @@ export class Node {
     this.binary = place.binary;
     this.#cwd = place.cwd;
     this.#configFile = place.configFile;
-    this.#env = { ...place.env, ...THREADS !== undefined && { KEVA_HTTP_CLIENT_THREADS: THREADS } };
+    this.#env = place.env ?? {};
     this.#openFilesMax = place.openFilesMax;
     this.#user = place.user;
     this.client = new HttpClient(this.userPort, this.address, place.tls);
@@ -376,20 +371,9 @@ const TEST_LIMIT_MS = 15 * 60_000;
 /** A test with its own cluster, whose nodes are not started yet. `E2E_SEED` sets the seed. */
 export function clusterTest(
   name: string,
-  options: ClusterOptions & {
-    readonly needs?: readonly Need[];
-    readonly alsoWithThreads?: boolean;
-  },
+  options: ClusterOptions & { readonly needs?: readonly Need[] },
   run: (test: ClusterTest) => Promise<void>,
 ): void {
-  if (options.alsoWithThreads) {
-    const settings = CLIENT_THREADS + (options.settings ?? "");
-    clusterTest(
-      `${name}, with client threads`,
-      { ...options, settings, alsoWithThreads: false },
-      run,
-    );
-  }
   const fn = (): Promise<void> =>
     withCluster(options, async (test) => {
       const limit = Promise.withResolvers<never>();

@@ -1,6 +1,6 @@
 /** Requests of HTTP clients, and their request targets. */
 
-import { bytesEqual, Count, hex, latin1Bytes } from "../../../src/base/mod.ts";
+import { bytesEqual, hex, latin1Bytes } from "../../../src/base/mod.ts";
 import { BodyMemory } from "../../../src/api/http/body_memory.ts";
 import { RequestReader } from "../../../src/api/http1/request_reader.ts";
 import type { RequestLimits } from "../../../src/api/http/limits.ts";
@@ -126,8 +126,7 @@ function judgeTarget(target: Uint8Array): string {
 }
 
 function readRequests(input: Uint8Array, step: number): Seen {
-  const bodyBytes = new Count();
-  const memory = new BodyMemory(BODY_BYTES_FIRST + 8 * input.length, bodyBytes);
+  const memory = new BodyMemory(BODY_BYTES_FIRST + 8 * input.length);
   const reader = new RequestReader(LIMITS, memory);
   const seen: Seen = { requests: [], targets: [], error: undefined };
   let error: string | undefined;
@@ -140,9 +139,9 @@ function readRequests(input: Uint8Array, step: number): Seen {
     at += piece.length;
     error = consume(reader, seen);
   }
-  const held = bodyBytes.value;
+  const held = memory.heldBytes;
   reader.release();
-  expect(bodyBytes.value === 0, () => `${bodyBytes.value} of ${held} bytes stay counted`);
+  expect(memory.heldBytes === 0, () => `${memory.heldBytes} of ${held} bytes stay counted`);
   return { ...seen, error };
 }
 

@@ -14,7 +14,7 @@ import { Flag, FrameType, FrameWriter, PREFACE, Setting } from "../../../src/api
 import { HpackDecoder } from "../../../src/api/http2/hpack.ts";
 import { Http2Request } from "../../../src/api/http2/request.ts";
 import { decodeMessage, encodeMessage } from "../../../src/api/protobuf/codec.ts";
-import { type Clock, concat, Count, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
+import { type Clock, concat, EMPTY, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { writeRequest } from "../../api/http2/client.ts";
 import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";
@@ -86,8 +86,7 @@ export const http2Frames: Target = {
 
 /** Returns what the server sends. Afterwards it must hold nothing. */
 async function serve(input: Uint8Array): Promise<Uint8Array[]> {
-  const bodyBytes = new Count();
-  const [memory, http2] = [new BodyMemory(250, bodyBytes), new Http2Budget(limits.unsentBytesMax)];
+  const [memory, http2] = [new BodyMemory(250), new Http2Budget(limits.unsentBytesMax)];
   const context = {
     clock,
     limits,
@@ -119,7 +118,7 @@ async function serve(input: Uint8Array): Promise<Uint8Array[]> {
   connection.close();
   for (let turn = 0; turn < 4; turn++) await connection.sender.flushing;
   expect(
-    bodyBytes.value === 0 && http2.streams.value === 0,
+    memory.heldBytes === 0 && http2.streams === 0,
     () => "a closed connection stays counted",
   );
   return sent;

@@ -1,0 +1,14 @@
+import assert from "node:assert/strict";
+import { AddressLimit, AssertionError } from "../../src/base/mod.ts";
+
+Deno.test("AddressLimit counts in total and per address", () => {
+  const limit = new AddressLimit({ max: 3, perAddressMax: 2 });
+  assert.equal(limit.enter("a"), null);
+  assert.equal(limit.enter("a"), null);
+  assert.equal(limit.enter("a"), "address");
+  assert.equal(limit.enter("b"), null);
+  assert.equal(limit.enter("b"), "total");
+  limit.leave("a");
+  assert.equal(limit.enter("b"), null);
+  assert.throws(() => limit.leave("c"), AssertionError);
+});
