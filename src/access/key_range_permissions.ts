@@ -154,7 +154,7 @@ function bytesOf({ head, last }: Bound): Uint8Array {
 
 /** The keys that begin with one of some prefixes. */
 class PrefixSet {
-  /** In order. No prefix begins with another one. */
+  /** The prefixes are sorted, and none begins with another one. */
   readonly #prefixes: string[] = [];
 
   constructor(prefixes: readonly string[]) {

@@ -11,7 +11,7 @@ export { loadRuleEvaluator, rowsOf, type RuleEvaluator } from "./casbin.ts";
 export { type Bound, sameBounds } from "./key_range_permissions.ts";
 export { callerName, isName, parseCallerName } from "./name.ts";
 export { type CallerNames, Permissions } from "./permissions.ts";
-export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_book.ts";
+export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_file.ts";
 export {
   type Action,
   ACTIONS,

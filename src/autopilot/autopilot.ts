@@ -2,13 +2,13 @@
 
 import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import { Channel, isStranger } from "./channel.ts";
-import { answerClaim, claimCluster, type FoundingParts } from "./founding.ts";
+import { Channel, hasOtherKey } from "./channel.ts";
+import { answerClaim, type AutopilotParts, claimCluster } from "./founding.ts";
 import { answerApply, joinReplicas } from "./joining.ts";
-import { type Answer, type Look, refusal, type Report, type Request } from "./messages.ts";
+import { type Answer, refusal, type Report, type ReportRequest, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, survey } from "./survey.ts";
-import { Tending } from "./tending.ts";
+import { Maintenance } from "./maintenance.ts";
 import { Volume } from "./volume.ts";
 
 /** The two ways to run the node. Both resolve when it has stopped, and reject if it has failed. */
@@ -28,9 +28,9 @@ const REPEAT_MS = 60_000;
 const PROCESS_BYTES = 8;
 
 export class Autopilot {
-  readonly #parts: FoundingParts;
+  readonly #parts: AutopilotParts;
   readonly #process: string;
-  #tending: Tending | null = null;
+  #maintenance: Maintenance | null = null;
 
   constructor(options: AutopilotOptions) {
     this.#parts = { options, channel: new Channel(options), volume: new Volume(options) };
@@ -49,12 +49,12 @@ export class Autopilot {
     }
     try {
       do {
-        if (volume.memory.stage !== "founding" && !volume.isMember) await this.#becomeMember();
-        const { stage } = volume.memory;
+        if (volume.state.stage !== "founding" && !volume.isMember) await this.#becomeMember();
+        const { stage } = volume.state;
         if (stage === "founding") await runs.found();
         if (stage !== "settled") {
-          const noted = await volume.remember({ stage: "settled", hasSeenCluster: true });
-          if (!noted.ok) return noted;
+          const stored = await volume.update({ stage: "settled", hasSeenCluster: true });
+          if (!stored.ok) return stored;
         }
       } while (await this.#serve(runs) === "removed");
       return ok();
@@ -63,14 +63,15 @@ export class Autopilot {
     }
   }
 
+  /** Looks after the node while it runs. */
   tend(node: Node): void {
     node.parts.directory.scrub.keep(this.#parts.volume.file);
-    this.#tending = new Tending(this.#parts.options, this.#parts.channel, node);
+    this.#maintenance = new Maintenance(this.#parts.options, this.#parts.channel, node);
   }
 
   /** Call it before the node is stopped. It takes at most `limits.replicaLeaveMs`. */
   async leave(): Promise<void> {
-    await this.#tending?.leave();
+    await this.#maintenance?.leave();
   }
 
   async #serve(runs: Runs): Promise<"stopped" | "removed"> {
@@ -81,8 +82,8 @@ export class Autopilot {
       if (this.#parts.volume.removal === null) throw error;
       return "removed";
     } finally {
-      this.#tending?.stop();
-      this.#tending = null;
+      this.#maintenance?.stop();
+      this.#maintenance = null;
     }
   }
 
@@ -113,22 +114,22 @@ export class Autopilot {
     const { silent } = surveyed.value;
     const others = surveyed.value.found.filter(({ process }) => process !== this.#process);
     const holders = others.filter(({ holds }) => holds === "data");
-    if (holders.length > 0 && !volume.memory.hasSeenCluster) {
-      const noted = await volume.remember({ hasSeenCluster: true });
-      if (!noted.ok) return noted;
+    if (holders.length > 0 && !volume.state.hasSeenCluster) {
+      const stored = await volume.update({ hasSeenCluster: true });
+      if (!stored.ok) return stored;
     }
-    const twin = others.find(({ name }) => name === options.self);
-    if (twin !== undefined) {
+    const duplicate = others.find(({ name }) => name === options.self);
+    if (duplicate !== undefined) {
       return err(
-        `the replica at ${twin.address.host} is called ${twin.name} too; stop one of them, or give ` +
+        `the replica at ${duplicate.address.host} is called ${duplicate.name} too; stop one of them, or give ` +
           "each its own name",
       );
     }
     // The cluster may be healthy, so this must not be taken for a reason to recover it.
-    const strangers = silent.map(({ reason }) => reason).filter(isStranger);
-    if (strangers.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
+    const mismatches = silent.map(({ reason }) => reason).filter(hasOtherKey);
+    if (mismatches.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
       return err(
-        `${factsText(strangers)}; start all replicas with the same ones, and let ` +
+        `${factsText(mismatches)}; start all replicas with the same ones, and let ` +
           `${options.dns.host} list no others`,
       );
     }
@@ -141,21 +142,21 @@ export class Autopilot {
     const { options } = this.#parts;
     if (request.kind === "look") return Promise.resolve(this.#report(request));
     if (request.kind === "claim") return answerClaim(this.#parts, request);
-    return this.#tending === null
+    return this.#maintenance === null
       ? Promise.resolve(refusal(`the node of ${options.self} does not run`))
-      : answerApply(options, this.#tending.node, request);
+      : answerApply(options, this.#maintenance.node, request);
   }
 
-  #report({ wantsHistory }: Look): Report {
+  #report({ wantsHistory }: ReportRequest): Report {
     const { options: { self: name }, volume } = this.#parts;
-    const node = this.#tending?.node;
+    const node = this.#maintenance?.node;
     // The cluster of a founder does not count yet: nobody is in it, and its making may be repeated.
-    const hasData = node !== undefined || (volume.memory.stage === "settled" && volume.hasData);
+    const hasData = node !== undefined || (volume.state.stage === "settled" && volume.hasData);
     return {
       kind: "report",
       name,
       process: this.#process,
-      holds: hasData ? "data" : volume.memory.hasSeenCluster ? "memory" : "nothing",
+      holds: hasData ? "data" : volume.state.hasSeenCluster ? "memory" : "nothing",
       hasLeader: node !== undefined && node.leader !== null && isFit(node),
       book: node?.book ?? null,
       history: wantsHistory ? node?.parts.forks.own : undefined,

@@ -28,11 +28,11 @@ import type { AutopilotOptions } from "./options.ts";
 const LEVEL_MIN = 3;
 const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
-const STRANGER = "has another secret, --dns or cluster.name";
+const OTHER_KEY = "has another secret, --dns or cluster.name";
 
 /** Whether an error of {@link Channel.ask} says that the other side has proved another key. */
-export function isStranger(reason: string): boolean {
-  return reason.endsWith(STRANGER);
+export function hasOtherKey(reason: string): boolean {
+  return reason.endsWith(OTHER_KEY);
 }
 
 type SharedKey = { readonly endpoint: SecureEndpoint; readonly key: PublicKeyBytes };
@@ -67,11 +67,11 @@ export class Channel {
     });
   }
 
-  /** A refusal and an answer of another kind than `wanted` are errors. */
+  /** A refusal and an answer of another kind than `expected` are errors. */
   async ask<Kind extends Answer["kind"]>(
     address: Address,
     request: Request,
-    wanted: Kind,
+    expected: Kind,
   ): Promise<Result<Extract<Answer, { kind: Kind }>, string>> {
     const { ports } = this.#options;
     const where = hostAndPort(address.host, address.port);
@@ -85,7 +85,7 @@ export class Channel {
     if (answer.ok && answer.value.kind === "refusal") {
       return err(printableText(answer.value.reason));
     }
-    return answer.ok && answer.value.kind === wanted
+    return answer.ok && answer.value.kind === expected
       ? ok(answer.value as Extract<Answer, { kind: Kind }>)
       : err(`${where} gave no valid answer`);
   }
@@ -108,7 +108,7 @@ async function dial(
     return ok({ connection: await endpoint.dial(address, limits.dialTimeoutMs, key), key });
   } catch (error) {
     if (!(error instanceof NetworkError)) throw error;
-    return err(error.code === "denied" ? STRANGER : "does not answer");
+    return err(error.code === "denied" ? OTHER_KEY : "does not answer");
   }
 }
 

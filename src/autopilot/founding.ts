@@ -15,34 +15,34 @@ import type { AutopilotOptions } from "./options.ts";
 import { factsText, type Found, type Survey } from "./survey.ts";
 import type { Volume } from "./volume.ts";
 
-export type FoundingParts = {
+export type AutopilotParts = {
   readonly options: AutopilotOptions;
   readonly channel: Channel;
   readonly volume: Volume;
 };
 
-export const RECOVER =
+export const RECOVERY_HINT =
   'if most volumes are lost for good, see "keva recover" in docs/containers.md';
 
 const CLAIM_BYTES = 16;
 const EXISTED =
-  `this cluster has had data, but no replica with data answers: start them; ${RECOVER}; ` +
+  `this cluster has had data, but no replica with data answers: start them; ${RECOVERY_HINT}; ` +
   "only for a new, empty cluster, empty the volumes of all replicas at once";
 
 /** Succeeds if this replica is to found the cluster now. The error says what it waits for. */
 export async function claimCluster(
-  { options, channel, volume }: FoundingParts,
+  { options, channel, volume }: AutopilotParts,
   survey: Survey,
 ): Promise<Result<void, string>> {
   const { self, initialMembers, ports: { random } } = options;
-  const reason = volume.memory.hasSeenCluster ? EXISTED : obstacle(options, survey);
+  const reason = volume.state.hasSeenCluster ? EXISTED : checkSurvey(options, survey);
   if (reason !== null) return err(reason);
   const [first, ...others] = initialMembers;
   if (self !== first) return err(`${first} has not founded the cluster yet; see its log`);
-  const claim = volume.memory.promise || hex(random.bytes(CLAIM_BYTES));
-  const noted = await volume.remember({ promise: claim });
-  if (!noted.ok) return noted;
-  // In order, so that two founders with one name cannot each get a part of the promises.
+  const claim = volume.state.promise || hex(random.bytes(CLAIM_BYTES));
+  const stored = await volume.update({ promise: claim });
+  if (!stored.ok) return stored;
+  // They are asked in order, so that two founders with one name cannot each get a part of the promises.
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as Found;
     const promised = await channel.ask(
@@ -52,10 +52,10 @@ export async function claimCluster(
     );
     if (!promised.ok) return promised;
   }
-  return await volume.remember({ stage: "founding" });
+  return await volume.update({ stage: "founding" });
 }
 
-function obstacle(
+function checkSurvey(
   { self, initialMembers, dns }: AutopilotOptions,
   { found, silent }: Survey,
 ): string | null {
@@ -70,14 +70,14 @@ function obstacle(
   ];
   return `a new cluster needs all replicas, because they may have data, but ${
     factsText(facts)
-  }; ${RECOVER}`;
+  }; ${RECOVERY_HINT}`;
 }
 
 export async function answerClaim(
-  { options: { self, initialMembers }, volume }: FoundingParts,
+  { options: { self, initialMembers }, volume }: AutopilotParts,
   { claim, initialMembers: theirs }: Claim,
 ): Promise<Answer> {
-  const { hasSeenCluster, promise } = volume.memory;
+  const { hasSeenCluster, promise } = volume.state;
   if (theirs.join() !== initialMembers.join()) {
     return refusal(
       `${self} expects the initial members ${listText(initialMembers)}; give all replicas the ` +
@@ -93,6 +93,6 @@ export async function answerClaim(
         "one; only for a new, empty cluster, empty the volumes of all replicas at once",
     );
   }
-  const noted = await volume.remember({ promise: claim });
-  return noted.ok ? { kind: "promise" } : refusal(`${self}: ${noted.error}`);
+  const stored = await volume.update({ promise: claim });
+  return stored.ok ? { kind: "promise" } : refusal(`${self}: ${stored.error}`);
 }

@@ -8,25 +8,25 @@
 import { err, listText, ok, type Result } from "../base/mod.ts";
 import { parseInvitation } from "../members/mod.ts";
 import { joinCluster, type Node } from "../node/mod.ts";
-import { type FoundingParts, RECOVER } from "./founding.ts";
+import { type AutopilotParts, RECOVERY_HINT } from "./founding.ts";
 import { type Answer, type Apply, refusal } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, originOf, type Survey } from "./survey.ts";
 
-/** Shorter than a call may take. */
+/** This is less than a call may take, so that the caller gets an answer. */
 const INVITE_TIMEOUT_MS = 5_000;
 const JOIN_TIMEOUT_MS = 10_000;
 
 /** `others` is without this replica. The error says what it waits for. */
 export async function joinReplicas(
-  parts: FoundingParts,
+  parts: AutopilotParts,
   others: Survey,
 ): Promise<Result<void, string>> {
   const { options: { self, directory, ports: { random } }, channel, volume } = parts;
   const members = others.found.filter(({ hasLeader, book }) =>
     hasLeader && originOf(book) !== null
   );
-  // At random, so that one member that cannot help does not block this replica.
+  // The choice is random, so that one member that cannot help does not block this replica.
   const member = members[random.below(Math.max(1, members.length))];
   if (!member?.book) return err(withoutLeader(others));
   // With this replica, a cluster of one voter would begin to take writes beside the other one.
@@ -40,8 +40,8 @@ export async function joinReplicas(
     );
   }
   // A volume that cannot be written must not cost the cluster an invitation at each attempt.
-  const noted = await volume.remember({ hasSeenCluster: true });
-  if (!noted.ok) return noted;
+  const stored = await volume.update({ hasSeenCluster: true });
+  if (!stored.ok) return stored;
   const request = { kind: "apply", name: self, asOf: member.book.revision } as const;
   const invited = await channel.ask(member.address, request, "invitation");
   if (!invited.ok) return invited;
@@ -63,7 +63,7 @@ function withoutLeader({ found, silent }: Survey): string {
     : `the cluster has no quorum, and data is left on ${listText(names)}`;
   return `${
     factsText([state, ...silent.map(({ reason }) => reason)])
-  }: start the others; ${RECOVER}`;
+  }: start the others; ${RECOVERY_HINT}`;
 }
 
 async function join(options: AutopilotOptions, text: string): Promise<Result<void, string>> {
@@ -90,8 +90,8 @@ export async function answerApply(
   node: Node,
   { name, asOf }: Apply,
 ): Promise<Answer> {
-  const terms = { deadlineAt: clock.now() + INVITE_TIMEOUT_MS, asOf, author: null };
-  const invited = await node.memberOperations.inviteAnew(name, terms);
+  const options = { deadlineAt: clock.now() + INVITE_TIMEOUT_MS, asOf, author: null };
+  const invited = await node.memberOperations.inviteAnew(name, options);
   if (!invited.ok) return refusal(`${node.id} cannot invite ${name}: ${invited.error.reason}`);
   log.info("replica invited", { member: name });
   return { kind: "invitation", text: invited.value.invitation.reveal() };

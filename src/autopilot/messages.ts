@@ -29,12 +29,12 @@ const HOLDINGS = ["nothing", "memory", "data"] as const;
 export type Report = {
   readonly kind: "report";
   readonly name: NodeId;
-  /** Random, so that two replicas with one name differ. */
+  /** A random id, so that two replicas with one name differ. */
   readonly process: string;
   readonly holds: typeof HOLDINGS[number];
   /** Its node runs, and knows a leader. */
   readonly hasLeader: boolean;
-  /** The newest one that its running node knows. */
+  /** The newest book that its running node knows. */
   readonly book: Book | null;
   readonly history?: History | undefined;
 };
@@ -49,9 +49,9 @@ export type Claim = {
 /** A replica asks for an invitation. A member with its name is replaced, unless that is newer. */
 export type Apply = { readonly kind: "apply"; readonly name: NodeId; readonly asOf: number };
 
-export type Look = { readonly kind: "look"; readonly wantsHistory?: boolean };
+export type ReportRequest = { readonly kind: "look"; readonly wantsHistory?: boolean };
 
-export type Request = Look | Claim | Apply;
+export type Request = ReportRequest | Claim | Apply;
 
 export type Answer =
   | Report

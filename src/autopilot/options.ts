@@ -17,15 +17,15 @@ export type AutopilotOptions = {
   readonly listen: string;
   /** The name that has the addresses of all replicas, and the port of their autopilots. */
   readonly dns: Address;
-  /** Sorted. The first one founds the cluster, if all of them agree. */
+  /** The names are sorted. The first member founds the cluster, if all of them agree. */
   readonly initialMembers: readonly NodeId[];
   readonly secret: string;
-  /** While the secret is rotated: the one that other replicas may still have. It admits no caller. */
+  /** Other replicas may still have this secret during a rotation. It is used only to call them. */
   readonly formerSecret?: string | undefined;
   readonly keys: {
     /** The key of the node. */
     readonly own: PublicKeyBytes;
-    /** For the 32 bytes of a private key. */
+    /** Both functions take the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
     readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
   };

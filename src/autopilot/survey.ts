@@ -18,7 +18,7 @@ import type { AutopilotOptions } from "./options.ts";
 export type Found = Report & { readonly address: Address };
 
 export type Survey = {
-  /** This replica too, if DNS lists it. */
+  /** The replicas that have answered, including this one if DNS lists it. */
   readonly found: readonly Found[];
   /** The addresses at which no replica of this cluster has answered. */
   readonly silent: readonly { readonly host: string; readonly reason: string }[];
@@ -30,7 +30,7 @@ export async function survey(
 ): Promise<Result<Survey, string>> {
   const all = await findAddresses(network, dns.host);
   if (!all.ok) return all;
-  const ask = (hosts: string[]) => lookAt(channel, hosts.map((host) => ({ host, port: dns.port })));
+  const ask = (hosts: string[]) => askAll(channel, hosts.map((host) => ({ host, port: dns.port })));
   // Replicas with an address of each family listen on only one. A name does not tell on which.
   const likely = all.value.filter((host) => host.includes(":") === location.host.includes(":"));
   const first = await ask(likely);
@@ -41,7 +41,7 @@ export async function survey(
   );
 }
 
-async function lookAt(channel: Channel, addresses: readonly Address[]): Promise<Survey> {
+async function askAll(channel: Channel, addresses: readonly Address[]): Promise<Survey> {
   const answers = await Promise.all(
     addresses.slice(0, 2 * limits.nodesMax).map(async (address) => (
       { address, report: await channel.ask(address, { kind: "look" }, "report") }
@@ -66,7 +66,7 @@ export function originOf(book: Book | null): string | null {
   return book === null || isProvisional(book) ? null : book.origin;
 }
 
-/** Sorted, so that messages stay the same while DNS rotates its answers. */
+/** The addresses are sorted, so that messages stay the same while DNS rotates its answers. */
 export async function findAddresses(
   network: Network,
   name: string,

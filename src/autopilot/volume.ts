@@ -20,43 +20,40 @@ import type { AutopilotOptions } from "./options.ts";
  */
 const STAGES = ["settled", "joining", "founding"] as const;
 
-type Memory = {
+type VolumeState = {
   readonly stage: typeof STAGES[number];
   readonly hasSeenCluster: boolean;
   /** The claim of the only founder that this replica supports. */
   readonly promise: string;
 };
 
-const BLANK: Memory = { stage: "settled", hasSeenCluster: false, promise: "" };
+const BLANK: VolumeState = { stage: "settled", hasSeenCluster: false, promise: "" };
 
 export class Volume {
   readonly file: SideFile;
   readonly #place: AutopilotOptions["ports"] & { readonly path: string };
-  #memory: Memory;
+  #state: VolumeState;
   #written: Promise<unknown> = Promise.resolve();
 
   constructor({ ports, directory: path }: AutopilotOptions) {
     this.#place = { ...ports, path };
     this.file = new SideFile(this.#place, "autopilot");
     const read = this.file.found;
-    const memory = read.ok ? read.value && decodeMemory(read.value) : read;
+    const state = read.ok ? read.value && decodeState(read.value) : read;
     // A damaged file may have said that there is a cluster.
-    this.#memory = memory === undefined
-      ? BLANK
-      : memory.ok
-      ? memory.value
-      : { ...BLANK, hasSeenCluster: true };
+    if (state === undefined) this.#state = BLANK;
+    else this.#state = state.ok ? state.value : { ...BLANK, hasSeenCluster: true };
   }
 
-  get memory(): Memory {
-    return this.#memory;
+  get state(): VolumeState {
+    return this.#state;
   }
 
-  /** Also if it cannot be read. */
+  /** Data that cannot be read counts too. */
   get hasData(): boolean {
     if (checkUnused(this.#place).ok) return false;
     // The identity is written last, so with it the data is complete, whoever has put it there.
-    return this.#memory.stage !== "joining" || mayHaveIdentity(this.#place);
+    return this.#state.stage !== "joining" || mayHaveIdentity(this.#place);
   }
 
   /** A node can run on the data, so it must never be discarded. */
@@ -72,9 +69,9 @@ export class Volume {
     return isRemoval && !isSuccessionNotice(book.value) ? book.value : null;
   }
 
-  /** `memory` has the change at once, so that a decision that is made meanwhile sees it. */
-  async remember(change: Partial<Memory>): Promise<Result<void, string>> {
-    const bytes = encodeMemory(this.#memory = { ...this.#memory, ...change });
+  /** `state` has the change at once, so that a decision that is made meanwhile sees it. */
+  async update(change: Partial<VolumeState>): Promise<Result<void, string>> {
+    const bytes = encodeState(this.#state = { ...this.#state, ...change });
     const written = this.#written.then(() => this.#write(bytes));
     this.#written = written;
     return await written;
@@ -102,8 +99,8 @@ export class Volume {
   async clear(): Promise<Result<void, string>> {
     const vacant = this.checkVacant();
     if (!vacant.ok) return vacant;
-    const noted = await this.remember({ stage: "joining", hasSeenCluster: true });
-    return noted.ok ? described(await discardData(this.#place)) : noted;
+    const stored = await this.update({ stage: "joining", hasSeenCluster: true });
+    return stored.ok ? described(await discardData(this.#place)) : stored;
   }
 }
 
@@ -111,14 +108,14 @@ function described(result: Result<void, StorageError>): Result<void, string> {
   return result.ok ? ok() : err(describeStorageError(result.error));
 }
 
-function encodeMemory({ stage, hasSeenCluster, promise }: Memory): Uint8Array {
+function encodeState({ stage, hasSeenCluster, promise }: VolumeState): Uint8Array {
   return new ByteWriter().u8(STAGES.indexOf(stage)).u8(Number(hasSeenCluster)).text(promise)
     .finish();
 }
 
-function decodeMemory(bytes: Uint8Array): Result<Memory, string> {
+function decodeState(bytes: Uint8Array): Result<VolumeState, string> {
   return decode(bytes, (reader) => ({
-    stage: STAGES[reader.tag([...STAGES.keys()], "stage")] as Memory["stage"],
+    stage: STAGES[reader.tag([...STAGES.keys()], "stage")] as VolumeState["stage"],
     hasSeenCluster: reader.flag(),
     promise: reader.text(),
   }));

@@ -9,7 +9,7 @@ import type { BookEntry } from "./book.ts";
 export const MEMBER_ROLES = ["voter", "joining", "spare", "leaving"] as const;
 export const MEMBER_EVENTS = ["joined", "promoted", "moved", "leaving", "removed"] as const;
 
-export function listed(entry: BookEntry, membership: Membership): ListedMember {
+export function listedMember(entry: BookEntry, membership: Membership): ListedMember {
   const { id, version, location: { host, peerPort, userPort } } = entry;
   return {
     id,

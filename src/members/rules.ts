@@ -12,7 +12,7 @@ import { isVoter, majority, type Member, type Membership, type NodeId } from "..
 import { type Book, type BookEntry, entryOf, lists } from "./book.ts";
 
 /** What the leader knows. Book and membership are committed. */
-export type Situation = {
+export type LeaderView = {
   readonly book: Book;
   readonly membership: Membership;
   readonly leader: NodeId;
@@ -37,7 +37,7 @@ export function isSettled(book: Book, membership: Membership): boolean {
 }
 
 /** Null if nothing is left to do, or nothing can be done now. */
-export function nextStep({ book, membership, leader, ready, finishing }: Situation): Step | null {
+export function nextStep({ book, membership, leader, ready, finishing }: LeaderView): Step | null {
   const { voters, learners } = membership;
   const next = nextLearners(book, membership);
   if (next !== null) return change(voters, next);
@@ -84,15 +84,15 @@ function without(members: readonly Member[], { id }: Member): Member[] {
   return members.filter((member) => member.id !== id);
 }
 
-export type RemovalFacts = Pick<Situation, "book" | "membership"> & {
+export type RemovalFacts = Pick<LeaderView, "book" | "membership"> & {
   /** Why members cannot help to store writes, as in "cannot be reached". */
-  readonly lacks: ReadonlyMap<NodeId, string>;
+  readonly problems: ReadonlyMap<NodeId, string>;
 };
 
 /** Why `id` must not be removed now, as the rest of a sentence; null if it may be. */
-export function refuseRemoval(
+export function checkRemoval(
   id: NodeId,
-  { book, membership, lacks }: RemovalFacts,
+  { book, membership, problems }: RemovalFacts,
 ): string | null {
   if (!isVoter(membership, id)) return null;
   const others = membership.voters.map((voter) => voter.id).filter((voter) => voter !== id);
@@ -100,13 +100,13 @@ export function refuseRemoval(
   const staying = others.filter((voter) => !leaving.includes(voter));
   if (staying.length === 0) return "it is the last voter; let another node join first";
   // A failed voter may be what keeps the other one from leaving, so it can always be removed.
-  if (leaving.length > 0 && !lacks.has(id)) {
+  if (leaving.length > 0 && !problems.has(id)) {
     return `${listText(leaving)} is still being removed, and voters leave one at a time`;
   }
-  const down = staying.filter((voter) => lacks.has(voter));
+  const down = staying.filter((voter) => problems.has(voter));
   const up = staying.length - down.length;
   if (up >= majority(staying.length)) return null;
-  return `${listText(down.map((voter) => `${voter} ${lacks.get(voter)}`))}, so ${up} of the ` +
+  return `${listText(down.map((voter) => `${voter} ${problems.get(voter)}`))}, so ${up} of the ` +
     `${staying.length} remaining voters would be up, and writes need ${
       majority(staying.length)
     }; ` +

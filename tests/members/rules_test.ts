@@ -7,8 +7,8 @@ import {
   type Book,
   bootstrapCommand,
   changeCommand,
+  checkRemoval,
   nextStep,
-  refuseRemoval,
   type StoredBook,
   storedBook,
 } from "../../src/members/mod.ts";
@@ -68,11 +68,11 @@ Deno.test("nextStep() drops an old learner before it adds one of the same name",
   assert.equal(stepOf(book, "a/b"), "a/");
 });
 
-Deno.test("refuseRemoval() allows a second removal only for a voter that has failed", () => {
+Deno.test("checkRemoval() allows a second removal only for a voter that has failed", () => {
   const book = bookOf({ a: "voter", b: "voter", c: "leaving" });
   const facts = { book, membership: membershipOf("abc") };
-  assert.match(refuseRemoval("b", { ...facts, lacks: new Map() }) ?? "", /^c is still being/);
-  assert.equal(refuseRemoval("b", { ...facts, lacks: new Map([["b", "is down"]]) }), null);
+  assert.match(checkRemoval("b", { ...facts, problems: new Map() }) ?? "", /^c is still being/);
+  assert.equal(checkRemoval("b", { ...facts, problems: new Map([["b", "is down"]]) }), null);
 });
 
 Deno.test("records: removed members are bounded, and a restored cluster replaces the book", () => {

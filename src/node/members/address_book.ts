@@ -82,7 +82,7 @@ export class AddressBook {
     this.inherited = this.#newest === null ? inheritedBook(state, this.cluster) : null;
   }
 
-  /** After a removal, the last one that had this node. */
+  /** After a removal, this is the last book that had this node. */
   get newest(): Book | null {
     return this.#newest;
   }
@@ -142,7 +142,7 @@ export class AddressBook {
     const applied = storedBook(state, this.cluster);
     if (applied === null) return;
     const isSame = applied.revision === this.#applied?.revision;
-    this.#applied = applied; // also then, because a revoked token ends its invitations
+    this.#applied = applied; // A revoked token ends its invitations without a new revision.
     if (isSame) return;
     this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;

@@ -38,7 +38,7 @@ export function admission(
   };
 }
 
-export function refuseInvitation(invitation: StoredInvitation, nowMs: number): string | null {
+export function checkInvitation(invitation: StoredInvitation, nowMs: number): string | null {
   const { name, usedBy, count, expiresMs } = invitation;
   if (usedBy !== null) {
     return `this invitation was already used for ${name} by ${usedBy.host}; if that was not you, ` +
@@ -54,7 +54,7 @@ export function refuseInvitation(invitation: StoredInvitation, nowMs: number): s
   return `this invitation ${ended}; ${inviteAgain(name)}`;
 }
 
-export function refuseNewcomer(book: StoredBook, { id: name, directory }: Member): string | null {
+export function checkNewMember(book: StoredBook, { id: name, directory }: Member): string | null {
   if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME}`;
   // The new entry would overwrite that of the owner.
   const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
@@ -66,7 +66,7 @@ export function refuseNewcomer(book: StoredBook, { id: name, directory }: Member
 }
 
 /** A node as large as the smallest member is admitted, so that a full cluster can replace members. */
-export function refuseSmall(
+export function checkQuota(
   { level, usedBytes, quotaBytes }: KvState,
   name: NodeId,
   ownQuotaBytes = Infinity,

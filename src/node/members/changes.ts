@@ -34,6 +34,7 @@ import {
   type BookChange,
   type BookEntry,
   changeCommand,
+  checkRemoval,
   type Conflict,
   COUNT_LEVEL,
   entryOf,
@@ -44,7 +45,6 @@ import {
   lists,
   openInvitations,
   ORIGIN_LEVEL,
-  refuseRemoval,
   returnHash,
   SECRET_BYTES,
   type StoredBook,
@@ -65,11 +65,11 @@ import type {
 } from "../types.ts";
 import {
   admission,
+  checkInvitation,
+  checkNewMember,
+  checkQuota,
   conflictOf,
   inviteAgain,
-  refuseInvitation,
-  refuseNewcomer,
-  refuseSmall,
 } from "./admission.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
@@ -90,8 +90,8 @@ export class MemberChanges implements MemberOperations {
     this.#discovery = discovery;
   }
 
-  invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited> {
-    return this.#invite(name, terms, (book) => {
+  invite(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
+    return this.#invite(name, options, (book) => {
       if (stayingEntry(book, name) === undefined) return ok(null);
       return refused(
         `${name} is a member already; choose another name, or run "keva member replace ${
@@ -101,10 +101,10 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  inviteSeveral(count: number, terms: MemberTerms): MemberAnswer<Invited> {
+  inviteSeveral(count: number, options: MemberTerms): MemberAnswer<Invited> {
     return this.#invite(
       ANY_NAME,
-      { ...terms, count },
+      { ...options, count },
       () =>
         this.#parts.state().level >= COUNT_LEVEL ? ok(null) : failed(
           "upgradeIncomplete",
@@ -126,11 +126,11 @@ export class MemberChanges implements MemberOperations {
     return changed.ok ? ok() : changed;
   }
 
-  async replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removal> {
-    const invited = await this.#invite(name, terms, async (book) => {
+  async replace(name: NodeId, options: MemberTerms): MemberAnswer<Invited & Removal> {
+    const invited = await this.#invite(name, options, async (book) => {
       const entry = stayingEntry(book, name);
       if (entry === undefined) return await this.#planRemoval(book, name);
-      if (hasChangedSince(book, name, terms.asOf)) return newerThanRequest(name);
+      if (hasChangedSince(book, name, options.asOf)) return newerThanRequest(name);
       if (await this.#isUp(name)) {
         return refused(
           `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
@@ -145,11 +145,11 @@ export class MemberChanges implements MemberOperations {
       );
     });
     if (!invited.ok) return invited;
-    return ok({ ...invited.value, ...await this.#untilRemoved(name, terms.deadlineAt) });
+    return ok({ ...invited.value, ...await this.#untilRemoved(name, options.deadlineAt) });
   }
 
-  inviteAnew(name: NodeId, terms: MemberTerms): MemberAnswer<Invited> {
-    return this.#invite(name, terms, async (book) => {
+  inviteAnew(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
+    return this.#invite(name, options, async (book) => {
       if (stayingEntry(book, name) === undefined) return ok(null);
       if (await this.#isUp(name)) return refused(`another ${name} is a member, and is up`);
       return await this.#planRemoval(book, name);
@@ -174,7 +174,7 @@ export class MemberChanges implements MemberOperations {
 
   async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
     const { node, book } = this.#parts;
-    // First, because the cluster may have no majority until it has found this member.
+    // The call comes first, because the cluster may have no majority until it has found this member.
     const found = name === node.self
       ? { ...book.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
@@ -218,9 +218,9 @@ export class MemberChanges implements MemberOperations {
       const used = book.invitations.find((one) => one.hash === usedHash);
       const isRepeated = used?.usedBy?.directory === directory && lists(book, caller);
       if (isRepeated) return ok(null); // the first answer was lost
-      const refusal = refuseInvitation(invitation, steadyTimeMs()) ??
-        refuseNewcomer(book, caller) ??
-        refuseSmall(this.#parts.state(), id, application.quotaBytes);
+      const refusal = checkInvitation(invitation, steadyTimeMs()) ??
+        checkNewMember(book, caller) ??
+        checkQuota(this.#parts.state(), id, application.quotaBytes);
       if (refusal !== null) return refused(refusal);
       const conflict = conflictOf(book, id, location);
       if (conflict !== null) {
@@ -254,8 +254,8 @@ export class MemberChanges implements MemberOperations {
         return refused(`${self} does not expect ${id} with this key; ${inviteAgain(id)}`);
       }
       if (lists(book, caller)) return ok(null); // the first answer was lost
-      const refusal = refuseInvitation(invitation, steadyTimeMs()) ??
-        refuseNewcomer(book, caller) ?? conflictOf(book, id, location)?.reason ?? null;
+      const refusal = checkInvitation(invitation, steadyTimeMs()) ??
+        checkNewMember(book, caller) ?? conflictOf(book, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
       const isSpare = entryOf(theirs, id)?.goal === "spare";
       return ok(
@@ -316,7 +316,7 @@ export class MemberChanges implements MemberOperations {
     return own !== undefined || leaders?.linked?.includes(name) === true;
   }
 
-  /** This node first, because it has the invitation already; then members that are up. */
+  /** This node comes first, because it has the invitation already. Members that are up follow. */
   #contacts({ entries }: Book): BookEntry[] {
     const { node, links } = this.#parts;
     const rank = ({ id }: BookEntry) => id === node.self ? 0 : links.isUp(id) ? 1 : 2;
@@ -325,7 +325,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   #withdrawn(book: StoredBook, name: NodeId): StoredInvitation[] {
-    // Expired ones too, because they may still be valid by the time that another node knows.
+    // Expired ones are withdrawn too, because they may still be valid by the time that another node knows.
     return openInvitations(book, 0).filter((one) => one.name === name)
       .map((one) => ({ ...one, expiresMs: 0 }));
   }
@@ -341,14 +341,14 @@ export class MemberChanges implements MemberOperations {
     if (entry.goal === "leaving") return ok(null);
     // On a full disk the log, and so the membership, may be behind the state.
     if (raft.commit < book.revision) return busy("this node could not store the latest changes");
-    const lacks = new Map<NodeId, string>();
+    const problems = new Map<NodeId, string>();
     await Promise.all(book.entries.map(async ({ id }) => {
-      const lack = lackOf(await ask(id), 0);
-      if (lack !== null) lacks.set(id, lack);
+      const problem = lackOf(await ask(id), 0);
+      if (problem !== null) problems.set(id, problem);
     }));
-    const refusal = refuseRemoval(name, { book, membership: raft.committedMembership, lacks });
+    const refusal = checkRemoval(name, { book, membership: raft.committedMembership, problems });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
-    // It could join again with what is left of the invitation that has admitted it.
+    // The node could join again with what is left of the invitation that has admitted it.
     const invitations = this.#withdrawn(book, ANY_NAME).filter(({ hash }) => {
       const used = admissionHash(node.ports.hash, hash, entry.directory);
       return book.invitations.some((one) => one.hash === used);

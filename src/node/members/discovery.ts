@@ -36,6 +36,7 @@ import { Seeds } from "./seeds.ts";
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 4_000;
 
+/** The parts that notice lost data and second clusters. */
 type Checks = {
   readonly receipts: Receipts;
   readonly foreignBook: ForeignBook;
@@ -61,7 +62,7 @@ export class Discovery {
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
-  /** A link has broken, or the book has changed. */
+  /** Makes the next search come soon, because a link has broken or the book has changed. */
   hurry(): void {
     const soon = this.#parts.node.ports.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);

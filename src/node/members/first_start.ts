@@ -31,7 +31,7 @@ export class FirstStart {
   }
 
   /** What the first election waits for; null after the bootstrap. */
-  get trouble(): string | null {
+  get problem(): string | null {
     const { raft, links, book, node: { self } } = this.#parts;
     // Elections use the last membership in the log, even if it is not known to be committed.
     if (!isBootstrapping(raft.membership) || book.newest !== null) return null;
@@ -71,7 +71,7 @@ export class FirstStart {
     return this.#parts.era.some((byte) => byte !== 0);
   }
 
-  /** They would take a cluster with a voter that has never run for one that still bootstraps. */
+  /** Nodes below level 4 would take a cluster with a voter that has never run for one that still bootstraps. */
   get #olderNodes(): NodeId[] {
     const { raft, links } = this.#parts;
     return memberIds(raft.membership).filter((id) =>

@@ -18,13 +18,13 @@ type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 /** A report is sent as a status reply with this id. No request has it, so version 0.1.0 ignores it. */
 export const KEY_REPORT = Number.MAX_SAFE_INTEGER;
 
-const LOOK_INTERVAL_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 const KEY = /^[0-9a-f]{64}$/;
 
 export class FounderKeys {
   readonly #parts: MemberParts;
   readonly #reports = new Map<NodeId, KeyReport>();
-  #lookAt = 0;
+  #checkAt = 0;
   #verdictsText = "";
 
   constructor(parts: MemberParts) {
@@ -42,8 +42,8 @@ export class FounderKeys {
 
   tick(): void {
     const { node: { ports: { clock } }, book, links } = this.#parts;
-    if (clock.now() < this.#lookAt) return;
-    this.#lookAt = clock.now() + LOOK_INTERVAL_MS;
+    if (clock.now() < this.#checkAt) return;
+    this.#checkAt = clock.now() + CHECK_INTERVAL_MS;
     if (!this.#isNeeded) return;
     for (const id of this.#reports.keys()) {
       const isHeard = links.canReceiveFrom(id) && entryOf(book.newest, id)?.isFounder;

@@ -12,7 +12,7 @@ import {
   encodeCall,
   entryOf,
   isProvisional,
-  listed,
+  listedMember,
   lists,
   memberEvents,
   openInvitations,
@@ -39,7 +39,7 @@ import { Reconciler } from "./reconciler.ts";
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
 /** A removed node runs on for a moment, so that its clients can ask it for the other members. */
-const FAREWELL_MS = 2_000;
+const LINGER_MS = 2_000;
 
 /** What a follower or voter says. All other messages come from a leader or a candidate. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
@@ -53,7 +53,7 @@ export class Members {
   readonly receipts: Receipts;
   /** Notifies its listeners when `list` may have changed. */
   readonly changes = new ChangeNotifier();
-  /** Since the start. */
+  /** How many events of each kind this process has seen. */
   readonly eventCounts = new Map<MemberEvent["kind"], number>();
   readonly #parts: MemberParts;
   readonly #discovery: Discovery;
@@ -66,8 +66,9 @@ export class Members {
   #listed: readonly ListedMember[];
   #version = 0;
   /** Peers whose names stand for other data directories in Raft's membership. */
-  #namesakes: ReadonlySet<NodeId> = new Set();
-  #hasTwin = false;
+  #reusedNames: ReadonlySet<NodeId> = new Set();
+  /** Another cluster has a member with the name of this node, and is the one that goes on. */
+  #isInSecondCluster = false;
   #isJoining = false;
   #isLeaving = false;
   #logAt: number;
@@ -84,7 +85,7 @@ export class Members {
     this.#discovery = new Discovery(parts, {
       receipts: this.receipts,
       foreignBook: this.#foreignBook,
-      otherCluster: new OtherCluster(parts, () => this.#twinFound()),
+      otherCluster: new OtherCluster(parts, () => this.#giveWay()),
     });
     this.#firstStart = new FirstStart(parts);
     this.#reconciler = new Reconciler(parts);
@@ -93,7 +94,7 @@ export class Members {
     this.ownQuota = new OwnQuota(parts);
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
-    this.#listed = book.entries.map((entry) => listed(entry, raft.membership));
+    this.#listed = book.entries.map((entry) => listedMember(entry, raft.membership));
     this.#logAt = this.#compareAt = node.ports.clock.now() + GRACE_MS;
     book.onChange = () => this.#bookChanged();
     this.#refresh();
@@ -128,7 +129,7 @@ export class Members {
 
   /** This node does not have the data of its cluster, and so lacks tokens, policy and items. */
   get isJoining(): boolean {
-    return this.#isJoining || this.#hasTwin;
+    return this.#isJoining || this.#isInSecondCluster;
   }
 
   /** This node was removed, or is about to be, and must send its clients to other nodes. */
@@ -139,7 +140,7 @@ export class Members {
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
   get trouble(): string | null {
     const { raft, links, book, forks, node: { self } } = this.#parts;
-    if (this.#hasTwin) return twinText(self);
+    if (this.#isInSecondCluster) return secondClusterText(self);
     if (forks.trouble !== null) return forks.trouble;
     if (isProvisional(book.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
@@ -151,7 +152,7 @@ export class Members {
     if (raft.leader === null && refusals.length > 0) {
       return `other nodes refuse ${self} (${refusals.join("; ")})`;
     }
-    return this.#firstStart.trouble;
+    return this.#firstStart.problem;
   }
 
   get seedProblems(): string[] {
@@ -170,9 +171,9 @@ export class Members {
    */
   confusesMembers({ kind, from, to }: Message): boolean {
     // A node that gives way must not vote, or other founders of the second cluster would go on serving.
-    if (this.#hasTwin) return true;
+    if (this.#isInSecondCluster) return true;
     this.#followMembership();
-    return this.#namesakes.size > 0 && this.#namesakes.has(ANSWERS.has(kind) ? from : to);
+    return this.#reusedNames.size > 0 && this.#reusedNames.has(ANSWERS.has(kind) ? from : to);
   }
 
   announceKey(key: PublicKeyBytes): Promise<void> {
@@ -197,7 +198,7 @@ export class Members {
     const { node: { ports: { clock } }, book, halt } = this.#parts;
     book.store();
     if (book.removal !== null) {
-      this.#haltAt = Math.min(this.#haltAt, clock.now() + FAREWELL_MS);
+      this.#haltAt = Math.min(this.#haltAt, clock.now() + LINGER_MS);
       if (clock.now() >= this.#haltAt) halt(book.removal, { isPermanent: true });
       return;
     }
@@ -209,7 +210,7 @@ export class Members {
     this.#ownEntry.tick();
     this.ownQuota.tick();
     this.founderKeys.tick();
-    this.#logTrouble();
+    this.#logProblem();
     this.#logContradictions();
   }
 
@@ -253,7 +254,7 @@ export class Members {
     this.#authorise();
     links.setPeers(book.peers);
     book.store();
-    // At once, because with its vote the other old nodes may have a majority.
+    // It halts at once, because with its vote the other old nodes may have a majority.
     if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
@@ -264,28 +265,28 @@ export class Members {
     links.authorise(book.authorised, [...book.guests, ...this.receipts.guests]);
   }
 
-  /** The note keeps this node from serving when the other cluster does not call for a while. */
-  #twinFound(): void {
-    if (this.#hasTwin) return;
+  /** The marker file keeps this node from serving when the other cluster does not call for a while. */
+  #giveWay(): void {
+    if (this.#isInSecondCluster) return;
     const { ports: { disk }, directory: path, self } = this.#parts.node;
-    void writeNote({ disk, path }, "halted", twinText(self));
-    this.#hasTwin = true;
+    void writeNote({ disk, path }, "halted", secondClusterText(self));
+    this.#isInSecondCluster = true;
     this.changes.notify(++this.#version);
   }
 
   #refresh(): void {
     const { node, book, raft: { membership } } = this.#parts;
-    const namesakes = book.entries.filter(({ id, directory, isFounder }) =>
+    const successors = book.entries.filter(({ id, directory, isFounder }) =>
       !isFounder && id !== node.self &&
       (memberOf(membership, id)?.directory ?? directory) !== directory
     );
-    this.#namesakes = new Set(namesakes.map(({ id }) => id));
+    this.#reusedNames = new Set(successors.map(({ id }) => id));
     const wasJoining = this.#isJoining;
     this.#isJoining = book.hasJoined && (book.applied === null || !lists(book.applied, book.self));
     this.#isLeaving = book.removal !== null ||
       (entryOf(book.newest, node.self)?.goal === "leaving" && !isVoter(membership, node.self));
     const before = this.#listed;
-    this.#listed = book.entries.map((entry) => listed(entry, membership));
+    this.#listed = book.entries.map((entry) => listedMember(entry, membership));
     // A new node applies changes that happened before it was invited.
     const events = wasJoining && this.#isJoining ? [] : memberEvents(before, this.#listed);
     for (const { kind, id } of events) {
@@ -295,17 +296,19 @@ export class Members {
     this.changes.notify(++this.#version);
   }
 
-  /** Repeated, but rarely enough not to hide other messages. */
-  #logTrouble(): void {
+  /** Repeats its message, but rarely enough not to hide other messages. */
+  #logProblem(): void {
     const { clock, log } = this.#parts.node.ports;
     if (clock.now() < this.#logAt) return;
     const reason = this.trouble;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
     // To wait for other nodes is an ordinary step of a first start and of a restore.
-    const isWaiting = reason === this.#firstStart.trouble ||
+    const isWaiting = reason === this.#firstStart.problem ||
       (isProvisional(this.#parts.book.newest) && this.#discovery.refusal === null);
-    log[isWaiting && !this.#hasTwin ? "warn" : "error"]("this node takes no part", { reason });
+    log[isWaiting && !this.#isInSecondCluster ? "warn" : "error"]("this node takes no part", {
+      reason,
+    });
   }
 
   /** Waits until the book is at rest, because nodes that have moved still correct their entries. */
@@ -329,7 +332,7 @@ export class Members {
   }
 }
 
-function twinText(self: NodeId): string {
+function secondClusterText(self: NodeId): string {
   return `${self} is a member of a running cluster, but not with this data directory; ` +
     twoClustersRemedy(self);
 }

@@ -7,9 +7,9 @@ import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
 const MIB = 2 ** 20;
-/** The runtime, the log in memory, and buffers. */
+/** What the runtime, the log in memory, and buffers take. */
 const BASE_BYTES = 128 * MIB;
-/** The items with the space between them, and once more while a received snapshot is loaded. */
+/** Items need space between them, and are held twice while a received snapshot is loaded. */
 const MEMORY_PER_BYTE = 2.3;
 /** A small node rarely fills its buffers, and must be able to store something. */
 const MEMORY_SHARE_MIN = 0.2;
@@ -96,7 +96,7 @@ export class OwnQuota {
     this.#historyBytesMax = historyBytesIn(memoryOf(storage, process) ?? Infinity);
   }
 
-  /** With this node's value, and without former members, as after a restore. Null: not known yet. */
+  /** The stored quotas with this node's value and without former members. Null if not known yet. */
   #corrected(): MemberQuotas | null {
     const { book: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;

@@ -14,7 +14,7 @@ const ID_BYTES = 16;
 
 export class PeerStarts implements Starts {
   readonly file: SideFile;
-  /** The one that was set last comes last. */
+  /** The map is in the order of the changes, so that the oldest entry is dropped first. */
   readonly #starts: Map<NodeId, Start>;
   #storing: Promise<unknown> = Promise.resolve();
   #isQueued = false;

@@ -32,7 +32,7 @@ import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
 const HASH_BYTES = 32;
-const LOOK_INTERVAL_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /** Room for records comes back only when somebody deletes one, and each try is a log entry. */
 const FULL_RETRY_MS = 10_000;
 
@@ -61,7 +61,7 @@ const RECEIPTS = new RecordTable<StoredReceipt>({
 
 export class Receipts {
   readonly #parts: MemberParts;
-  #lookAt = 0;
+  #checkAt = 0;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
@@ -93,7 +93,7 @@ export class Receipts {
     return keys !== undefined && hash.equal(proof, this.#derive(`receipt ${number}`, directory));
   }
 
-  /** It does not depend on the directory, so that it still works after the loss of the disk. */
+  /** The secret does not depend on the directory, so that it still works after the loss of the disk. */
   get #callerSecret(): Uint8Array {
     return this.#derive("caller", "");
   }
@@ -124,18 +124,18 @@ export class Receipts {
 
   tick(): void {
     const { node: { keys, ports: { clock } }, raft, execute } = this.#parts;
-    if (keys === undefined || clock.now() < this.#lookAt || raft.leader === null) return;
-    this.#lookAt = clock.now() + LOOK_INTERVAL_MS;
+    if (keys === undefined || clock.now() < this.#checkAt || raft.leader === null) return;
+    this.#checkAt = clock.now() + CHECK_INTERVAL_MS;
     const command = this.#nextReceipt();
     if (command === null) return;
-    this.#lookAt = Infinity;
+    this.#checkAt = Infinity;
     void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
       const isFull = outcome.ok && outcome.value.kind === "recordsFull";
-      this.#lookAt = clock.now() + (isFull ? FULL_RETRY_MS : LOOK_INTERVAL_MS);
+      this.#checkAt = clock.now() + (isFull ? FULL_RETRY_MS : CHECK_INTERVAL_MS);
     });
   }
 
-  /** Also deletes the receipts of former members. Null if no new one is needed. */
+  /** The command that stores a new receipt and deletes those of former members. Null if none is needed. */
   #nextReceipt(): Write | null {
     const { book: { applied, self }, raft, state } = this.#parts;
     if (applied === null || state().level < HISTORY_LEVEL) return null;

@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
-/** A book has room for the keys that a founder may really have in use. */
+/** The first book takes only so many keys of a founder, which is more than it can have in use. */
 const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
@@ -50,7 +50,7 @@ export class Reconciler {
    * A member has all data if it has this index. Under load it is always behind the commit index, so
    * this is a commit index from less than an election timeout ago.
    */
-  #mark: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
+  #target: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
   /** Since when voters have no link, and since when leaving members are no voters. */
   readonly #silentSince = new Map<NodeId, number>();
   readonly #finishingSince = new Map<string, number>();
@@ -63,7 +63,7 @@ export class Reconciler {
     const { raft } = this.#parts;
     if (raft.role !== "leader") return this.#silentSince.clear();
     if (isBootstrapping(raft.membership)) return this.#bind();
-    this.#noteSilence();
+    this.#trackSilence();
     if (this.#isBusy || this.#now < this.#retryAt || !this.#isCurrent) return;
     const work = this.#work();
     this.#isBusy = work !== null;
@@ -151,7 +151,7 @@ export class Reconciler {
     return null;
   }
 
-  /** From the configuration of this node. Each member corrects its own entry afterwards. */
+  /** The book is made from the configuration of this node. Each member corrects its own entry afterwards. */
   #writeFirstBook(): Promise<void> {
     const { node, book: { cluster, entries: configured }, raft, level, state } = this.#parts;
     const { hash } = node.ports;
@@ -185,18 +185,18 @@ export class Reconciler {
 
   async #advance(book: StoredBook): Promise<void> {
     const { node, raft, ask } = this.#parts;
-    if (this.#now >= this.#mark.until) {
-      this.#mark = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
+    if (this.#now >= this.#target.until) {
+      this.#target = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
     }
     const statuses = await Promise.all(book.entries.map(({ id }) => ask(id)));
     if (!this.#isCurrent || this.#parts.book.applied?.revision !== book.revision) return;
-    const those = (holds: (entry: BookEntry, status: NodeStatus) => boolean) =>
+    const idsWhere = (holds: (entry: BookEntry, status: NodeStatus) => boolean) =>
       new Set(book.entries.flatMap((entry, at) => {
         const status = statuses[at];
         return status !== undefined && holds(entry, status) ? [entry.id] : [];
       }));
-    const ready = those(({ id }, status) => this.#isReady(id, status, book));
-    const finishing = those((entry, status) => this.#isFinishing(entry, status));
+    const ready = idsWhere(({ id }, status) => this.#isReady(id, status, book));
+    const finishing = idsWhere((entry, status) => this.#isFinishing(entry, status));
     const { membership } = raft;
     const step = nextStep({ book, membership, leader: node.self, ready, finishing });
     await (step === null ? this.#replaceSilent(book, ready) : this.#take(step, book));
@@ -204,13 +204,13 @@ export class Reconciler {
 
   #isReady(id: NodeId, status: NodeStatus, book: StoredBook): boolean {
     const { node, raft } = this.#parts;
-    const { index } = this.#mark;
+    const { index } = this.#target;
     const isStored = id === node.self || (raft.matched.get(id) ?? 0) >= index;
     return isStored && lackOf(status, index) === null &&
       (status.bookRevision ?? 0) >= book.revision;
   }
 
-  /** Its requests end by their timeouts, so the leader does not wait longer than those. */
+  /** The requests of a leaving member end by their timeouts, so the leader does not wait longer than those. */
   #isFinishing({ id, directory, goal }: BookEntry, status: NodeStatus): boolean {
     if (goal !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;
@@ -234,7 +234,7 @@ export class Reconciler {
 
   // --- Spares -----------------------------------------------------------------------------------
 
-  #noteSilence(): void {
+  #trackSilence(): void {
     const { node, raft, links } = this.#parts;
     if (node.replaceAfterMs === undefined) return;
     for (const id of this.#silentSince.keys()) {
@@ -249,7 +249,7 @@ export class Reconciler {
   /** A voter that has been silent for too long, if there is a spare and nobody else is leaving. */
   #overdueVoter({ entries }: StoredBook): BookEntry | undefined {
     const { replaceAfterMs = Infinity } = this.#parts.node;
-    const has = (wanted: BookEntry["goal"]) => entries.some(({ goal }) => goal === wanted);
+    const has = (goal: BookEntry["goal"]) => entries.some((entry) => entry.goal === goal);
     if (!has("spare") || has("leaving")) return undefined;
     const before = this.#now - replaceAfterMs;
     return entries.find(({ id }) => (this.#silentSince.get(id) ?? Infinity) <= before);

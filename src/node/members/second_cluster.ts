@@ -53,7 +53,9 @@ export async function refuseSuccession(
   const voters = votersOf(old);
   const others = voters.filter(({ id }) => !isVoter(founders, id));
   if (others.length < majority(voters.length)) return null;
-  const found = await Promise.all(others.map((entry) => lookAt(entry, { node, old, identity })));
+  const found = await Promise.all(
+    others.map((entry) => callOldMember(entry, { node, old, identity })),
+  );
   const running = others.filter((_, at) => found[at] !== "gone").map(({ id }) => id);
   if (running.length < majority(voters.length)) return null;
   const doubt = found.includes("silent") ? `, or these do not know the key of ${node.self}` : "";
@@ -70,7 +72,7 @@ export function twoClustersRemedy(self: NodeId): string {
 }
 
 /** Calls a member as a node of the old cluster. */
-async function lookAt(
+async function callOldMember(
   { id, location, keys: theirKeys }: BookEntry,
   { node, old, identity }: { node: NodeOptions; old: StoredBook; identity: Identity },
 ): Promise<"running" | "silent" | "gone"> {

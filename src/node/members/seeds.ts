@@ -68,7 +68,7 @@ export class Seeds {
       const isDue = missing.length > 0 || node.ports.clock.now() >= state.checkAt;
       if (state.isBusy || !isDue) continue;
       state.isBusy = true;
-      void this.#follow(state.seed, missing).then((problem) => this.#note(state, problem));
+      void this.#follow(state.seed, missing).then((problem) => this.#recordResult(state, problem));
     }
   }
 
@@ -80,8 +80,8 @@ export class Seeds {
     if (!found.ok) return found.error;
     const linked = [...peers].filter(([id]) => links.isUp(id));
     const [ownAddresses, linkedAddresses] = await Promise.all([
-      this.#spellings([own]),
-      this.#spellings(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
+      this.#withResolved([own]),
+      this.#withResolved(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
     // With keys, a call succeeds only at the nodes that are expected. The last ones are tried first.
@@ -98,13 +98,13 @@ export class Seeds {
   }
 
   /** The addresses as they are, and with their names resolved. */
-  async #spellings(addresses: readonly Address[]): Promise<Address[]> {
+  async #withResolved(addresses: readonly Address[]): Promise<Address[]> {
     const { network } = this.#parts.node.ports;
     const found = await Promise.all(addresses.map((one) => resolveSeed(network, one, one.port)));
     return [...addresses, ...found.flatMap((one) => one.ok ? one.value : [])];
   }
 
-  #note(state: SeedState, problem: string | null): void {
+  #recordResult(state: SeedState, problem: string | null): void {
     const { node: { ports: { clock, log } }, isStopped } = this.#parts;
     if (isStopped()) return;
     const now = clock.now();

@@ -69,7 +69,7 @@ export type AuthorityServiceOptions = {
   readonly authority?: AuthorityParts | undefined;
 };
 
-export type CertificateWish = {
+export type IssueRequest = {
   readonly name: string;
   /** The key in the form of PEM. */
   readonly publicKey: string;
@@ -144,7 +144,7 @@ export class AuthorityService {
   /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */
   issue(
     caller: Caller,
-    request: CertificateWish,
+    request: IssueRequest,
     options: AdminOptions,
   ): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
@@ -216,7 +216,7 @@ export class AuthorityService {
     });
   }
 
-  async #issue(request: CertificateWish, change: Change): Answer<Stored<ClientCertificate>> {
+  async #issue(request: IssueRequest, change: Change): Answer<Stored<ClientCertificate>> {
     const { replica } = this.#options;
     const { name, publicKey } = request;
     const invalid = (why: string) => err(refusal("certificateInvalid", `It is refused: ${why}.`));

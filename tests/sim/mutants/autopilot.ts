@@ -46,7 +46,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     name: "autopilot-half-discarded-data",
     story: "A replica that was killed while it joined starts on what is left of its data.",
     ...of("autopilot/volume.ts"),
-    find: 'this.#memory.stage !== "joining" || ',
+    find: 'this.#state.stage !== "joining" || ',
     replace: "true || ",
   },
 ];

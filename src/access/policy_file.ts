@@ -10,7 +10,7 @@ import { parseRule, type Rule, ruleFields, ruleText } from "./rule.ts";
 export type SourcedRule = { readonly rule: Rule; readonly source: string };
 
 /** After so many errors, the others are probably of the same kind. */
-const FAULTS_SHOWN_MAX = 10;
+const ERRORS_SHOWN_MAX = 10;
 
 /** Column names of Casbin, of its database adapters, and common ones. None of them is an action. */
 const COLUMN =
@@ -21,7 +21,7 @@ const SEPARATOR_LINE = /^"?sep=.?"?$/i;
 /** All rules, or the errors: one sentence on each line, with file and line number. */
 export function parsePolicy(path: string, text: string): Result<SourcedRule[], string> {
   const rules = new Map<string, SourcedRule>();
-  const faults: string[] = [];
+  const errors: string[] = [];
   let isFirst = true;
   for (const [at, content] of text.split("\n").entries()) {
     const line = content.trim();
@@ -31,11 +31,11 @@ export function parsePolicy(path: string, text: string): Result<SourcedRule[], s
     if (isHeader) continue;
     const source = `${path}:${at + 1}`;
     const parsed = parseRule(line);
-    if (!parsed.ok) faults.push(`${source}: ${parsed.error}`);
+    if (!parsed.ok) errors.push(`${source}: ${parsed.error}`);
     else rules.set(ruleText(parsed.value), { rule: parsed.value, source });
-    if (faults.length >= FAULTS_SHOWN_MAX) break;
+    if (errors.length >= ERRORS_SHOWN_MAX) break;
   }
-  return faults.length === 0 ? ok([...rules.values()]) : err(faults.join("\n"));
+  return errors.length === 0 ? ok([...rules.values()]) : err(errors.join("\n"));
 }
 
 function namesColumns(line: string): boolean {

@@ -22,10 +22,10 @@ const LOOKING = "this replica looks for others before it serves";
 const BEGUN = "its removal has begun, and the leader completes it";
 const RETRY_MS = 200;
 const REPEAT_MS = 60_000;
-/** Longer without a leader means that the other replicas are being stopped too. */
+/** A longer time without a leader means that the other replicas are being stopped too. */
 const LEADERLESS_MS_MAX = 4_000;
 
-export class Tending {
+export class Maintenance {
   readonly node: Node;
   readonly #options: AutopilotOptions;
   readonly #channel: Channel;
@@ -68,11 +68,11 @@ export class Tending {
     let [ledAt, reason] = [clock.now(), "there is no leader"];
     while (clock.now() < Math.min(deadlineAt, ledAt + LEADERLESS_MS_MAX) && !this.#isStopped) {
       if (this.node.leader !== null || this.node.isRemoved) {
-        const stays = await this.#remove(self, Infinity, deadlineAt);
-        if (stays === null) return log.info("this replica has left the cluster");
-        reason = stays;
+        const problem = await this.#remove(self, Infinity, deadlineAt);
+        if (problem === null) return log.info("this replica has left the cluster");
+        reason = problem;
         // A removed member loses its leader before it hears of its removal.
-        if (this.node.leader !== null || stays === BEGUN) ledAt = clock.now();
+        if (this.node.leader !== null || problem === BEGUN) ledAt = clock.now();
       }
       await sleep(clock, RETRY_MS);
     }
@@ -97,7 +97,7 @@ export class Tending {
       const contradicts = history !== undefined && forks.received(history);
       if (book !== null && !contradicts) node.learnBook(book);
     }
-    this.#noteOtherClusters(surveyed.value);
+    this.#checkOtherClusters(surveyed.value);
     await this.#removeGone(unlinked, surveyed.value);
   }
 
@@ -105,7 +105,7 @@ export class Tending {
    * Replicas with data join nobody, so only an operator can end this. If two clusters could serve, the
    * clients of one name would get answers from both, so neither does.
    */
-  #noteOtherClusters({ found }: Survey): void {
+  #checkOtherClusters({ found }: Survey): void {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
     const own = originOf(this.node.book);
     const others = found.filter(({ book }) => (originOf(book) ?? own) !== own);
@@ -145,8 +145,8 @@ export class Tending {
       const since = before.get(directory) ?? clock.now();
       this.#goneSince.set(directory, since);
       if (clock.now() < since + limits.replicaGoneMs) continue;
-      const stays = await this.#remove(id, asOf, clock.now() + limits.requestTimeoutMs);
-      if (stays === null) log.info("removed a replica that DNS does not list", { member: id });
+      const problem = await this.#remove(id, asOf, clock.now() + limits.requestTimeoutMs);
+      if (problem === null) log.info("removed a replica that DNS does not list", { member: id });
     }
   }
 
