@@ -9,14 +9,12 @@ import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
 import { kevaKind } from "./keva/target.ts";
 import { describeCommit, describeMachine } from "./machine.ts";
-import { natsKind } from "./nats/target.ts";
 import { type Options, optionsOf, USAGE } from "./options.ts";
 import { planMs } from "./plan.ts";
 import { joined, type Report, reportText, wrongAnswers } from "./report.ts";
 import { run } from "./run.ts";
 import { RealStage } from "./stage.ts";
 import type { TargetKind } from "./target.ts";
-import { zookeeperKind } from "./zookeeper/target.ts";
 
 /** How long each target may take to start, fill and stop, in addition to the rounds. */
 const PATIENCE_MS = 300_000;
@@ -73,8 +71,6 @@ async function kindsOf({ targets, targetsNamed, against }: Options): Promise<Tar
     }
   }
   if (targets.includes("floor")) kinds.push(floorKind);
-  if (targets.includes("zookeeper")) kinds.push(await zookeeperKind());
-  if (targets.includes("nats")) kinds.push(await natsKind());
   return kinds;
 }
 

@@ -17,8 +17,8 @@ export const USAGE =
   --only PATTERN  the rows and experiments whose name matches a regular expression, as in
                   --only 'writes, 64|reads of'; experiments run only if they are named
   --targets LIST  what is measured (default keva,etcd; without etcd if it is not available);
-                  also zookeeper, nats and floor, a minimal replicated store on Keva's runtime;
-                  experiments leave these three out
+                  also floor, a minimal replicated store on Keva's runtime;
+                  experiments leave it out
   --against FILE  another binary of Keva instead of etcd; the effect of a change shows best
                   in many short rounds, --rounds 15 --seconds 1.5
   --json FILE     also writes all figures and rounds as JSON, after the rows and each experiment

@@ -39,14 +39,12 @@ export type OnEdge = (edge: "begin" | "end") => void;
 
 export type Metrics = ReadonlyMap<string, number>;
 
-/** These are measured only if they are named, and take no part in experiments. */
-const ROWS_ONLY = ["floor", "zookeeper", "nats"] as const;
-export const TARGETS = ["keva", "etcd", ...ROWS_ONLY] as const;
+export const TARGETS = ["keva", "etcd", "floor"] as const;
 /** `other` is another binary of Keva. */
 export type TargetName = typeof TARGETS[number] | "other";
 
 export function hasExperiments(name: TargetName): boolean {
-  return !ROWS_ONLY.some((other) => other === name);
+  return name !== "floor";
 }
 
 /** Long enough to load all data. */

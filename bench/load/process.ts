@@ -15,7 +15,7 @@ type Event =
 /** How much longer than planned a job may take, because it waits for pending requests. */
 const PATIENCE_MS = 20_000;
 
-/** All targets are filled at once, and NATS syncs each key by itself. */
+/** This is generous, because all targets are filled at once. */
 const FILL_KEY_MS_MAX = 5;
 
 /** Needed to start its worker. */

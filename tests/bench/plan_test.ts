@@ -90,7 +90,7 @@ Deno.test("--page selects the rows and experiments of the page, and --only some 
 });
 
 Deno.test("experiments leave out the targets that have only rows", () => {
-  const { targets } = optionsOf(["--only", ".", "--targets", "keva,etcd,floor,zookeeper,nats"])!;
+  const { targets } = optionsOf(["--only", ".", "--targets", "keva,etcd,floor"])!;
   const kinds = targets.map((name) => ({ name, version: "1", make: () => assert.fail() }));
   assert.deepEqual(new RealStage(kinds, "unused").targets, ["keva", "etcd"]);
 });
@@ -98,12 +98,9 @@ Deno.test("experiments leave out the targets that have only rows", () => {
 Deno.test("optionsOf() refuses wrong flags in one sentence", () => {
   const refused: [args: string[], reason: RegExp][] = [
     [["--only", "nothing"], /^no row's name matches --only "nothing"$/],
+    [["--targets", "keva,other"], /^--targets has "other"; allowed: keva, etcd, floor$/],
     [
-      ["--targets", "keva,other"],
-      /^--targets has "other"; allowed: keva, etcd, floor, zookeeper, nats$/,
-    ],
-    [
-      ["--targets", "nats", "--only", "durability"],
+      ["--targets", "floor", "--only", "durability"],
       /^"durability" needs keva or etcd in --targets$/,
     ],
     [["--grpc", "--targets", "keva,floor"], /^--grpc allows only keva and etcd in --targets$/],
