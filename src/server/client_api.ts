@@ -27,13 +27,10 @@ import {
   Authentication,
   GuardedAccess,
   type KeyRing,
-  Logins,
   makeOperatorToken,
   type OperatorToken,
-  Policies,
   PolicyInForce,
   Service,
-  Tokens,
 } from "../service/mod.ts";
 import { hasCertificate, ServerCertificate, type TlsFiles } from "./server_certificate.ts";
 import { UserPort, type UserPortTls } from "./user_port.ts";
@@ -167,7 +164,6 @@ function serviceOf(
     required,
     operator,
   });
-  const parts = { ...ports, replica: node, log, policy, required };
   const acceptsCertificates = config.tls?.clientCa !== undefined;
   return new Service({
     replica: node,
@@ -176,9 +172,7 @@ function serviceOf(
     valueBytesMax,
     requestTimeoutMs,
     keyRing,
-    tokens: new Tokens({ ...parts, acceptsCertificates }),
-    logins: new Logins(parts),
-    policies: new Policies(parts),
+    auth: { hash: ports.hash, random: ports.random, log, policy, required, acceptsCertificates },
     authority: { certificateSigner, ...ports, log, inUse: clusterTls },
     access: new GuardedAccess(authentication, policy),
   });

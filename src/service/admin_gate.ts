@@ -8,7 +8,7 @@
  * refuses requests that may have waited here.
  */
 
-import { type Clock, err, limits, type Log } from "../base/mod.ts";
+import { type Clock, err, limits, type Log, type Result } from "../base/mod.ts";
 import type { Revision } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
@@ -31,7 +31,7 @@ export type AdminOptions = RequestOptions & {
   readonly asOf?: string | undefined;
 };
 
-/** For the log: the command, and what it is about. */
+/** The log names the command, and what it is about. */
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
 export type ChangeTerms = {
@@ -40,12 +40,12 @@ export type ChangeTerms = {
   readonly deadlineAt: number;
 };
 
-const WAITED = refusal(
+const TOO_OLD = refusal(
   "timeout",
   "This node has hung, so the request may be old, and was not carried out.",
 );
 
-/** For a change that adds something. It may be sent again with a new stamp, if it is still wanted. */
+/** A late change that adds something gets this. The caller may send it again with a new stamp. */
 export const OUTDATED = refusal("outdated", "The cluster has changed since the request was made.");
 
 export class AdminGate {
@@ -59,20 +59,30 @@ export class AdminGate {
     this.#localScope = `${options.replica.id}.${Math.floor(options.clock.wallTime())}`;
   }
 
-  /** Why the caller may not do it, or null. Then the action is logged. */
+  /** Returns why the caller may not do the action. Otherwise it logs the action, and returns null. */
   admit(caller: Caller, action: AdminAction): ServiceError | null {
-    const refused = this.#refuse(caller, action);
+    const refused = this.#checkPermission(caller, action);
     if (refused === null) this.#options.log?.info("administration", fieldsOf(caller, action));
     return refused;
   }
 
-  /** For a change that checks by itself whether it still fits. */
+  /** Calls `look` when this node has all acknowledged writes. Reads are not logged. */
+  async read<T>(caller: Caller, look: () => Result<T, ServiceError>): Answer<T> {
+    const { replica, access, deadline } = this.#options;
+    // The permission is checked again, because this node may not have known of a revocation.
+    const refused = access.refuse(caller, "admin") ?? await linearize(replica, deadline()) ??
+      access.refuse(caller, "admin");
+    return refused === null ? look() : err(refused);
+  }
+
+  /** Makes a change that needs no stamp, because `act` checks whether it still fits. */
   async run<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
-    const refused = this.#refuse(caller, action) ?? (this.#options.replica.hasHung ? WAITED : null);
+    const refused = this.#checkPermission(caller, action) ??
+      (this.#options.replica.hasHung ? TOO_OLD : null);
     return refused === null ? await this.#logged(caller, action, act) : err(refused);
   }
 
-  /** For a change of the cluster. `act` must compare what it changes with `asOf`. */
+  /** Makes a change of the cluster. `act` must compare what it changes with `asOf`. */
   async change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
@@ -80,14 +90,16 @@ export class AdminGate {
   ): Answer<T> {
     const { replica, clock, deadline } = this.#options;
     const hasStamp = request.asOf !== undefined;
-    const early = this.#refuse(caller, request) ?? (!hasStamp && replica.hasHung ? WAITED : null);
+    const early = this.#checkPermission(caller, request) ??
+      (!hasStamp && replica.hasHung ? TOO_OLD : null);
     if (early !== null) return err(early);
     const deadlineAt = deadline(request);
     const atArrival = replica.state.applied;
     const lateAt = clock.now() + limits.adminWaitMsMax;
     while (true) {
       // The permission is checked again, because this node may not have known of a revocation.
-      const refused = await linearize(replica, deadlineAt) ?? this.#refuse(caller, request);
+      const refused = await linearize(replica, deadlineAt) ??
+        this.#checkPermission(caller, request);
       if (refused !== null) return err(refused);
       const scope = replica.origin ?? "new";
       const own = clock.now() < lateAt ? replica.state.applied : atArrival;
@@ -97,11 +109,11 @@ export class AdminGate {
         : await this.#logged(caller, request, () => act({ asOf, deadlineAt }));
       if (answer.ok || answer.error.code !== "outdated") return answer;
       if (hasStamp) return err({ ...answer.error, asOf: `${scope}.${replica.state.applied}` });
-      if (clock.now() >= lateAt) return err(WAITED);
+      if (clock.now() >= lateAt) return err(TOO_OLD);
     }
   }
 
-  /** For a change of this node alone. It is outdated by every other one. */
+  /** Makes a change of this node alone. Every such change outdates the stamps before it. */
   async changeNode<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
@@ -112,7 +124,7 @@ export class AdminGate {
       return act();
     };
     if (request.asOf === undefined) return await this.run(caller, request, counted);
-    const refused = this.#refuse(caller, request);
+    const refused = this.#checkPermission(caller, request);
     if (refused !== null) return err(refused);
     const asOf = `${this.#localScope}.${this.#localChanges}`;
     if (request.asOf !== asOf) return err({ ...OUTDATED, asOf });
@@ -120,7 +132,7 @@ export class AdminGate {
   }
 
   /** Strangers are not logged, so that they cannot fill the log. */
-  #refuse(caller: Caller, action: AdminAction): ServiceError | null {
+  #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
     const refused = access.refuse(caller, "admin");
     if (refused?.code === "forbidden") log?.warn("administration denied", fieldsOf(caller, action));
@@ -140,7 +152,7 @@ export class AdminGate {
   }
 }
 
-/** Undefined if `stamp` is none of this scope. */
+/** The number in a stamp, or undefined if the stamp is not of this scope. */
 function countIn(stamp: string, scope: string): number | undefined {
   const [, given, count] = /^(.*)\.(\d{1,16})$/.exec(stamp) ?? [];
   return given === scope ? Number(count) : undefined;

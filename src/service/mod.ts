@@ -62,16 +62,14 @@ export {
   type OwnKey,
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListRequest } from "./kv/list.ts";
-export { Logins } from "./auth/logins.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
-export type { MemberRequest } from "./admin/members.ts";
 export type { WantedOperation } from "./kv/operations.ts";
 export type { ManyItems, ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
-export { Policies, type PolicyAddOptions, type PolicyQuestion } from "./auth/policies.ts";
+export type { PolicyQuestion } from "./auth/policies.ts";
 export { type PolicyFiles, PolicyInForce } from "./auth/policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
-export { type NewToken, storeChosenToken, Tokens } from "./auth/tokens.ts";
+export { type NewToken, storeChosenToken } from "./auth/tokens.ts";
 export type { KeyCheck, TransactAnswer, TransactRequest, WantedStep } from "./kv/transaction.ts";
 export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";

@@ -27,6 +27,9 @@ import {
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
 import { Administration, type AdministrationOptions } from "./admin/administration.ts";
 import { AuthorityService, type AuthorityServiceOptions } from "./auth/authority.ts";
+import { Logins } from "./auth/logins.ts";
+import { Policies, type PoliciesOptions } from "./auth/policies.ts";
+import { Tokens, type TokensOptions } from "./auth/tokens.ts";
 import { sharedClusterView } from "./admin/cluster_view.ts";
 import { Commands, requestName } from "./commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
@@ -87,7 +90,15 @@ export type ServiceOptions =
     readonly requestTimeoutMs?: number;
     /** Absent: everybody may do everything. */
     readonly access?: Access | undefined;
+    /** Absent: `Service.auth` must not be used. */
+    readonly auth?: Omit<TokensOptions & PoliciesOptions, "replica" | "clock" | "gate">;
   };
+
+type AuthServices = {
+  readonly tokens: Tokens;
+  readonly logins: Logins;
+  readonly policies: Policies;
+};
 
 /** etcd's Go client makes 100 attempts, so together they outlast an election. */
 const LEADER_WAIT_MS = 250;
@@ -109,6 +120,7 @@ export class Service {
   readonly #clock: Clock;
   readonly #commands: Commands;
   readonly #access: Access;
+  readonly #auth: AuthServices | undefined;
   readonly #waker: Waker;
   #readiness: Answer<void> | null = null;
   #readinessWatches = 0;
@@ -133,11 +145,19 @@ export class Service {
     this.admin = new Administration({ ...parts, gate });
     this.members = new MemberService({ ...parts, gate });
     this.authority = new AuthorityService({ ...parts, gate });
+    const auth = options.auth && { ...parts, ...options.auth, gate };
+    this.#auth = auth &&
+      { tokens: new Tokens(auth), logins: new Logins(auth), policies: new Policies(auth) };
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
     this.leases = new LeaseService(parts);
     this.operations = new OperationService({ ...parts, leases: this.leases });
     this.rangeWatches = new RangeWatches({ ...parts, waker: this.#waker });
+  }
+
+  get auth(): AuthServices {
+    assert(this.#auth !== undefined, "the service was started with tokens and a policy");
+    return this.#auth;
   }
 
   /** Whether this node serves no clients although it runs. `outages` tells about changes. */

@@ -10,13 +10,10 @@ import {
   Authentication,
   createAuthority,
   GuardedAccess,
-  Logins,
   makeOperatorToken,
-  Policies,
   type PolicyFiles,
   PolicyInForce,
   Service,
-  Tokens,
 } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { fakeSigner } from "../support/fake_signer.ts";
@@ -64,10 +61,7 @@ export class Harness {
     assert.ok(policy.ok);
     const authentication = new Authentication({ replica, hash, required, operator });
     const access = new GuardedAccess(authentication, policy.value);
-    const policies = new Policies({ replica, clock, hash, log, policy: policy.value, required });
-    const parts = { replica, clock, hash, random: new SeededRandom(2), log };
-    const tokens = new Tokens({ ...parts, policy: policy.value, required });
-    const logins = new Logins(parts);
+    const auth = { hash, random: new SeededRandom(2), log, policy: policy.value, required };
     const random = new SeededRandom(4);
     const authority = { clock, hash, log, random, certificateSigner: fakeSigner(random) };
     if (options.authority) {
@@ -84,9 +78,7 @@ export class Harness {
         clock,
         valueBytesMax,
         access,
-        tokens,
-        logins,
-        policies,
+        auth,
         authority,
       }),
       address: { host: "server", port: 380 },

@@ -6,11 +6,9 @@ import { nativeHash } from "../../src/platform/mod.ts";
 import {
   type Caller,
   nobody,
-  Policies,
   PolicyInForce,
   Service,
   type ServiceError,
-  Tokens,
 } from "../../src/service/mod.ts";
 import { type Access, openAccess } from "../../src/service/access.ts";
 import { AdminGate } from "../../src/service/admin_gate.ts";
@@ -32,10 +30,9 @@ async function setUp() {
   const { clock } = cluster.host(replica.id);
   const parts = { replica, clock, log, hash: nativeHash(), random: new SeededRandom(1) };
   const policy = valueOf(await PolicyInForce.open({ replica, log }));
-  const { admin, members } = new Service({
+  const { admin, auth, members } = new Service({
     ...parts,
-    tokens: new Tokens(parts),
-    policies: new Policies({ ...parts, policy, required: true }),
+    auth: { ...parts, policy, required: true },
   });
   const run = async <T>(answer: Answer<T>) => valueOf(await cluster.wait(answer));
   const codeOf = async (answer: Answer) => {
@@ -49,7 +46,7 @@ async function setUp() {
     return () => codeOf(command({ asOf: asked.error.asOf }));
   };
   const names = () => replica.memberList().members.map(({ id }) => id).join();
-  return { cluster, log, replica, admin, members, run, codeOf, delayed, names };
+  return { cluster, log, replica, admin, auth, members, run, codeOf, delayed, names };
 }
 
 const N4 = { name: "n4" };
@@ -95,27 +92,27 @@ for (const isSpare of [false, true]) {
 }
 
 Deno.test("late commands neither revoke a newer token nor bring back a revoked one", async () => {
-  const { admin, run, delayed } = await setUp();
+  const { auth, run, delayed } = await setUp();
   const ci = { name: "ci", roles: [] };
-  const create = await delayed((options) => admin.createToken(nobody, ci, options));
-  await run(admin.createToken(nobody, ci));
-  const revoke = await delayed((options) => admin.revokeToken(nobody, "ci", options));
-  await run(admin.revokeToken(nobody, "ci"));
+  const create = await delayed((options) => auth.tokens.create(nobody, ci, options));
+  await run(auth.tokens.create(nobody, ci));
+  const revoke = await delayed((options) => auth.tokens.revoke(nobody, "ci", options));
+  await run(auth.tokens.revoke(nobody, "ci"));
   assert.equal(await create(), "outdated");
-  await run(admin.createToken(nobody, ci));
+  await run(auth.tokens.create(nobody, ci));
   assert.equal(await revoke(), "tokenMissing");
-  assert.equal((await run(admin.listTokens(nobody))).length, 1);
+  assert.equal((await run(auth.tokens.list(nobody))).length, 1);
 });
 
 Deno.test("late commands neither bring back a rule nor remove one that was added again", async () => {
-  const { admin, replica, run, delayed } = await setUp();
+  const { auth, replica, run, delayed } = await setUp();
   const rule = "p, ci, app/, write";
-  const add = await delayed((options) => admin.addPolicy(nobody, rule, options));
-  await run(admin.addPolicy(nobody, rule));
-  const remove = await delayed((options) => admin.removePolicy(nobody, rule, options));
-  await run(admin.removePolicy(nobody, rule));
+  const add = await delayed((options) => auth.policies.add(nobody, rule, options));
+  await run(auth.policies.add(nobody, rule));
+  const remove = await delayed((options) => auth.policies.remove(nobody, rule, options));
+  await run(auth.policies.remove(nobody, rule));
   assert.equal(await add(), "outdated");
-  await run(admin.addPolicy(nobody, rule));
+  await run(auth.policies.add(nobody, rule));
   assert.equal(await remove(), "policyMissing");
   assert.equal(replica.state.records("policy").length, 1);
 });
@@ -158,15 +155,15 @@ Deno.test("a request without a stamp that waits for a leader keeps to what it co
 });
 
 Deno.test("an invitation ends with the token of its author, and others stay", async () => {
-  const { cluster, replica, admin, members, run } = await setUp();
+  const { cluster, replica, auth, members, run } = await setUp();
   const invite = async (author: string, name: string) => {
-    const { id } = await run(admin.createToken(nobody, { name: author, roles: [] }));
+    const { id } = await run(auth.tokens.create(nobody, { name: author, roles: [] }));
     const caller: Caller = { name: author, roles: [], token: id };
     return (await run(members.invite(caller, { name }))).invitation.reveal();
   };
   const [revoked, kept] = [await invite("ann", "n4"), await invite("bob", "n5")];
-  await run(admin.revokeToken(nobody, "ann"));
-  await run(admin.createToken(nobody, { name: "ann", roles: [] }));
+  await run(auth.tokens.revoke(nobody, "ann"));
+  await run(auth.tokens.create(nobody, { name: "ann", roles: [] }));
   assert.deepEqual(replica.memberList().invitations.map(({ name }) => name), ["n5"]);
   const refused = await cluster.wait(cluster.join("n4", revoked));
   assert.match(refused.ok ? "" : refused.error.reason, /token that was revoked/);

@@ -13,6 +13,7 @@ import {
   type ServiceError,
 } from "../../src/service/mod.ts";
 import type { NodeStatus } from "../../src/wire/mod.ts";
+import { authOptions } from "../support/auth_options.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
@@ -285,10 +286,11 @@ const UNCHECKED = [
   ...["constructor", "identify", "guarded", "ready", "request", "list", "watch"],
   ...["isOut", "outages", "level", "readRanges", "watchReadiness", "needsCredentials", "position"],
   ...["reachesLeader", "awaitLeader"],
-  "logIn", // the secret of an invitation stands for a permission
+  "auth",
+  "logins.redeem", // the secret of an invitation stands for a permission
 ];
 
-Deno.test("Service and Administration check the permission of every operation", async () => {
+Deno.test("Service and its parts for operators check the permission of every operation", async () => {
   const asked: unknown[][] = [];
   const access: Access = {
     guarded: true,
@@ -302,8 +304,10 @@ Deno.test("Service and Administration check the permission of every operation", 
     version: 0,
     changes: new ChangeNotifier(),
   };
-  const { service, replica } = setUp({ access });
-  const { admin } = service;
+  const replica = new FakeReplica();
+  const auth = await authOptions(replica);
+  const service = new Service({ replica, clock: new VirtualClock(), access, auth });
+  const { admin, auth: { tokens, logins, policies } } = service;
   const caller: Caller = { name: "ann", roles: [] };
   const steps = [{ kind: "delete", key: KEY } as const];
   const calls: Record<string, [Action, Uint8Array | undefined, () => unknown]> = {
@@ -322,21 +326,27 @@ Deno.test("Service and Administration check the permission of every operation", 
     endDrain: ["admin", undefined, () => admin.endDrain(caller, "n1")],
     keys: ["inspect", undefined, () => admin.keys(caller)],
     reloadKeys: ["admin", undefined, () => admin.reloadKeys(caller)],
-    listTokens: ["admin", undefined, () => admin.listTokens(caller)],
-    createToken: ["admin", undefined, () => admin.createToken(caller, { name: "ci", roles: [] })],
-    revokeToken: ["admin", undefined, () => admin.revokeToken(caller, "ci")],
-    listInvitations: ["admin", undefined, () => admin.listInvitations(caller)],
-    inviteUser: ["admin", undefined, () => admin.inviteUser(caller, { name: "bob", roles: [] })],
-    listPolicy: ["admin", undefined, () => admin.listPolicy(caller)],
-    addPolicy: ["admin", undefined, () => admin.addPolicy(caller, "p, ann, *, read")],
-    removePolicy: ["admin", undefined, () => admin.removePolicy(caller, "p, ann, *, read")],
-    testPolicy: [
+    "tokens.list": ["admin", undefined, () => tokens.list(caller)],
+    "tokens.create": ["admin", undefined, () => tokens.create(caller, { name: "ci", roles: [] })],
+    "tokens.revoke": ["admin", undefined, () => tokens.revoke(caller, "ci")],
+    "logins.list": ["admin", undefined, () => logins.list(caller)],
+    "logins.invite": ["admin", undefined, () => logins.invite(caller, { name: "bob", roles: [] })],
+    "policies.list": ["admin", undefined, () => policies.list(caller)],
+    "policies.add": ["admin", undefined, () => policies.add(caller, "p, ann, *, read")],
+    "policies.remove": ["admin", undefined, () => policies.remove(caller, "p, ann, *, read")],
+    "policies.test": [
       "admin",
       undefined,
-      () => admin.testPolicy(caller, { name: "ann", roles: [], action: "admin" }),
+      () => policies.test(caller, { name: "ann", roles: [], action: "admin" }),
     ],
   };
   const methods = [Service.prototype, Administration.prototype].flatMap(Object.getOwnPropertyNames);
+  for (const [part, object] of Object.entries(service.auth)) {
+    const names = Object.getOwnPropertyNames(Object.getPrototypeOf(object));
+    methods.push(
+      ...names.filter((name) => name !== "constructor").map((name) => `${part}.${name}`),
+    );
+  }
   for (const name of methods) {
     if (UNCHECKED.includes(name)) continue;
     const [permission, key, call] = calls[name] ?? assert.fail(`${name} is not called here`);

@@ -1,6 +1,6 @@
 /** The response of a handler, and functions for the usual kinds of responses. */
 
-import { NetworkError, type Result } from "../../base/mod.ts";
+import { NetworkError } from "../../base/mod.ts";
 import { explain, type HttpError } from "./errors.ts";
 
 /** The response writer adds the framing and the headers that every response has. */
@@ -52,10 +52,6 @@ export function jsonResponse(value: unknown): Response {
 
 export function textResponse(status: number, text: string): Response {
   return { status, headers: TEXT_HEADERS, body: `${text}\n` };
-}
-
-export function resultResponse(result: Result<unknown, HttpError>): Response {
-  return result.ok ? jsonResponse(result.value) : problemResponse(result.error);
 }
 
 /** An error as application/problem+json (RFC 9457). */

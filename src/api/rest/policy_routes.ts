@@ -43,7 +43,7 @@ export const policyRoutes: readonly Route[] = [
         }),
     },
     errors: READ_ERRORS,
-    run: ({ service, caller }) => service.admin.listPolicy(caller),
+    run: ({ service, caller }) => service.auth.policies.list(caller),
   }),
   jsonRoute({
     method: "POST",
@@ -77,7 +77,7 @@ export const policyRoutes: readonly Route[] = [
       "valueTooLarge",
     ],
     run: ({ service, caller, body, options }) =>
-      service.admin.addPolicy(caller, body.rule, options),
+      service.auth.policies.add(caller, body.rule, options),
   }),
   jsonRoute({
     method: "DELETE",
@@ -96,7 +96,7 @@ export const policyRoutes: readonly Route[] = [
     answer: { description: "The rule is gone.", schema: changeAnswer },
     errors: [...RECORD_ERRORS, "policyMissing", "policyInvalid"],
     run: ({ service, caller, query, options }) =>
-      service.admin.removePolicy(caller, query.rule, options),
+      service.auth.policies.remove(caller, query.rule, options),
   }),
   jsonRoute({
     method: "POST",
@@ -124,7 +124,7 @@ export const policyRoutes: readonly Route[] = [
         }),
     },
     errors: [...READ_ERRORS, "bodyInvalid", "valueTooLarge"],
-    run: ({ service, caller, body }) => service.admin.testPolicy(caller, questionOf(body)),
+    run: ({ service, caller, body }) => service.auth.policies.test(caller, questionOf(body)),
   }),
 ];
 

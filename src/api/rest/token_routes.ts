@@ -78,7 +78,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     errors: READ_ERRORS,
     run: async ({ service, caller }) =>
-      mapOk(await service.admin.listTokens(caller), (tokens) => ({ tokens })),
+      mapOk(await service.auth.tokens.list(caller), (tokens) => ({ tokens })),
   }),
   jsonRoute({
     method: "POST",
@@ -94,7 +94,7 @@ export const tokenRoutes: readonly Route[] = [
     answer: newTokenAnswer,
     errors: [...CREATION_ERRORS, "policyInvalid"],
     run: async ({ service, caller, body, options }) =>
-      mapOk(await service.admin.createToken(caller, body, options), revealToken),
+      mapOk(await service.auth.tokens.create(caller, body, options), revealToken),
   }),
   jsonRoute({
     method: "DELETE",
@@ -116,7 +116,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     errors: [...RECORD_ERRORS, "tokenMissing"],
     run: ({ service, caller, query, options }) =>
-      service.admin.revokeToken(caller, query.name, options),
+      service.auth.tokens.revoke(caller, query.name, options),
   }),
   jsonRoute({
     method: "GET",
@@ -131,7 +131,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     errors: READ_ERRORS,
     run: async ({ service, caller }) =>
-      mapOk(await service.admin.listInvitations(caller), (invitations) => ({ invitations })),
+      mapOk(await service.auth.logins.list(caller), (invitations) => ({ invitations })),
   }),
   jsonRoute({
     method: "POST",
@@ -150,7 +150,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     errors: [...CREATION_ERRORS, "upgradeIncomplete"],
     async run({ service, caller, body, options }) {
-      const invited = await service.admin.inviteUser(caller, body, options);
+      const invited = await service.auth.logins.invite(caller, body, options);
       return mapOk(invited, (value) => ({ ...value, secret: value.secret.reveal() }));
     },
   }),
@@ -166,7 +166,7 @@ export const tokenRoutes: readonly Route[] = [
     body: loginBody,
     answer: newTokenAnswer,
     errors: [...WRITE_ERRORS, "recordsFull", "bodyInvalid", "loginRefused", "valueTooLarge"],
-    run: async ({ service, body }) => mapOk(await service.admin.logIn(body), revealToken),
+    run: async ({ service, body }) => mapOk(await service.auth.logins.redeem(body), revealToken),
   }),
 ];
 

@@ -64,7 +64,6 @@ export type AuthorityServiceOptions = {
   readonly clock: Clock;
   readonly access: Access;
   readonly gate: AdminGate;
-  readonly deadline: () => number;
   /** Absent: the authority must not be changed. */
   readonly authority?: AuthorityParts | undefined;
 };
@@ -131,14 +130,13 @@ export class AuthorityService {
       : ok({ certificates: trustedCertificates(stored), ...origin });
   }
 
-  async list(caller: Caller): Answer<CertificateList> {
-    const { replica, access, deadline } = this.#options;
-    const refused = access.refuse(caller, "admin") ?? await linearize(replica, deadline()) ??
-      access.refuse(caller, "admin");
-    if (refused !== null) return err(refused);
-    const authority = this.#stored();
-    if (!authority.ok) return authority;
-    return ok({ ...idsOf(authority.value), certificates: storedCertificates(replica).map(view) });
+  list(caller: Caller): Answer<CertificateList> {
+    const { replica, gate } = this.#options;
+    return gate.read(caller, () => {
+      const authority = this.#stored();
+      if (!authority.ok) return authority;
+      return ok({ ...idsOf(authority.value), certificates: storedCertificates(replica).map(view) });
+    });
   }
 
   /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */

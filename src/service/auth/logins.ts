@@ -13,7 +13,7 @@ import type { KvState, Stored } from "../../kv/mod.ts";
 import { authorCheck } from "../../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import { type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { authorOf } from "./authors.ts";
 import { refuseLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
@@ -37,6 +37,8 @@ import {
   TOKENS,
 } from "./token_text.ts";
 import { nameTaken, type NewToken, type TokensOptions, tokenView, whatIsWrong } from "./tokens.ts";
+
+type LoginsOptions = TokensOptions & { readonly deadline: () => number };
 
 export type InviteRequest = {
   readonly name: string;
@@ -63,76 +65,89 @@ const UNKNOWN = refusal(
 const NOT_READY = refusal("timeout", "This node cannot check invitations now.");
 
 export class Logins {
-  readonly #options: TokensOptions;
+  readonly #options: LoginsOptions;
   #catchingUp: Promise<ServiceError | null> | null = null;
 
-  constructor(options: TokensOptions) {
+  constructor(options: LoginsOptions) {
     this.#options = options;
   }
 
   /** Lists the invitations that can still be used. */
-  async list(deadlineAt: number): Answer<OpenInvitation[]> {
-    const { replica } = this.#options;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
-    return ok(openLogins(replica).map((login) => invitationView(replica.state, login)));
+  list(caller: Caller): Answer<OpenInvitation[]> {
+    const { gate, replica } = this.#options;
+    return gate.read(
+      caller,
+      () => ok(openLogins(replica).map((login) => invitationView(replica.state, login))),
+    );
   }
 
-  /** Replaces an earlier invitation for the name. */
-  async invite(
+  /**
+   * Replaces an earlier invitation for the name. The answer has the secret, which is not stored and
+   * cannot be read again.
+   */
+  invite(
     caller: Caller,
     { name, roles, ttlMs = limits.loginMs }: InviteRequest,
-    { asOf, deadlineAt }: ChangeTerms,
+    options: AdminOptions = {},
   ): Answer<NewInvitation> {
-    const { replica, clock, random, log } = this.#options;
-    const invalid = whatIsWrong(name, roles) ?? whatIsWrongWithTtl(ttlMs);
-    if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-    // The author is looked up before any wait, in which it could be revoked.
-    const author = authorOf(replica, caller);
-    if (!author.ok) return author;
-    const tooOld = await refuseLevel(this.#options, LOGIN_LEVEL, deadlineAt);
-    if (tooOld !== null) return err(tooOld);
-    const origin = await this.#origin(deadlineAt);
-    if (origin === null) return err(NOT_READY);
-    const { state } = replica;
-    if (TOKENS.get(state, name) !== undefined) return err(nameTaken(name));
-    const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
-    if (changedAt > asOf) return err(OUTDATED);
-    const others = LOGINS.all(state).filter((login) => login.name !== name);
-    const ended = others.filter((login) => whyEnded(login, replica) !== null);
-    if (others.length - ended.length >= limits.loginsMax) {
-      return err(refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`));
-    }
-    const swept = ended.slice(0, SWEPT_MAX).map((login) => login.name);
-    const secret = newLoginSecret(random);
-    const id = newTokenId(random);
-    const login: Login = {
-      name,
-      check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
-      origin,
-      expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
-      author: author.value,
-    };
-    const checks = [
-      TOKENS.unchanged(state, name),
-      ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
-    ];
-    const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
-    const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
-    if (!changed.ok) return changed;
-    const { value: revision } = changed;
-    const by = caller.name ?? "nobody";
-    log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
-    const change = {
-      ...await settled(this.#options, revision),
-      ...rulesOfName(this.#options, name),
-    };
-    return ok({ ...invitationView(state, login), ...change, origin, secret });
+    const { gate, replica, clock, random, log } = this.#options;
+    return gate.change(
+      caller,
+      { action: "token invite", ...options },
+      async ({ asOf, deadlineAt }) => {
+        const invalid = whatIsWrong(name, roles) ?? whatIsWrongWithTtl(ttlMs);
+        if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+        // The author is looked up before any wait, in which it could be revoked.
+        const author = authorOf(replica, caller);
+        if (!author.ok) return author;
+        const tooOld = await refuseLevel(this.#options, LOGIN_LEVEL, deadlineAt);
+        if (tooOld !== null) return err(tooOld);
+        const origin = await this.#origin(deadlineAt);
+        if (origin === null) return err(NOT_READY);
+        const { state } = replica;
+        if (TOKENS.get(state, name) !== undefined) return err(nameTaken(name));
+        const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
+        if (changedAt > asOf) return err(OUTDATED);
+        const others = LOGINS.all(state).filter((login) => login.name !== name);
+        const ended = others.filter((login) => whyEnded(login, replica) !== null);
+        if (others.length - ended.length >= limits.loginsMax) {
+          return err(
+            refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`),
+          );
+        }
+        const swept = ended.slice(0, SWEPT_MAX).map((login) => login.name);
+        const secret = newLoginSecret(random);
+        const id = newTokenId(random);
+        const login: Login = {
+          name,
+          check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
+          origin,
+          expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
+          author: author.value,
+        };
+        const checks = [
+          TOKENS.unchanged(state, name),
+          ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
+        ];
+        const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
+        const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
+        if (!changed.ok) return changed;
+        const { value: revision } = changed;
+        const by = caller.name ?? "nobody";
+        log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
+        const change = {
+          ...await settled(this.#options, revision),
+          ...rulesOfName(this.#options, name),
+        };
+        return ok({ ...invitationView(state, login), ...change, origin, secret });
+      },
+    );
   }
 
   /** Exchanges an invitation for its token. The caller needs no credentials. */
-  async redeem(request: LoginRequest, deadlineAt: number): Answer<NewToken> {
-    const { replica } = this.#options;
+  async redeem(request: LoginRequest): Answer<NewToken> {
+    const { replica, deadline } = this.#options;
+    const deadlineAt = deadline();
     const isKnown = () => (this.#loginOf(request) ?? this.#tokenOf(request)) !== undefined;
     // This node catches up twice, because the first read may have begun before the invitation was made.
     for (let round = 0; round < 2 && !isKnown(); round++) {

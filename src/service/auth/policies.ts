@@ -29,10 +29,9 @@ import {
 import type { Replica } from "../../node/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
-import { type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import { type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { refuseLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
-import { linearize } from "../linearize.ts";
 import {
   NOBODY_IS_KNOWN,
   type PolicyInForce,
@@ -48,12 +47,13 @@ export type PoliciesOptions = {
   readonly clock: Clock;
   readonly hash: Hash;
   readonly log: Log;
+  readonly gate: AdminGate;
   readonly policy: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required: boolean;
 };
 
-export type PolicyAddOptions = {
+type AddOptions = AdminOptions & {
   /** Refuse a first rule that would not let the caller add or remove others. */
   readonly keepAdmin?: boolean;
 };
@@ -77,78 +77,91 @@ export class Policies {
     this.#options = options;
   }
 
-  async list(deadlineAt: number): Answer<PolicyView> {
-    const { replica, policy } = this.#options;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
-    const { exists: inForce, reloadError: trouble } = policy;
-    return ok({ node: replica.id, inForce, rules: policy.rules.map(view), trouble });
+  list(caller: Caller): Answer<PolicyView> {
+    const { gate, replica, policy } = this.#options;
+    return gate.read(caller, () => {
+      const { exists: inForce, reloadError: trouble } = policy;
+      return ok({ node: replica.id, inForce, rules: policy.rules.map(view), trouble });
+    });
   }
 
-  async add(
+  /** `text` is a rule in the form in which `list` returns it. */
+  add(
     caller: Caller,
     text: string,
-    { asOf, deadlineAt }: ChangeTerms,
-    { keepAdmin = false }: PolicyAddOptions = {},
+    { keepAdmin = false, ...options }: AddOptions = {},
   ): Answer<PolicyChange> {
-    const { replica, required, policy } = this.#options;
-    const rule = ruleOf(text);
-    if (!rule.ok) return rule;
-    if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
-    if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
-    if (!hasPlainNames(rule.value)) {
-      const refused = await refuseLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
-      if (refused !== null) return err(refused);
-    }
-    if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
-    if (RULES.names(replica.state).length >= limits.policyRulesMax) {
-      return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
-    }
-    if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
-      return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
-    }
-    const record = ruleRecord(this.#options.hash, rule.value);
-    const isNew = RULES.isAt(record.name, 0);
-    const same = samePolicyState(replica);
-    return await this.#change(caller, rule.value, {
-      event: "policy rule added",
-      checks: [isNew, ...same.checks],
-      mutations: [RULES.set(record), ...same.mutations],
-      conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
-    }, deadlineAt);
+    const { gate, replica, required, policy } = this.#options;
+    return gate.change(
+      caller,
+      { action: "policy add", ...options },
+      async ({ asOf, deadlineAt }) => {
+        const rule = ruleOf(text);
+        if (!rule.ok) return rule;
+        if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
+        if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
+        if (!hasPlainNames(rule.value)) {
+          const refused = await refuseLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
+          if (refused !== null) return err(refused);
+        }
+        if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
+        if (RULES.names(replica.state).length >= limits.policyRulesMax) {
+          return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
+        }
+        if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
+          return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
+        }
+        const record = ruleRecord(this.#options.hash, rule.value);
+        const isNew = RULES.isAt(record.name, 0);
+        const same = samePolicyState(replica);
+        return await this.#change(caller, rule.value, {
+          event: "policy rule added",
+          checks: [isNew, ...same.checks],
+          mutations: [RULES.set(record), ...same.mutations],
+          conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
+        }, deadlineAt);
+      },
+    );
   }
 
-  async remove(
+  remove(
     caller: Caller,
     text: string,
-    { asOf, deadlineAt }: ChangeTerms,
+    options: AdminOptions = {},
   ): Answer<PolicyChange> {
-    const { replica } = this.#options;
-    const rule = ruleOf(text);
-    if (!rule.ok) return rule;
-    const { name } = ruleRecord(this.#options.hash, rule.value);
-    const found = RULES.get(replica.state, name);
-    const missing = refusal("policyMissing", "The cluster has no such rule.");
-    if (found === undefined) return err(missing);
-    if (found.revision > asOf) {
-      return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
-    }
-    return await this.#change(caller, rule.value, {
-      event: "policy rule removed",
-      checks: [RULES.isAt(name, found.revision)],
-      mutations: [RULES.delete(name)],
-      conflict: () => missing,
-    }, deadlineAt);
+    const { gate, replica } = this.#options;
+    return gate.change(
+      caller,
+      { action: "policy remove", ...options },
+      async ({ asOf, deadlineAt }) => {
+        const rule = ruleOf(text);
+        if (!rule.ok) return rule;
+        const { name } = ruleRecord(this.#options.hash, rule.value);
+        const found = RULES.get(replica.state, name);
+        const missing = refusal("policyMissing", "The cluster has no such rule.");
+        if (found === undefined) return err(missing);
+        if (found.revision > asOf) {
+          return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
+        }
+        return await this.#change(caller, rule.value, {
+          event: "policy rule removed",
+          checks: [RULES.isAt(name, found.revision)],
+          mutations: [RULES.delete(name)],
+          conflict: () => missing,
+        }, deadlineAt);
+      },
+    );
   }
 
   /** Answers for this node, since others may have other rules in their files. */
-  async test(
+  test(caller: Caller, question: PolicyQuestion): Answer<PolicyVerdict> {
+    return this.#options.gate.read(caller, () => this.#decide(question));
+  }
+
+  #decide(
     { name: given, roles, action, key }: PolicyQuestion,
-    deadlineAt: number,
-  ): Answer<PolicyVerdict> {
+  ): Result<PolicyVerdict, ServiceError> {
     const { replica, policy } = this.#options;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
     const permissions = policy.permissions();
     if (!permissions.ok) return permissions;
     const parsed = parseCallerName(given);

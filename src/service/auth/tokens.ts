@@ -11,10 +11,9 @@ import { callerName, isName } from "../../access/mod.ts";
 import type { Check, Revision } from "../../kv/mod.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import { type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
-import { linearize } from "../linearize.ts";
 import { LOGIN_LEVEL, LOGINS, openLogins, whyEnded } from "./login_records.ts";
 import { settled, updateRecords } from "../record_change.ts";
 import {
@@ -39,6 +38,7 @@ export type TokensOptions = TokenRulesOptions & {
   /** Must be unpredictable in production. */
   readonly random: Random;
   readonly log: Log;
+  readonly gate: AdminGate;
 };
 
 export type TokenRequest = {
@@ -59,91 +59,112 @@ export class Tokens {
     this.#options = options;
   }
 
-  async list(deadlineAt: number): Answer<TokenView[]> {
-    const { replica } = this.#options;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null) return err(failed);
-    return ok(TOKENS.all(replica.state).map(({ name, check }) => tokenView(name, check)));
+  list(caller: Caller): Answer<TokenView[]> {
+    const { gate, replica } = this.#options;
+    return gate.read(
+      caller,
+      () => ok(TOKENS.all(replica.state).map(({ name, check }) => tokenView(name, check))),
+    );
   }
 
-  async create(
+  /** The answer has the text of the token, which is not stored and cannot be read again. */
+  create(
     caller: Caller,
     { name, prefixes = [], readOnly = false, ...request }: TokenRequest,
-    { asOf, deadlineAt }: ChangeTerms,
+    options: AdminOptions = {},
   ): Answer<NewToken> {
-    const { replica, clock, random, log } = this.#options;
-    const { state } = replica;
-    const invalid = whatIsWrong(name, request.roles) ??
-      whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
-    if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-    if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
-    const login = LOGINS.get(state, name);
-    if (login !== undefined && whyEnded(login, replica) === null) {
-      return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
-    }
-    const id = newTokenId(random);
-    const role = ownRole(name, id);
-    const added = prefixes.length === 0
-      ? ok(NO_RULES)
-      : addedRules(this.#options, { role, prefixes, isReadOnly: readOnly, others: this.#names() });
-    if (!added.ok) return added;
-    const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
-    const token = newTokenText(id, random);
-    const createdAtMs = clock.wallTime();
-    const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
-    const checks = [
-      TOKENS.isAt(name, 0),
-      ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
-      ...added.value.checks,
-    ];
-    const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
-    if (login !== undefined) mutations.push(LOGINS.delete(name));
-    const conflict = (failed: Check) =>
-      added.value.checks.includes(failed) ? OUTDATED : nameTaken(name);
-    const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
-    if (!changed.ok) return changed;
-    const { value: revision } = changed;
-    const { rules } = added.value;
-    const by = caller.name ?? "nobody";
-    log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
-    for (const rule of rules) log.info("policy rule added", { rule, by, revision });
-    return ok({ ...tokenView(name, check), ...await this.#change(name, revision, rules), token });
+    const { gate, replica, clock, random, log } = this.#options;
+    return gate.change(
+      caller,
+      { action: "token create", ...options },
+      async ({ asOf, deadlineAt }) => {
+        const { state } = replica;
+        const invalid = whatIsWrong(name, request.roles) ??
+          whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
+        if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+        if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
+        const login = LOGINS.get(state, name);
+        if (login !== undefined && whyEnded(login, replica) === null) {
+          return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
+        }
+        const id = newTokenId(random);
+        const role = ownRole(name, id);
+        const added = prefixes.length === 0 ? ok(NO_RULES) : addedRules(this.#options, {
+          role,
+          prefixes,
+          isReadOnly: readOnly,
+          others: this.#names(),
+        });
+        if (!added.ok) return added;
+        const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
+        const token = newTokenText(id, random);
+        const createdAtMs = clock.wallTime();
+        const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
+        const checks = [
+          TOKENS.isAt(name, 0),
+          ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
+          ...added.value.checks,
+        ];
+        const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
+        if (login !== undefined) mutations.push(LOGINS.delete(name));
+        const conflict = (failed: Check) =>
+          added.value.checks.includes(failed) ? OUTDATED : nameTaken(name);
+        const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
+        if (!changed.ok) return changed;
+        const { value: revision } = changed;
+        const { rules } = added.value;
+        const by = caller.name ?? "nobody";
+        log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
+        for (const rule of rules) log.info("policy rule added", { rule, by, revision });
+        return ok({
+          ...tokenView(name, check),
+          ...await this.#change(name, revision, rules),
+          token,
+        });
+      },
+    );
   }
 
   /** Revokes a token, or the invitation for one. */
-  async revoke(
+  revoke(
     caller: Caller,
     nameOrId: string,
-    { asOf, deadlineAt }: ChangeTerms,
+    options: AdminOptions = {},
   ): Answer<TokenChange> {
-    const { replica, log } = this.#options;
-    const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
-    const found = all.find(({ name }) => name === nameOrId) ??
-      all.find(({ check }) => check.id === nameOrId);
-    const missing = refusal("tokenMissing", "No token has this name or id.");
-    if (found === undefined) return err(missing);
-    const { name, check: { id } } = found;
-    if (found.revision > asOf) {
-      return err(
-        refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
-      );
-    }
-    const isInvitation = "expiresMs" in found;
-    const table = isInvitation ? LOGINS : TOKENS;
-    const { checks, mutations, rules } = removedRules(replica, ownRole(name, id));
-    const changed = await updateRecords(replica, {
-      checks: [table.isAt(name, found.revision), ...checks],
-      mutations: [table.delete(name), ...mutations],
-      // An invitation may have become a token meanwhile, and another rule may be gone.
-      conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
-    }, deadlineAt);
-    if (!changed.ok) return changed;
-    const { value: revision } = changed;
-    const by = caller.name ?? "nobody";
-    const event = isInvitation ? "invitation revoked" : "token revoked";
-    log.info(event, { token: name, id, by, revision });
-    for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
-    return ok(await this.#change(name, revision, rules));
+    const { gate, replica, log } = this.#options;
+    return gate.change(
+      caller,
+      { action: "token revoke", ...options },
+      async ({ asOf, deadlineAt }) => {
+        const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
+        const found = all.find(({ name }) => name === nameOrId) ??
+          all.find(({ check }) => check.id === nameOrId);
+        const missing = refusal("tokenMissing", "No token has this name or id.");
+        if (found === undefined) return err(missing);
+        const { name, check: { id } } = found;
+        if (found.revision > asOf) {
+          return err(
+            refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
+          );
+        }
+        const isInvitation = "expiresMs" in found;
+        const table = isInvitation ? LOGINS : TOKENS;
+        const { checks, mutations, rules } = removedRules(replica, ownRole(name, id));
+        const changed = await updateRecords(replica, {
+          checks: [table.isAt(name, found.revision), ...checks],
+          mutations: [table.delete(name), ...mutations],
+          // An invitation may have become a token meanwhile, and another rule may be gone.
+          conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
+        }, deadlineAt);
+        if (!changed.ok) return changed;
+        const { value: revision } = changed;
+        const by = caller.name ?? "nobody";
+        const event = isInvitation ? "invitation revoked" : "token revoked";
+        log.info(event, { token: name, id, by, revision });
+        for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
+        return ok(await this.#change(name, revision, rules));
+      },
+    );
   }
 
   async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {

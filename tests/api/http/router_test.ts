@@ -15,6 +15,7 @@ import {
   Service,
   type ServiceError,
 } from "../../../src/service/mod.ts";
+import { authOptions } from "../../support/auth_options.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -98,7 +99,9 @@ Deno.test("every route states the permission that the service checks", async () 
   };
   const readable = (caller: Caller, action: Action) => err(refuse(caller, action));
   const access: Access = { ...openAccess, refuse, readable };
-  const service = new Service({ replica: new FakeReplica(), clock: new VirtualClock(), access });
+  const replica = new FakeReplica();
+  const auth = await authOptions(replica);
+  const service = new Service({ replica, clock: new VirtualClock(), access, auth });
   const log = new MemoryLog();
   const router = new Router({ routes, service, log, counters: new HttpCounters() });
   for (const { method, path, id, permission, key, query = {}, body } of routes) {

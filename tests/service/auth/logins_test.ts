@@ -9,11 +9,9 @@ import {
   Authentication,
   type Caller,
   GuardedAccess,
-  Logins,
-  Policies,
   PolicyInForce,
+  Service,
   type ServiceError,
-  Tokens,
 } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
@@ -24,7 +22,6 @@ import { until } from "../../support/wait.ts";
 
 const ROOT: Caller = { name: "root", roles: [] };
 const LATER = 5_000;
-const TERMS = { asOf: Infinity, deadlineAt: LATER };
 const [MINE, THEIRS] = ["a".repeat(32), "b".repeat(32)];
 
 async function setUp({ level = 3, required = true, acceptsCertificates = false } = {}) {
@@ -35,15 +32,17 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
   const random = new SeededRandom(1);
   const parts = { replica, clock: new VirtualClock(), hash, random, log, policy, required };
   const access = new GuardedAccess(new Authentication(parts), policy);
-  const [tokens, logins] = [new Tokens({ ...parts, acceptsCertificates }), new Logins(parts)];
+  const { clock } = parts;
+  const { auth } = new Service({ replica, clock, auth: { ...parts, acceptsCertificates } });
+  const { tokens, logins, policies } = auth;
   const callerOf = ({ token }: { token: { reveal(): string } }) =>
     valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
   return {
-    ...{ replica, log, tokens, logins, callerOf, policies: new Policies(parts) },
+    ...{ replica, log, tokens, logins, callerOf, policies },
     create: async (name: string, more: { prefixes?: string[]; readOnly?: boolean } = {}) =>
-      valueOf(await tokens.create(ROOT, { name, roles: [], ...more }, TERMS)),
+      valueOf(await tokens.create(ROOT, { name, roles: [], ...more })),
     invite: async (name: string, by = ROOT) => {
-      const { secret } = valueOf(await logins.invite(by, { name, roles: ["ops"] }, TERMS));
+      const { secret } = valueOf(await logins.invite(by, { name, roles: ["ops"] }));
       return { name, secret: secret.reveal(), nonce: MINE };
     },
     /** The actions that the holder of a token may do with a key. */
@@ -54,6 +53,11 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
       ).join();
     },
   };
+}
+
+/** With a stamp, the gate reports an outdated change instead of trying it again. */
+function stamp({ origin, state }: FakeReplica) {
+  return { asOf: `${origin}.${state.applied}` };
 }
 
 function errorOf(result: Result<unknown, ServiceError>): ServiceError {
@@ -67,14 +71,14 @@ Deno.test("an invitation gives one token: again for the same nonce, and none for
   const stored = hex(replica.state.record("login", "ann")?.body as Uint8Array);
   assert.ok(!stored.includes(hex(utf8(login.secret))));
   const [first, second, repeated] = await Promise.all(
-    [MINE, THEIRS, MINE].map((nonce) => logins.redeem({ ...login, nonce }, LATER)),
+    [MINE, THEIRS, MINE].map((nonce) => logins.redeem({ ...login, nonce })),
   );
   const { token } = valueOf(first!);
   assert.equal(errorOf(second!).code, "loginRefused");
   assert.equal(valueOf(repeated!).token.reveal(), token.reveal());
-  assert.equal(valueOf(await logins.redeem(login, LATER)).token.reveal(), token.reveal());
+  assert.equal(valueOf(await logins.redeem(login)).token.reveal(), token.reveal());
   assert.deepEqual([callerOf({ token }).name, callerOf({ token }).roles], ["ann", ["ops"]]);
-  assert.deepEqual(valueOf(await logins.list(LATER)), []);
+  assert.deepEqual(valueOf(await logins.list(ROOT)), []);
   for (const secret of [login.secret, MINE, token.reveal()]) {
     assert.ok(!JSON.stringify(log.lines).includes(secret));
   }
@@ -83,20 +87,20 @@ Deno.test("an invitation gives one token: again for the same nonce, and none for
 Deno.test("a repeated login gets the token whose answer was lost, and never a revoked one", async () => {
   const { invite, logins, tokens } = await setUp();
   const login = await invite("ann");
-  valueOf(await logins.redeem(login, LATER));
-  valueOf(await tokens.revoke(ROOT, "ann", TERMS));
-  assert.equal(errorOf(await logins.redeem(login, LATER)).code, "loginRefused");
-  assert.deepEqual(valueOf(await tokens.list(LATER)), []);
+  valueOf(await logins.redeem(login));
+  valueOf(await tokens.revoke(ROOT, "ann"));
+  assert.equal(errorOf(await logins.redeem(login)).code, "loginRefused");
+  assert.deepEqual(valueOf(await tokens.list(ROOT)), []);
 });
 
 Deno.test("an invitation ends by time, revocation, replacement, its author's token and a restore", async () => {
   type World = Awaited<ReturnType<typeof setUp>>;
   const ends: [RegExp, (world: World) => unknown][] = [
     [/has expired/, ({ replica }) => replica.clusterTimeMs += limits.loginMs],
-    [/has ended/, ({ tokens }) => tokens.revoke(ROOT, "ann", TERMS)],
+    [/has ended/, ({ tokens }) => tokens.revoke(ROOT, "ann")],
     [/has ended/, ({ invite }) => invite("ann")],
     [/token that was revoked/, async ({ tokens, create }) => {
-      await tokens.revoke(ROOT, "boss", TERMS);
+      await tokens.revoke(ROOT, "boss");
       await create("boss");
     }],
     [/restored/, ({ replica }) => replica.origin = "another"],
@@ -104,11 +108,11 @@ Deno.test("an invitation ends by time, revocation, replacement, its author's tok
   for (const [reason, end] of ends) {
     const world = await setUp();
     const login = await world.invite("ann", world.callerOf(await world.create("boss")));
-    const [open] = valueOf(await world.logins.list(LATER));
+    const [open] = valueOf(await world.logins.list(ROOT));
     assert.deepEqual([open?.name, open?.author], ["ann", "boss"]);
     await end(world);
-    assert.match(errorOf(await world.logins.redeem(login, LATER)).detail, reason);
-    assert.ok(!valueOf(await world.logins.list(LATER)).some(({ id }) => id === open?.id));
+    assert.match(errorOf(await world.logins.redeem(login)).detail, reason);
+    assert.ok(!valueOf(await world.logins.list(ROOT)).some(({ id }) => id === open?.id));
   }
 });
 
@@ -120,13 +124,13 @@ Deno.test("a login fails if the author's token is revoked while its command is o
     replica.change({ kind: "deleteRecord", of: "token", name: "boss" });
     return execute(command, deadlineAt);
   };
-  assert.match(errorOf(await logins.redeem(login, LATER)).detail, /token that was revoked/);
+  assert.match(errorOf(await logins.redeem(login)).detail, /token that was revoked/);
 });
 
 Deno.test("a certificate that was revoked while its request waited invites nobody", async () => {
   const { logins } = await setUp();
   const caller = { name: "boss", roles: [], fingerprint: "00" };
-  const invited = await logins.invite(caller, { name: "ann", roles: [] }, TERMS);
+  const invited = await logins.invite(caller, { name: "ann", roles: [] });
   assert.equal(errorOf(invited).code, "unauthenticated");
 });
 
@@ -137,12 +141,12 @@ Deno.test("wrong secrets get one answer for all names, share their reads, and wr
   const [reads, writes] = [replica.linearizeCalls, replica.commands.length];
   const names = Array.from({ length: 300 }, (_, at) => ["ann", "ci", "nobody"][at % 3] as string);
   const answers = await Promise.all(
-    names.map((name) => logins.redeem({ name, secret: "wrong", nonce: MINE }, LATER)),
+    names.map((name) => logins.redeem({ name, secret: "wrong", nonce: MINE })),
   );
   assert.equal(new Set(answers.map((answer) => JSON.stringify(errorOf(answer)))).size, 1);
   assert.deepEqual([replica.linearizeCalls - reads, replica.commands.length - writes], [2, 0]);
   replica.failure = { code: "noLeader", effect: "none", reason: "n2 is silent", leader: "n2" };
-  const failed = errorOf(await logins.redeem({ name: "ann", secret: "x", nonce: MINE }, LATER));
+  const failed = errorOf(await logins.redeem({ name: "ann", secret: "x", nonce: MINE }));
   assert.ok(failed.code === "timeout" && !JSON.stringify(failed).includes("n2"));
 });
 
@@ -153,7 +157,7 @@ Deno.test("a node that is behind catches up before it refuses an invitation", as
   replica.change({ kind: "deleteRecord", of: "login", name: "ann" });
   const gate = Promise.withResolvers<void>();
   replica.gate = gate.promise;
-  const redeeming = logins.redeem(login, LATER);
+  const redeeming = logins.redeem(login);
   replica.change({ kind: "setRecord", of: "login", name: "ann", body });
   gate.resolve();
   valueOf(await redeeming);
@@ -163,12 +167,12 @@ Deno.test("a name has a token or an invitation, and ended invitations are delete
   const { invite, create, logins, tokens, replica } = await setUp();
   await create("ci");
   assert.equal(
-    errorOf(await logins.invite(ROOT, { name: "ci", roles: [] }, TERMS)).code,
+    errorOf(await logins.invite(ROOT, { name: "ci", roles: [] })).code,
     "tokenExists",
   );
   for (const name of ["ann", "bob"]) await invite(name);
   assert.equal(
-    errorOf(await tokens.create(ROOT, { name: "ann", roles: [] }, TERMS)).code,
+    errorOf(await tokens.create(ROOT, { name: "ann", roles: [] })).code,
     "tokenExists",
   );
   replica.clusterTimeMs += limits.loginMs;
@@ -184,26 +188,26 @@ Deno.test("setting cluster time back leaves an invitation the time that it had",
   const nowMs = replica.clusterTimeMs;
   replica.change(...correctTimeCommand(replica.state, nowMs, -nowMs).mutations);
   replica.clusterTimeMs = limits.loginMs - 1;
-  assert.deepEqual(valueOf(await logins.list(LATER)).map((one) => one.expiresMs), [limits.loginMs]);
+  assert.deepEqual(valueOf(await logins.list(ROOT)).map((one) => one.expiresMs), [limits.loginMs]);
   replica.clusterTimeMs++;
-  assert.match(errorOf(await logins.redeem(login, LATER)).detail, /has expired/);
+  assert.match(errorOf(await logins.redeem(login)).detail, /has expired/);
 });
 
 Deno.test("a late request neither replaces a newer invitation nor brings one back", async () => {
   const { invite, logins, tokens, replica } = await setUp();
-  const late = { asOf: replica.state.applied, deadlineAt: LATER };
+  const late = stamp(replica);
   const again = async () =>
     errorOf(await logins.invite(ROOT, { name: "ann", roles: [] }, late)).code;
   await invite("ann");
   assert.equal(await again(), "outdated");
   assert.equal(errorOf(await tokens.revoke(ROOT, "ann", late)).code, "tokenMissing");
-  valueOf(await tokens.revoke(ROOT, "ann", TERMS));
+  valueOf(await tokens.revoke(ROOT, "ann"));
   assert.equal(await again(), "outdated");
 });
 
 Deno.test("below level 3, no command names an invitation for a user", async () => {
   const { logins, create, replica } = await setUp({ level: 2 });
-  const refused = await logins.invite(ROOT, { name: "ann", roles: [] }, TERMS);
+  const refused = await logins.invite(ROOT, { name: "ann", roles: [] });
   assert.equal(errorOf(refused).code, "upgradeIncomplete");
   await create("ci", { prefixes: ["app/"] });
   assert.ok(!JSON.stringify(replica.commands).includes("login"));
@@ -211,7 +215,7 @@ Deno.test("below level 3, no command names an invitation for a user", async () =
 
 Deno.test("the lifetime of an invitation has limits", async () => {
   const { logins } = await setUp();
-  const invite = (ttlMs: number) => logins.invite(ROOT, { name: "ann", roles: [], ttlMs }, TERMS);
+  const invite = (ttlMs: number) => logins.invite(ROOT, { name: "ann", roles: [], ttlMs });
   for (const ttlMs of [0, -1, 0.5, limits.loginMsMax + 1]) {
     assert.equal(errorOf(await invite(ttlMs)).code, "tokenInvalid");
   }
@@ -230,7 +234,7 @@ Deno.test("a token for a prefix is one command, and the first rules lock nobody 
   assert.equal(await allowed(ci, "a, b*c/üx"), "read,watch,write");
   assert.equal(await allowed(ci, "apple"), "");
   assert.equal(await allowed(reader, "apple"), "read,watch");
-  for (const token of [admin, valueOf(await logins.redeem(login, LATER))]) {
+  for (const token of [admin, valueOf(await logins.redeem(login))]) {
     assert.equal(await allowed(token, "apple"), "read,watch,write,admin");
   }
 });
@@ -239,8 +243,8 @@ Deno.test("revoking a token removes the rules of its prefixes, and names those t
   const { create, tokens, policies, allowed } = await setUp();
   await create("admin");
   const { rules = [] } = await create("ci", { prefixes: ["app/"] });
-  valueOf(await policies.add(ROOT, "p, ci, logs/, write", TERMS));
-  const revoked = valueOf(await tokens.revoke(ROOT, "ci", TERMS));
+  valueOf(await policies.add(ROOT, "p, ci, logs/, write"));
+  const revoked = valueOf(await tokens.revoke(ROOT, "ci"));
   assert.deepEqual(revoked.rules?.toSorted(), rules.filter((rule) => rule.includes("app/")));
   assert.deepEqual(revoked.rulesOfName, ["p, ci, logs/, write"]);
   const later = await create("ci");
@@ -253,9 +257,11 @@ Deno.test("revoking tokens never removes the last rules, which would allow every
   for (const name of ["a", "b"]) await create(name, { prefixes: [`${name}/`] });
   const other = await create("other");
   replica.gate = Promise.resolve(); // Both are planned before either is applied.
-  const answers = await Promise.all(["a", "b"].map((name) => tokens.revoke(ROOT, name, TERMS)));
+  const answers = await Promise.all(
+    ["a", "b"].map((name) => tokens.revoke(ROOT, name, stamp(replica))),
+  );
   assert.equal(errorOf(answers[1]!).code, "outdated");
-  assert.equal(valueOf(await tokens.revoke(ROOT, "b", TERMS)).rules, undefined);
+  assert.equal(valueOf(await tokens.revoke(ROOT, "b")).rules, undefined);
   assert.equal(await allowed(other, "b/x"), "");
 });
 
@@ -271,7 +277,7 @@ Deno.test("a token for a prefix is refused as a whole if its rules are", async (
   ];
   for (const [options, prefixes, reason] of cases) {
     const { tokens, replica } = await setUp(options);
-    const refused = await tokens.create(ROOT, { name: "ci", roles: [], prefixes }, TERMS);
+    const refused = await tokens.create(ROOT, { name: "ci", roles: [], prefixes });
     assert.match(errorOf(refused).detail, reason);
     assert.deepEqual([...replica.state.records("token"), ...replica.state.records("policy")], []);
   }
@@ -291,8 +297,8 @@ Deno.test("of two commands that each add the first rules, the later one is outda
     const { create, tokens, policies, replica } = await setUp();
     await create("guest");
     const commands = [
-      () => policies.add(ROOT, "p, root, *, admin", TERMS),
-      () => tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, TERMS),
+      () => policies.add(ROOT, "p, root, *, admin", stamp(replica)),
+      () => tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, stamp(replica)),
     ] as const;
     replica.gate = Promise.resolve(); // Both are planned before either is applied.
     const [first, second] = await Promise.all([commands[order[0]](), commands[order[1]]()]);
@@ -303,11 +309,11 @@ Deno.test("of two commands that each add the first rules, the later one is outda
 
 Deno.test("the rules of a token do not become the first ones because the last one is removed", async () => {
   const { tokens, policies, replica } = await setUp();
-  valueOf(await policies.add(ROOT, "p, root, *, admin", TERMS));
+  valueOf(await policies.add(ROOT, "p, root, *, admin"));
   replica.gate = Promise.resolve();
   const [, created] = await Promise.all([
-    policies.remove(ROOT, "p, root, *, admin", TERMS),
-    tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, TERMS),
+    policies.remove(ROOT, "p, root, *, admin"),
+    tokens.create(ROOT, { name: "ci", roles: [], prefixes: ["app/"] }, stamp(replica)),
   ]);
   assert.equal(errorOf(created).code, "outdated");
 });

@@ -12,10 +12,9 @@ import {
   GuardedAccess,
   makeOperatorToken,
   nobody,
-  Policies,
   PolicyInForce,
+  Service,
   type ServiceError,
-  Tokens,
 } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
@@ -25,7 +24,6 @@ import { valueOf } from "../../support/value_of.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
 const LATER = 5_000;
-const TERMS = { asOf: Infinity, deadlineAt: LATER };
 const hash = nativeHash();
 
 type Options = { readonly required?: boolean; readonly file?: string };
@@ -48,8 +46,7 @@ async function setUp({ required = true, file }: Options = {}) {
     given,
     policy,
     access,
-    policies: new Policies({ replica, clock, hash, log, policy, required }),
-    tokens: new Tokens({ replica, clock, hash, random, log }),
+    ...new Service({ replica, clock, auth: { hash, random, log, policy, required } }).auth,
     operator: operator.text.reveal(),
     may: (caller: Caller, demand: "read" | "write", key: string) =>
       access.refuse(caller, demand, utf8(key))?.code ?? "yes",
@@ -118,32 +115,32 @@ Deno.test("GuardedAccess allows everything to the operator of the node, but not 
 Deno.test("Policies.add() and remove() take effect at once, and are logged with their author", async () => {
   const { policies, may, access, log, loaded, replica } = await setUp();
   const before = access.version;
-  const added = valueOf(await policies.add(ANN, "p, ann,app/,write", TERMS));
+  const added = valueOf(await policies.add(ANN, "p, ann,app/,write"));
   assert.deepEqual(added, { rule: "p, ann, app/, write", revision: 1, pending: [] });
   assert.ok(access.version > before);
   await loaded();
   assert.equal(may(ANN, "write", "app/x"), "yes");
   assert.equal(may(ANN, "write", "other"), "forbidden");
-  valueOf(await policies.add(ANN, "p, ann, other, write", TERMS));
+  valueOf(await policies.add(ANN, "p, ann, other, write"));
   assert.equal(may(ANN, "write", "other"), "yes", "with no turn between");
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, write", TERMS)), "policyExists");
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, writ", TERMS)), "policyInvalid");
-  valueOf(await policies.remove({ name: "bob", roles: [] }, "p, ann, other, write", TERMS));
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, write")), "policyExists");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, other, writ")), "policyInvalid");
+  valueOf(await policies.remove({ name: "bob", roles: [] }, "p, ann, other, write"));
   assert.equal(may(ANN, "write", "other"), "forbidden");
-  assert.equal(codeOf(await policies.remove(ANN, "p, ann, other, write", TERMS)), "policyMissing");
+  assert.equal(codeOf(await policies.remove(ANN, "p, ann, other, write")), "policyMissing");
   assert.deepEqual(log.of("policy rule removed").map(({ fields }) => fields), [
     { rule: "p, ann, other, write", by: "bob", revision: 4 },
   ]);
   assert.equal(log.of("policy rule added").length, 2);
-  valueOf(await policies.remove(ANN, "p, ann, app/, write", TERMS));
+  valueOf(await policies.remove(ANN, "p, ann, app/, write"));
   assert.equal(may(ANN, "write", "other"), "yes", "there is no policy any more");
   replica.recordsFull = true;
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", TERMS)), "recordsFull");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read")), "recordsFull");
 });
 
 Deno.test("Policies.add() refuses rules if clients need not authenticate, and limits their number", async () => {
   const open = await setUp({ required: false });
-  assert.equal(codeOf(await open.policies.add(nobody, "p, ann, *, read", TERMS)), "policyInvalid");
+  assert.equal(codeOf(await open.policies.add(nobody, "p, ann, *, read")), "policyInvalid");
   const { replica, policies } = await setUp();
   const rules = Array.from({ length: limits.policyRulesMax }, (_, i) => {
     const body = utf8(`p, ann, k${i}, read`);
@@ -151,7 +148,7 @@ Deno.test("Policies.add() refuses rules if clients need not authenticate, and li
   });
   // Many at a time, because the policy is built again after each change.
   while (rules.length > 0) replica.change(...rules.splice(0, 100));
-  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read", TERMS)), "recordsFull");
+  assert.equal(codeOf(await policies.add(ANN, "p, ann, *, read")), "recordsFull");
 });
 
 Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its author", async () => {
@@ -162,24 +159,24 @@ Deno.test("Policies.add() with keepAdmin refuses a first rule that locks out its
     const rule of [...refused, "p, ann, *, admin, deny", "g, ann, role:ops", "p, ops, *, admin"]
   ) {
     const { policies } = await setUp();
-    const answer = await policies.add(ops, rule, TERMS, keepAdmin);
+    const answer = await policies.add(ops, rule, keepAdmin);
     assert.equal(codeOf(answer), "policyLocksOut", rule);
     assert.match(
       answer.ok ? "" : answer.error.detail,
       /run keva policy add "p, ann, \*, admin" first/,
     );
-    valueOf(await policies.add(ops, rule, TERMS));
+    valueOf(await policies.add(ops, rule));
   }
   for (const rule of ["p, ann, *, admin", "p, role:ops, *, admin"]) {
     const { policies } = await setUp();
-    valueOf(await policies.add(ops, rule, TERMS, keepAdmin));
-    valueOf(await policies.add(ops, "p, ci, app/, write", TERMS, keepAdmin));
+    valueOf(await policies.add(ops, rule, keepAdmin));
+    valueOf(await policies.add(ops, "p, ci, app/, write", keepAdmin));
   }
   const { policies, access, operator } = await setUp();
   const caller = valueOf(access.identify({ authorization: `Bearer ${operator}` }));
-  valueOf(await policies.add(caller, "p, ci, app/, write", TERMS, keepAdmin));
+  valueOf(await policies.add(caller, "p, ci, app/, write", keepAdmin));
   const spaced = await (await setUp()).policies
-    .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", TERMS, keepAdmin);
+    .add({ name: "Ann Lee", roles: [] }, "p, ci, app/, write", keepAdmin);
   assert.match(spaced.ok ? "" : spaced.error.detail, /"p, Ann Lee, \*, admin"/);
 });
 
@@ -194,7 +191,7 @@ Deno.test("Policies.add() waits for the members that can be reached", async () =
   });
   replica.members = [member("n1", 1), member("n2", 0), member("n3", null)];
   let done = false;
-  const adding = policies.add(ANN, "p, ann, *, read", TERMS).finally(() => done = true);
+  const adding = policies.add(ANN, "p, ann, *, read").finally(() => done = true);
   await clock.advance(100);
   assert.equal(done, false, "n2 can still catch up");
   replica.members = [member("n1", 1), member("n2", 1), member("n3", null)];
@@ -204,7 +201,7 @@ Deno.test("Policies.add() waits for the members that can be reached", async () =
 
 Deno.test("PolicyInForce combines the rules of files and cluster, and keeps them if a reload fails", async () => {
   const { policy, policies, given, may, log } = await setUp({ file: "p, ann, a, read" });
-  valueOf(await policies.add(ANN, "p, ann, b, read", TERMS));
+  valueOf(await policies.add(ANN, "p, ann, b, read"));
   assert.deepEqual(["a", "b", "c"].map((key) => may(ANN, "read", key)), [
     "yes",
     "yes",
@@ -221,7 +218,7 @@ Deno.test("PolicyInForce combines the rules of files and cluster, and keeps them
   policy.reload();
   assert.equal(may(ANN, "read", "c"), "yes");
   assert.equal(log.of("policy not reloaded").length, 1);
-  const view = valueOf(await policies.list(LATER));
+  const view = valueOf(await policies.list(ANN));
   assert.match(view.trouble ?? "", /^policy\.csv:1: "reed" is not an action/);
   assert.deepEqual(view.rules, [
     { rule: "p, ann, a, read", source: "policy.csv:1" },
@@ -230,7 +227,7 @@ Deno.test("PolicyInForce combines the rules of files and cluster, and keeps them
   ]);
   given.next = read("");
   policy.reload();
-  const emptied = valueOf(await policies.list(LATER));
+  const emptied = valueOf(await policies.list(ANN));
   assert.deepEqual([emptied.trouble, emptied.inForce, emptied.rules.length], [null, true, 1]);
   assert.equal(may(ANN, "read", "c"), "forbidden");
 });
@@ -247,9 +244,9 @@ Deno.test("Policies.test() returns the decision and its rule, and uses the roles
   const { policies, tokens } = await setUp({
     file: "p, role:ops, app/, consume\np, ci, *, read, deny",
   });
-  valueOf(await tokens.create(ANN, { name: "bot", roles: ["ops"] }, TERMS));
+  valueOf(await tokens.create(ANN, { name: "bot", roles: ["ops"] }));
   const test = async (name: string, roles: string[], action: "read" | "watch", key: string) =>
-    valueOf(await policies.test({ name, roles, action, key: utf8(key) }, LATER));
+    valueOf(await policies.test(ANN, { name, roles, action, key: utf8(key) }));
   const by = { rule: "p, role:ops, app/, consume", source: "policy.csv:1" };
   assert.deepEqual(await test("bot", [], "watch", "app/1"), {
     allowed: true,
@@ -263,24 +260,24 @@ Deno.test("Policies.test() returns the decision and its rule, and uses the roles
   assert.equal((await test("bot", [], "read", "other")).by, null);
   const open = await setUp();
   const answer = valueOf(
-    await open.policies.test({ name: "x", roles: [], action: "admin" }, LATER),
+    await open.policies.test(ANN, { name: "x", roles: [], action: "admin" }),
   );
   assert.deepEqual([answer.allowed, answer.inForce], [true, false]);
 });
 
 Deno.test("GuardedAccess hides all keys from a caller whose token was revoked", async () => {
   const { access, tokens } = await setUp();
-  const created = valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, TERMS));
+  const created = valueOf(await tokens.create(ANN, { name: "bot", roles: [] }));
   const { token } = created;
   const caller = valueOf(access.identify({ authorization: `Bearer ${token.reveal()}` }));
   const { version } = access;
   let notified = 0;
   access.changes.listen(() => notified++);
   assert.equal(valueOf(access.readable(caller, "watch")).bounds, null);
-  valueOf(await tokens.revoke(ANN, "bot", TERMS));
+  valueOf(await tokens.revoke(ANN, "bot"));
   assert.ok(access.version > version && notified > 0);
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated");
-  valueOf(await tokens.create(ANN, { name: "bot", roles: [] }, TERMS));
+  valueOf(await tokens.create(ANN, { name: "bot", roles: [] }));
   assert.equal(codeOf(access.readable(caller, "watch")), "unauthenticated", "another of this name");
 });
 
@@ -295,8 +292,7 @@ Deno.test("a name with a space does not share the permissions of a name with a r
 
 Deno.test("Policies.add() stores no rule that a node of the cluster cannot parse", async () => {
   const { policies, replica } = await setUp();
-  const add = async (rule: string) =>
-    codeOf(await policies.add(ANN, rule, { ...TERMS, deadlineAt: 0 }));
+  const add = async (rule: string) => codeOf(await policies.add(ANN, rule, { timeoutMs: 0 }));
   const raise = (level: number) =>
     replica.execute(raiseLevelCommand(replica.state.records("setting"), level), LATER);
   const rules = ["p, system:apiserver, *, read", "g, Zoë, role:ops"];

@@ -9,7 +9,8 @@ import {
   type Caller,
   makeOperatorToken,
   nobody,
-  Tokens,
+  PolicyInForce,
+  Service,
 } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
@@ -18,17 +19,17 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 import { valueOf } from "../../support/value_of.ts";
 
 const ANN: Caller = { name: "ann", roles: [] };
-const LATER = 5_000;
-const TERMS = { asOf: Infinity, deadlineAt: LATER };
 
-function setUp({ required = true } = {}) {
+async function setUp({ required = true } = {}) {
   const replica = new FakeReplica();
   const clock = new VirtualClock();
   const log = new MemoryLog();
   const hash = nativeHash();
   const random = new SeededRandom(1);
   const operator = makeOperatorToken({ random, hash });
-  const tokens = new Tokens({ replica, clock, hash, random, log });
+  const policy = valueOf(await PolicyInForce.open({ replica, log }));
+  const auth = { hash, random, log, policy, required };
+  const { tokens } = new Service({ replica, clock, auth }).auth;
   const access = new Authentication({ replica, hash, required, operator });
   return { replica, clock, log, tokens, access, operator: operator.text.reveal() };
 }
@@ -38,8 +39,8 @@ function bearer(text: string) {
 }
 
 Deno.test("Tokens.create() stores no part of the secret, and logs the author", async () => {
-  const { tokens, replica, log } = setUp();
-  const created = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, TERMS));
+  const { tokens, replica, log } = await setUp();
+  const created = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }));
   const text = created.token.reveal();
   const secret = text.slice(-43);
   const [record] = replica.state.records("token");
@@ -55,7 +56,7 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
     by: "ann",
     revision: 1,
   });
-  valueOf(await tokens.revoke(ANN, created.id, TERMS));
+  valueOf(await tokens.revoke(ANN, created.id));
   assert.deepEqual(log.of("token revoked")[0]?.fields, {
     token: "ci",
     id: created.id,
@@ -65,24 +66,24 @@ Deno.test("Tokens.create() stores no part of the secret, and logs the author", a
 });
 
 Deno.test("Authentication accepts a token from its creation to its revocation, cached or not", async () => {
-  const { tokens, access } = setUp();
-  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }, TERMS));
+  const { tokens, access } = await setUp();
+  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: ["deploy"] }));
   const shown = bearer(token.reveal());
   for (let time = 0; time < 3; time++) {
     const { name, roles } = valueOf(access.identify(shown));
     assert.deepEqual([name, roles], ["ci", ["deploy"]]);
   }
-  valueOf(await tokens.revoke(ANN, "ci", TERMS));
+  valueOf(await tokens.revoke(ANN, "ci"));
   const refused = access.identify(shown);
   assert.ok(!refused.ok && refused.error.code === "unauthenticated");
-  const again = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
+  const again = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }));
   assert.ok(!access.identify(shown).ok, "the old text of the same name");
   assert.deepEqual(valueOf(access.identify(bearer(again.token.reveal()))).roles, []);
 });
 
 Deno.test("Authentication prefers a token to a certificate, and refuses a wrong token despite a certificate", async () => {
-  const { tokens, access } = setUp();
-  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
+  const { tokens, access } = await setUp();
+  const { token } = valueOf(await tokens.create(ANN, { name: "ci", roles: [] }));
   const named = (credentials: { certified?: string; authorization: string | null }) => {
     const identified = access.identify(credentials);
     return identified.ok ? identified.value.name : identified.error.code;
@@ -98,18 +99,18 @@ Deno.test("Authentication prefers a token to a certificate, and refuses a wrong 
   }
 });
 
-Deno.test("Authentication refuses requests without credentials only if they are required", () => {
-  const open = setUp({ required: false }).access;
+Deno.test("Authentication refuses requests without credentials only if they are required", async () => {
+  const open = (await setUp({ required: false })).access;
   assert.deepEqual(open.identify({ authorization: null }), { ok: true, value: nobody });
   assert.equal(open.refuse(nobody), null);
   assert.ok(!open.identify(bearer("wrong")).ok);
-  const closed = setUp().access;
+  const closed = (await setUp()).access;
   assert.equal(closed.refuse(nobody)?.code, "unauthenticated");
   assert.equal(closed.refuse(ANN), null);
 });
 
-Deno.test("Authentication accepts the operator token only on its node, until the process ends", () => {
-  const { access, operator } = setUp();
+Deno.test("Authentication accepts the operator token only on its node, until the process ends", async () => {
+  const { access, operator } = await setUp();
   const { name, roles } = valueOf(access.identify(bearer(operator)));
   assert.deepEqual([name, roles], ["operator of n1", ["keva:operator"]]);
   const other = makeOperatorToken({ random: new SeededRandom(2), hash: nativeHash() });
@@ -117,8 +118,8 @@ Deno.test("Authentication accepts the operator token only on its node, until the
 });
 
 Deno.test("Tokens.revoke() waits at most a second for the members that can be reached", async () => {
-  const { tokens, replica, clock } = setUp();
-  valueOf(await tokens.create(ANN, { name: "ci", roles: [] }, TERMS));
+  const { tokens, replica, clock } = await setUp();
+  valueOf(await tokens.create(ANN, { name: "ci", roles: [] }));
   const member = (id: string, applied: number | null): ClusterStatus["members"][number] => ({
     id,
     peerAddress: "",
@@ -133,14 +134,14 @@ Deno.test("Tokens.revoke() waits at most a second for the members that can be re
     return done;
   };
   replica.members = [member("n1", 2), member("n2", 1), member("n3", null)];
-  const revoking = tokens.revoke(ANN, "ci", TERMS);
+  const revoking = tokens.revoke(ANN, "ci");
   assert.equal(await ended(revoking), false, "n2 can still catch up");
   replica.members = [member("n1", 2), member("n2", 2), member("n3", null)];
   assert.equal(await ended(revoking), true);
   assert.deepEqual(valueOf(await revoking).pending, ["n3"]);
 
   replica.members = [member("n1", 9), member("n2", 1)];
-  const creating = tokens.create(ANN, { name: "other", roles: [] }, TERMS);
+  const creating = tokens.create(ANN, { name: "other", roles: [] });
   assert.equal(await ended(creating), false);
   await clock.advance(1_000);
   assert.deepEqual(valueOf(await creating).pending, ["n2"]);

@@ -7,14 +7,7 @@ import assert from "node:assert/strict";
 import { limits, type Result } from "../../../src/base/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import {
-  Logins,
-  Policies,
-  PolicyInForce,
-  Service,
-  type ServiceError,
-  Tokens,
-} from "../../../src/service/mod.ts";
+import { PolicyInForce, Service, type ServiceError } from "../../../src/service/mod.ts";
 import { fakeSigner } from "../../support/fake_signer.ts";
 import { MemoryLog } from "../../support/memory_log.ts";
 import type { Site } from "./site.ts";
@@ -143,10 +136,9 @@ export class Commands {
       const parts = { replica, clock, log: new MemoryLog(), hash: nativeHash(), random };
       const policy = await PolicyInForce.open(parts);
       assert.ok(policy.ok);
-      const policies = new Policies({ ...parts, policy: policy.value, required: true });
-      const tokens = new Tokens({ ...parts, policy: policy.value, required: true });
+      const auth = { ...parts, policy: policy.value, required: true };
       const authority = { ...parts, certificateSigner: fakeSigner(random) };
-      return new Service({ ...parts, tokens, logins: new Logins(parts), policies, authority });
+      return new Service({ ...parts, auth, authority });
     };
     if (!this.#services.has(replica)) this.#services.set(replica, open());
     return this.#services.get(replica) as Promise<Service>;

@@ -127,15 +127,15 @@ class Operator {
       await commands.run<unknown>({
         text: this.#hasToken ? "token revoke ci" : "token create ci",
         send: this.#hasToken
-          ? ({ admin }, options) => admin.revokeToken(nobody, "ci", options)
-          : ({ admin }, options) => admin.createToken(nobody, { name: "ci", roles: [] }, options),
+          ? ({ auth }, options) => auth.tokens.revoke(nobody, "ci", options)
+          : ({ auth }, options) => auth.tokens.create(nobody, { name: "ci", roles: [] }, options),
         done: ["tokenMissing", "tokenExists"],
       });
       this.#hasToken = !this.#hasToken;
-      const change = this.#hasRule ? "removePolicy" : "addPolicy";
+      const change = this.#hasRule ? "remove" : "add";
       await commands.run({
-        text: change,
-        send: ({ admin }, options) => admin[change](nobody, RULE, options),
+        text: `policy ${change}`,
+        send: ({ auth }, options) => auth.policies[change](nobody, RULE, options),
         done: ["policyMissing", "policyExists"],
       });
       this.#hasRule = !this.#hasRule;
@@ -149,12 +149,12 @@ class Operator {
     const name = "ann";
     const invited = await commands.run({
       text: `token invite ${name}`,
-      send: ({ admin }, options) => admin.inviteUser(nobody, { name, roles: [] }, options),
+      send: ({ auth }, options) => auth.logins.invite(nobody, { name, roles: [] }, options),
     });
     const secret = invited?.secret.reveal() as string;
     const logins = ["first", "second"].map((nonce): Command<NewToken> => ({
       text: `login of the ${nonce} user`,
-      send: ({ admin }) => admin.logIn({ name, secret, nonce }),
+      send: ({ auth }) => auth.logins.redeem({ name, secret, nonce }),
     }));
     const tokens = new Set<string>();
     const refused = new Set<number>();
@@ -173,7 +173,7 @@ class Operator {
     assert.ok(tokens.has(`${winner} ${again?.token.reveal()}`), "a repetition got another token");
     await commands.run({
       text: `token revoke ${name}`,
-      send: ({ admin }, options) => admin.revokeToken(nobody, name, options),
+      send: ({ auth }, options) => auth.tokens.revoke(nobody, name, options),
       done: ["tokenMissing"],
     });
   }
