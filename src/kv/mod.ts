@@ -28,7 +28,7 @@ export { type ImageHead, ImageWriter } from "./snapshot/image_writer.ts";
 export { KvState } from "./store.ts";
 export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./level.ts";
 export { leaseOf } from "./items/leases.ts";
-export type { Past } from "./history/past.ts";
+export type { RevisionView } from "./history/revision_view.ts";
 export {
   comparedBytes,
   holds,

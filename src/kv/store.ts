@@ -37,7 +37,7 @@ import type { Image } from "./image.ts";
 import { leaseOf, type Leases } from "./items/leases.ts";
 import { ACTIONS_LEVEL, levelOf } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
-import { type Past, Pasts } from "./history/past.ts";
+import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
 import type { KeptRequest } from "./requests.ts";
 import {
@@ -79,7 +79,7 @@ export class KvState {
   /** Reused, because its content is copied immediately. */
   readonly #outcomeWriter = new ByteWriter();
   readonly #history: History;
-  readonly #pasts: Pasts;
+  readonly #revisionViews: RevisionViews;
   #work = 0;
   #quotas: MemberQuotas = new Map();
   #quotaBytes = Infinity;
@@ -91,14 +91,14 @@ export class KvState {
   constructor(hash: Hash, data = new ReplicatedData(hash)) {
     this.#data = data;
     this.#history = new History(data.applied);
-    this.#pasts = new Pasts(data, this.#history);
+    this.#revisionViews = new RevisionViews(data, this.#history);
     data.isCounting = this.level >= ACTIONS_LEVEL;
     this.#followQuota();
     this.#timeSetting = timeSettingOf(this);
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
       this.#history.add(at, item, previous);
-      this.#pasts.review();
+      this.#revisionViews.dropStaleIndex();
     };
   }
 
@@ -180,12 +180,12 @@ export class KvState {
   /** Frees what the last entry keeps in the history beyond its limit. */
   tidyHistory(): void {
     this.#history.tidy();
-    this.#pasts.review();
+    this.#revisionViews.dropStaleIndex();
   }
 
   clearHistory(): void {
     this.#history.clear();
-    this.#pasts.review();
+    this.#revisionViews.dropStaleIndex();
   }
 
   /** The position in the history after all changes. */
@@ -197,10 +197,10 @@ export class KvState {
     return this.#data.get(key)?.itemAlone;
   }
 
-  /** The items as of `revision`, which must have been applied; see {@link Pasts.at}. */
-  at(revision: Revision): Past | "forgotten" | "indexing" {
+  /** The items as of `revision`, which must have been applied; see {@link RevisionViews.at}. */
+  at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     assert(revision <= this.applied, "a revision of the past");
-    return this.#pasts.at(revision);
+    return this.#revisionViews.at(revision);
   }
 
   /** Clients of etcd's API cannot read or watch revisions before this one. */
@@ -424,7 +424,7 @@ export class KvState {
         if (action.revision >= this.applied) return err("futureRevision");
         this.#data.compacted = action.revision;
         this.#history.release(action.revision);
-        this.#pasts.review();
+        this.#revisionViews.dropStaleIndex();
         return NO_LEASES;
     }
   }

@@ -1,7 +1,7 @@
 /** How each protocol reports that the quota is reached. */
 
 import assert from "node:assert/strict";
-import { Encoding, MutationType, WRITE } from "../../src/api/deno_kv/messages.ts";
+import { MutationType, ValueEncoding, WRITE } from "../../src/api/deno_kv/messages.ts";
 import { encodeMessage } from "../../src/api/protobuf/codec.ts";
 import { concat, latin1Text } from "../../src/base/mod.ts";
 import { setQuotasCommand } from "../../src/kv/mod.ts";
@@ -39,7 +39,7 @@ etcdTest(
       assert.equal(await ask(`POST ${path}`, latin1Text(frameOf(PAIR, pair)), grpc), "8 ");
     }
     // Deno would repeat the request after a 5xx.
-    const value = { data: new Uint8Array(8), encoding: Encoding.u64 };
+    const value = { data: new Uint8Array(8), encoding: ValueEncoding.u64 };
     const mutations = [{ key: item("b"), type: MutationType.set, value }];
     const write = latin1Text(concat(encodeMessage(WRITE, { mutations })));
     assert.match(

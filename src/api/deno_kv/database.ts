@@ -19,12 +19,12 @@ import type { Item, ListRequest, TransactRequest, WantedStep } from "../../servi
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
 import {
-  Encoding,
   type ENTRY,
   LIMITS,
   type MUTATION,
   MutationType,
   type READ,
+  ValueEncoding,
   type WATCH,
   type WRITE,
 } from "./messages.ts";
@@ -32,9 +32,9 @@ import {
 type Mutation = Decoded<typeof MUTATION>;
 
 const CONTENT_TYPES: Readonly<Record<number, string>> = {
-  [Encoding.v8]: V8_TYPE,
-  [Encoding.u64]: U64_TYPE,
-  [Encoding.bytes]: "application/octet-stream",
+  [ValueEncoding.v8]: V8_TYPE,
+  [ValueEncoding.u64]: U64_TYPE,
+  [ValueEncoding.bytes]: "application/octet-stream",
 };
 const COMBINATIONS: Readonly<Record<number, "sum" | "min" | "max">> = {
   [MutationType.sum]: "sum",
@@ -43,7 +43,7 @@ const COMBINATIONS: Readonly<Record<number, "sum" | "min" | "max">> = {
 };
 const MUTATION_TYPES: readonly number[] = Object.values(MutationType);
 const VERSIONSTAMP_BYTES = 10;
-const NO_ITEM_HAS_IT = Number.MAX_SAFE_INTEGER;
+const UNKNOWN_REVISION = Number.MAX_SAFE_INTEGER;
 
 export class Database {
   readonly #prefix: Uint8Array;
@@ -67,8 +67,9 @@ export class Database {
       return err(invalid(`A read asks for 1 to ${LIMITS.entries} entries.`));
     }
     // A read of one key ends after it, and may itself ask for a key that is one byte too long.
-    const refused = refuseKeys(ranges.map(({ start }) => ({ key: start })), LIMITS.keyBytes + 1) ??
-      refuseKeys(ranges.map(({ end }) => ({ key: end })), LIMITS.keyBytes + 2);
+    const refused =
+      checkKeyLengths(ranges.map(({ start }) => ({ key: start })), LIMITS.keyBytes + 1) ??
+        checkKeyLengths(ranges.map(({ end }) => ({ key: end })), LIMITS.keyBytes + 2);
     if (refused !== null) return err(refused);
     return ok(ranges.map(({ start, end, limit, reverse }) => (
       {
@@ -83,12 +84,12 @@ export class Database {
   }
 
   keysOf({ keys }: Decoded<typeof WATCH>): Result<Uint8Array[], HttpError> {
-    const refused = refuseKeys(keys, LIMITS.keyBytes + 1);
+    const refused = checkKeyLengths(keys, LIMITS.keyBytes + 1);
     return refused === null ? ok(keys.map(({ key }) => this.#key(key))) : err(refused);
   }
 
   transactionOf(write: Decoded<typeof WRITE>): Result<TransactRequest, HttpError> {
-    const refused = refuseWrite(write);
+    const refused = checkWrite(write);
     if (refused !== null) return err(refused);
     return ok({
       checks: write.checks.map(({ key, versionstamp }) => (
@@ -116,10 +117,10 @@ export class Database {
   }
 }
 
-/** What another protocol has stored is a `Uint8Array`. */
+/** Clients get a value that another protocol has stored as a `Uint8Array`. */
 function encodingOf({ contentType, value }: Item): number {
-  if (contentType === V8_TYPE) return Encoding.v8;
-  return contentType === U64_TYPE && value.length === 8 ? Encoding.u64 : Encoding.bytes;
+  if (contentType === V8_TYPE) return ValueEncoding.v8;
+  return contentType === U64_TYPE && value.length === 8 ? ValueEncoding.u64 : ValueEncoding.bytes;
 }
 
 /** A versionstamp that is no revision, as from another database, makes its check fail. */
@@ -128,10 +129,10 @@ function revisionOf(versionstamp: Uint8Array): number {
   const revision = versionstamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
   const isOurs = revision > 0 && Number.isSafeInteger(revision) &&
     bytesEqual(versionstampOf(revision), versionstamp);
-  return isOurs ? revision : NO_ITEM_HAS_IT;
+  return isOurs ? revision : UNKNOWN_REVISION;
 }
 
-function refuseWrite({ checks, mutations, enqueues }: Decoded<typeof WRITE>): HttpError | null {
+function checkWrite({ checks, mutations, enqueues }: Decoded<typeof WRITE>): HttpError | null {
   if (enqueues.length > 0) {
     return invalid("Queues are not available, because KV Connect cannot deliver their messages.");
   }
@@ -140,17 +141,18 @@ function refuseWrite({ checks, mutations, enqueues }: Decoded<typeof WRITE>): Ht
   }
   let bytes = checks.reduce((sum, { key }) => sum + key.length, 0);
   for (const mutation of mutations) {
-    const refused = refuseMutation(mutation);
+    const refused = checkMutation(mutation);
     if (refused !== null) return refused;
     bytes += mutation.key.length + mutation.value.data.length;
   }
   if (bytes > LIMITS.writeBytes) {
     return invalid(`The write has ${bytes} bytes; ${LIMITS.writeBytes} are allowed.`);
   }
-  return refuseKeys(checks, LIMITS.keyBytes + 1) ?? refuseKeys(mutations, LIMITS.keyBytes);
+  return checkKeyLengths(checks, LIMITS.keyBytes + 1) ??
+    checkKeyLengths(mutations, LIMITS.keyBytes);
 }
 
-function refuseMutation(mutation: Mutation): HttpError | null {
+function checkMutation(mutation: Mutation): HttpError | null {
   const { key, type, value: { data, encoding }, sumMin, sumMax, sumClamp } = mutation;
   if (!MUTATION_TYPES.includes(type)) return invalid(`There is no mutation of type ${type}.`);
   if (key.length === 0) return invalid("A key has at least one part.");
@@ -159,14 +161,14 @@ function refuseMutation(mutation: Mutation): HttpError | null {
     return invalid(`With its versionstamp, a key has more than ${LIMITS.keyBytes} bytes.`);
   }
   if (sumClamp || sumMin.length + sumMax.length > 0) return invalid("A sum cannot have bounds.");
-  if (!(encoding in CONTENT_TYPES) || (encoding === Encoding.u64 && data.length !== 8)) {
+  if (!(encoding in CONTENT_TYPES) || (encoding === ValueEncoding.u64 && data.length !== 8)) {
     return invalid("The encoding of a value is not valid.");
   }
   if (data.length <= LIMITS.valueBytes) return null;
   return invalid(`A value has ${data.length} bytes; ${LIMITS.valueBytes} are allowed.`);
 }
 
-function refuseKeys(all: readonly { key: Uint8Array }[], bytesMax: number): HttpError | null {
+function checkKeyLengths(all: readonly { key: Uint8Array }[], bytesMax: number): HttpError | null {
   const long = all.find(({ key }) => key.length > bytesMax);
   if (long === undefined) return null;
   return refusal(

@@ -4,16 +4,16 @@ export const LIMITS = {
   keyBytes: 2_048,
   valueBytes: 65_536,
   ranges: 10,
-  /** In all ranges of a read together. */
+  /** The entries of all ranges of a read together. */
   entries: 1_000,
   checks: 100,
   mutations: 1_000,
-  /** All keys and values of a write. */
+  /** The bytes of all keys and values of a write. */
   writeBytes: 819_200,
   watchedKeys: 10,
 } as const;
 
-export const Encoding = { v8: 1, u64: 2, bytes: 3 } as const;
+export const ValueEncoding = { v8: 1, u64: 2, bytes: 3 } as const;
 export const MutationType = { set: 1, delete: 2, sum: 3, max: 4, min: 5, setStamped: 9 } as const;
 export const Status = { success: 1, checkFailed: 2 } as const;
 

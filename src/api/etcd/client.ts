@@ -61,7 +61,7 @@ const AUTHENTICATE = methodOf(
 const ROUNDS = 4;
 const PAUSE_MS = 1_000;
 /** Errors after which another member or a new token may help. */
-const PASSING = /auth token|revision of auth store|for learner|too many requests/;
+const TRANSIENT = /auth token|revision of auth store|for learner|too many requests/;
 
 export class EtcdClient {
   readonly #options: EtcdClientOptions;
@@ -69,7 +69,7 @@ export class EtcdClient {
   #at = 0;
   #session: Promise<Result<Session, CallError>> | undefined;
   #grpc: GrpcClient | undefined;
-  /** Of the first answer. */
+  /** The cluster id in the first answer. */
   #clusterId: bigint | undefined;
   #isClosed = false;
 
@@ -112,7 +112,7 @@ export class EtcdClient {
       const answer = session.ok
         ? await session.value.grpc.call(method, request, session.value.metadata)
         : session;
-      if (answer.ok) return this.#checked(answer.value, endpoint);
+      if (answer.ok) return this.#checkCluster(answer.value, endpoint);
       const { message } = answer.error;
       const kind = kindOf(answer.error);
       if (kind !== "unreachable") return err({ kind, reason: message });
@@ -127,8 +127,8 @@ export class EtcdClient {
     return err({ kind: "unreachable", reason: lines.join("\n") });
   }
 
-  /** Otherwise a change of the endpoint could mix the keys of two clusters. */
-  #checked<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
+  /** Without this check, a change of the endpoint could mix the keys of two clusters. */
+  #checkCluster<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
     const { cluster_id: id } = (response as Decoded<typeof messages.HEADED>).header;
     if (id === (this.#clusterId ??= id)) return ok(response);
     const reason = `${authority} belongs to another cluster than the endpoint before it`;
@@ -165,7 +165,7 @@ function methodOf<Request, Response>(
 
 function kindOf({ code, message }: CallError): EtcdFailure["kind"] {
   const isSilent = code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded;
-  if (isSilent || code === GrpcCode.unknown || PASSING.test(message)) return "unreachable";
+  if (isSilent || code === GrpcCode.unknown || TRANSIENT.test(message)) return "unreachable";
   if (/has been compacted/.test(message)) return "compacted";
   if (code === GrpcCode.resourceExhausted && /larger than max/.test(message)) return "tooLarge";
   if (code === GrpcCode.permissionDenied) return "denied";

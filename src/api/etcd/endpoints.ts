@@ -155,7 +155,7 @@ add({
   output: m.AUTHENTICATE_RESPONSE,
 }, cluster.authenticate);
 
-/** The other methods with their paths in the gateway, by what does their job. */
+/** The methods that are not implemented, with their paths in the gateway, under their replacement. */
 const REPLACED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   '"keva member invite"': {
     "etcdserverpb.Cluster/MemberAdd": "cluster/member/add",

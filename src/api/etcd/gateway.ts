@@ -26,7 +26,7 @@ type Route<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "
 };
 
 const HEADERS = { "Content-Type": "application/json" };
-/** By the code of gRPC. Others are 500. */
+/** The HTTP status for each code of gRPC. Other codes get 500. */
 const STATUSES: Readonly<Record<number, number>> = {
   3: 400,
   4: 504,
@@ -42,7 +42,7 @@ const STATUSES: Readonly<Record<number, number>> = {
 };
 /** A longer response is sent as it is made. The response to a write is never longer. */
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
-/** Of a stream of requests, which must arrive as one body. */
+/** The most requests in a stream, which must arrive as one body. */
 const MESSAGES_MAX = limits.leasesPerCommandMax;
 const LINE_FEED = 0x0a;
 /** Headers that a method may read. The connection reuses their memory while the body is decoded. */
@@ -86,7 +86,7 @@ export function jsonStream<In extends Schema, Out extends Schema>(
       const stream = { next, end: () => messages.end?.() };
       return { status: 200, headers: { ...HEADERS, ...UNBUFFERED }, body: null, stream };
     }
-    // It ends with its requests, so its connection can be used again, and an error can have a status.
+    // This stream ends with its requests, so its connection can be used again, and an error can have a status.
     const answers = await messages.next();
     if (!answers.ok) return gatewayProblem(answers.error);
     const body = concat(await Array.fromAsync(jsonPieces(route.output, answers.value ?? [], LINE)));
@@ -120,13 +120,13 @@ async function* linesOf<Out extends Schema>(
 
 /** Clients such as etcd3gw parse each chunk of HTTP/1.1 as one message, so only huge ones are divided. */
 async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
-  const first = await firstOf(pieces);
+  const first = await firstPieces(pieces);
   yield first.length === 1 ? first.pop() as Uint8Array : concat(first.splice(0));
   yield* pieces;
 }
 
-/** All of them, or just more than `WHOLE_BYTES_MAX`. */
-async function firstOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Uint8Array[]> {
+/** Reads pieces until they end or have more than `WHOLE_BYTES_MAX` bytes. */
+async function firstPieces(pieces: AsyncGenerator<Uint8Array, void>): Promise<Uint8Array[]> {
   const first: Uint8Array[] = [];
   while (lengthOf(first) <= WHOLE_BYTES_MAX) {
     const { value } = await pieces.next();
@@ -152,7 +152,7 @@ function endpointOf(
 }
 
 async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<Response>> {
-  const first = await firstOf(pieces);
+  const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
     return ok({ status: 200, headers: HEADERS, body: concat(first) });
   }

@@ -16,7 +16,7 @@ import {
 import {
   type Header,
   headerOf,
-  type KeyValue,
+  type KeyValueMessage,
   keyValueOf,
   listOf,
   overtaken,
@@ -103,7 +103,7 @@ function deleteResponse(
 
 function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE> {
   const revision = answered.header.revision as number;
-  const isChanged = changes(answered.operation, answered.result);
+  const isChanged = hasChanged(answered.operation, answered.result);
   return branchResponse(answered, { revision, present: isChanged ? revision - 1 : revision });
 }
 
@@ -122,7 +122,7 @@ function branchResponse(
         response_txn: branchResponse({ operation, result, header: {}, service }, revisions),
       };
     }
-    if (changes(operation, result)) revisions.present = revisions.revision;
+    if (hasChanged(operation, result)) revisions.present = revisions.revision;
     const inner = { operation, result, header: { revision: revisions.present }, service };
     switch (operation.kind) {
       case "range":
@@ -136,12 +136,12 @@ function branchResponse(
   return { header, succeeded, responses };
 }
 
-function changes(operation: WantedOperation, result: ReadResult): boolean {
+function hasChanged(operation: WantedOperation, result: ReadResult): boolean {
   if (result.kind === "items") {
     return operation.kind === "put" || (operation.kind === "delete" && result.count > 0);
   }
   const operations = taken(operation, result.succeeded);
-  return result.results.some((one, at) => changes(operations[at] as WantedOperation, one));
+  return result.results.some((one, at) => hasChanged(operations[at] as WantedOperation, one));
 }
 
 function taken(operation: WantedOperation, succeeded: boolean): readonly WantedOperation[] {
@@ -152,7 +152,7 @@ function taken(operation: WantedOperation, succeeded: boolean): readonly WantedO
 function keyValuesOf(
   items: readonly Listed[] | ManyItems,
   service: Service,
-): KeyValue[] | LongList<KeyValue> {
+): KeyValueMessage[] | LongList<KeyValueMessage> {
   if (typeof items !== "function") return listOf(items, keyValue, service);
   return async function* () {
     for await (const page of items()) {
@@ -162,6 +162,6 @@ function keyValuesOf(
   };
 }
 
-function keyValue({ key, item }: Listed): KeyValue {
+function keyValue({ key, item }: Listed): KeyValueMessage {
   return keyValueOf(key, item);
 }

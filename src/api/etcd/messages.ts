@@ -2,7 +2,7 @@
 
 import type { Schema } from "../protobuf/schema.ts";
 
-/** Of each list of a transaction, as in etcd. */
+/** The longest that a list of a transaction may be, as in etcd. */
 export const OPERATIONS_MAX = 128;
 const ANY = Infinity;
 
@@ -156,7 +156,7 @@ export const WATCH_RESPONSE = {
 
 export const LEASE_ID = { ID: [1, "bigint"] } as const;
 export const GRANT_REQUEST = { TTL: [1, "int"], ID: [2, "bigint"] } as const;
-/** Of a grant and of a renewal. */
+/** The response to a grant and to a renewal. */
 export const LEASE_RESPONSE = { ...HEADED, ID: [2, "bigint"], TTL: [3, "int"] } as const;
 export const TIME_TO_LIVE_REQUEST = { ...LEASE_ID, keys: [2, "bool"] } as const;
 

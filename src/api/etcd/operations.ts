@@ -80,7 +80,7 @@ export function txnOperation(request: Decoded<typeof TXN_REQUEST>): Converted {
   return writesOf(operation.value) === null ? err(errors.duplicateKey) : operation;
 }
 
-/** Itself, and all compares and operations in it. */
+/** Counts the transaction itself, and all compares and operations in it. */
 function sizeOf({ compare, success, failure }: Decoded<typeof TXN_REQUEST>): number {
   const add = (sum: number, { request_txn: inner }: Decoded<typeof REQUEST_OP>): number =>
     sum + (inner ? sizeOf(inner as Decoded<typeof TXN_REQUEST>) : 1);

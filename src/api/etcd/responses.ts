@@ -6,7 +6,7 @@ import type { Encodable, LongList } from "../protobuf/schema.ts";
 import type { HEADER, KEY_VALUE } from "./messages.ts";
 
 export type Header = Encodable<typeof HEADER>;
-export type KeyValue = Encodable<typeof KEY_VALUE>;
+export type KeyValueMessage = Encodable<typeof KEY_VALUE>;
 
 const FNV_OFFSET = 0xcbf29ce484222325n;
 const FNV_PRIME = 0x100000001b3n;
@@ -39,7 +39,7 @@ export function idOf(origin: string | null, member: string): bigint {
   return hash >> 11n;
 }
 
-export function keyValueOf(key: Uint8Array, item: Item): KeyValue {
+export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
   return {
     key,
     create_revision: numberOf(item, "created"),

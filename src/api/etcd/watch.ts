@@ -30,12 +30,12 @@ type Watch = RangeWatchRequest & {
 /** The types of events, and the filters that leave them out. */
 const PUT = 0;
 const DELETE = 1;
-/** In responses that are about the whole stream, or about a watch that was refused. */
+/** The watch id in responses that are about the whole stream, or about a watch that was refused. */
 const NO_ID = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 /** etcd divides responses at the size of its largest request. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
-/** After so many at once, other clients are served. */
+/** After so many responses at once, other clients are served. */
 const BUSY_RESPONSES = 128;
 /** What an event takes besides keys and values. */
 const EVENT_BYTES = 96;
@@ -49,22 +49,23 @@ export const watch: Conversing<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = as
     needsLeader: needsLeader(request),
   });
   return opened.ok
-    ? ok(new Conversation(service, opened.value, { input, hasLastMessages }))
+    ? ok(new WatchSession(service, opened.value, { input, hasLastMessages }))
     : opened;
 };
 
-class Conversation implements MessageStream<Response> {
+class WatchSession implements MessageStream<Response> {
   /** The Go client resumes from the last progress that it has got, so it gets one at the end. */
   readonly hasLastMessages: boolean;
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
   readonly #input: MessageStream<Request>;
-  /** Null: it has ended as compacted. */
+  /** The watches by id. Null stands for one that has ended as compacted, and was not cancelled yet. */
   readonly #watches = new Map<bigint, Watch | null>();
   #nextId = 0n;
   /** Further requests are read when these were answered, so a client that does not read must wait. */
   #arrived: Reply<readonly Request[] | null> | null = null;
   #isEnded = false;
+  /** The responses that follow `end`. */
   readonly #last: Response[] = [];
   #wasBusy = false;
 

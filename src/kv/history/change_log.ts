@@ -16,7 +16,7 @@ import type { KeyRange, Revision } from "../types.ts";
 
 /** A change has two slots: for the new item, or the key of the deleted one, and for the previous item. */
 const PAGE_CHANGES = PAGE_SLOTS / 2;
-/** What a change takes in the tables, and in the index of `past.ts`. */
+/** What a change takes in the tables, and in the index of `revision_view.ts`. */
 const CHANGE_BYTES = 256;
 /** That index has a copy of each key, of which `CHANGE_BYTES` covers this much. */
 const INDEXED_KEY_BYTES = 96;
@@ -52,13 +52,13 @@ class Page {
 }
 
 export class ChangeLog {
-  /** It has the changes from `head` up to, but without, `end`. */
+  /** The log has the changes from `head` up to, but without, `end`. */
   head = 0;
   end = 0;
   /** Changes before this one have lost their previous items. */
   pastHead = 0;
   sizeBytes = 0;
-  /** The part of it that `releasePrevious` would free. */
+  /** The part of `sizeBytes` that `releasePrevious` would free. */
   previousSizeBytes = 0;
   readonly #pages: Page[] = [];
   #pagesGone = 0;
@@ -148,7 +148,7 @@ export class ChangeLog {
     return (slabs[slot] as Slab).part(slots.offset(slot), slots.keyBytes(slot));
   }
 
-  /** Faster than comparing `key`, because it makes no view. */
+  /** Whether the key is in the range. This is faster than comparing `key`, which makes a view. */
   isIn(at: number, { start, end }: KeyRange): boolean {
     const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
     const slab = slabs[slot] as Slab;
@@ -169,7 +169,7 @@ export class ChangeLog {
     return slab === undefined ? null : new StoredItem(slots, slab, slot, TYPES);
   }
 
-  /** Of the key and the new value. */
+  /** The length of the key and the new value together. */
   itemBytes(at: number): number {
     const [{ slots }, slot] = [this.#page(at), slotOf(at)];
     return slots.keyBytes(slot) + (this.isDeletion(at) ? 0 : slots.valueBytes(slot));

@@ -42,7 +42,7 @@ export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
 };
 
 export type EntryBatch = {
-  /** At most one for each key and entry. */
+  /** There is at most one change for each key and entry. */
   readonly changes: readonly Change[];
   /** The last entry that was examined. */
   readonly upTo: Revision;
@@ -83,7 +83,7 @@ export class Change {
 
 export class History {
   readonly log = new ChangeLog();
-  /** In place of the default limits. */
+  /** The configured limit, which replaces the default limits. */
   bytesMax: number | undefined;
   /** Lowers the default limits on a node with little memory. */
   defaultBytesMax = Infinity;
@@ -91,7 +91,7 @@ export class History {
   #isSkipping = false;
   #floor: Revision;
   #pastFloor: Revision;
-  /** Changes before it are kept only within the smaller default limit. */
+  /** Changes before this revision are kept only within the smaller default limit. */
   #neededFrom: Revision = 0;
 
   /** Begins after the entry `floor`. */
@@ -125,7 +125,7 @@ export class History {
     this.#trim(revision);
   }
 
-  /** The last entry may exceed the limit until the next one. This ends that, once watches have had it. */
+  /** `add` keeps the last entry even if it exceeds the limit. Call this once watches have had it. */
   tidy(): void {
     this.#trim(Infinity);
   }
@@ -146,7 +146,7 @@ export class History {
   add({ revision, position }: Cursor, item: StoredItem | null, previous: StoredItem | null): void {
     if (this.#isSkipping) return void (this.#floor = this.#pastFloor = revision);
     const { log } = this;
-    const isLast = log.end === log.head || !this.#isBehind(log.end - 1, revision, position - 1);
+    const isLast = log.end === log.head || !this.#isAfter(log.end - 1, revision, position - 1);
     assert(isLast, "changes come in their order");
     log.push(revision, position, item, previous);
     this.#trim(revision);
@@ -154,10 +154,10 @@ export class History {
 
   /** The next changes after `cursor` with a prefix; null when some of them were removed. */
   since(cursor: Cursor, { countMax, bytesMax, prefix = EMPTY }: ChangeQuery): ChangeBatch | null {
-    if (!this.#isWholeBehind(cursor)) return null;
+    if (!this.#hasAllAfter(cursor)) return null;
     const { log } = this;
     const changes: Change[] = [];
-    const first = this.firstBehind(cursor);
+    const first = this.firstAfter(cursor);
     const end = Math.min(log.end, first + countMax);
     let at = first;
     for (let bytes = 0; at < end; at++) {
@@ -177,7 +177,7 @@ export class History {
     if (revision < this.#pastFloor) return null;
     const { log } = this;
     const changes: Change[] = [];
-    const first = this.firstBehind({ revision, position: Infinity });
+    const first = this.firstAfter({ revision, position: Infinity });
     let [at, bytes] = [first, 0];
     while (at < log.end && log.revision(at) <= query.upTo) {
       const entry = log.revision(at);
@@ -197,23 +197,23 @@ export class History {
 
   /** Calls `visit` with the key of each change after `cursor`. False when some were removed. */
   keysSince(cursor: Cursor, visit: (key: Uint8Array) => void): boolean {
-    if (!this.#isWholeBehind(cursor)) return false;
-    for (let at = this.firstBehind(cursor); at < this.log.end; at++) visit(this.log.key(at));
+    if (!this.#hasAllAfter(cursor)) return false;
+    for (let at = this.firstAfter(cursor); at < this.log.end; at++) visit(this.log.key(at));
     return true;
   }
 
   /** The number in `log` of the first change after `cursor`. */
-  firstBehind({ revision, position }: Cursor): number {
+  firstAfter({ revision, position }: Cursor): number {
     let [low, high] = [this.log.head, this.log.end];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
-      if (this.#isBehind(middle, revision, position)) high = middle;
+      if (this.#isAfter(middle, revision, position)) high = middle;
       else low = middle + 1;
     }
     return low;
   }
 
-  /** A transaction may change a key several times, or create and delete it. */
+  /** Adds one change per key, although a transaction may change it twice, or create and delete it. */
   #addEffects(changes: Change[], ofEntry: readonly number[]): void {
     const { log } = this;
     if (ofEntry.length === 1) return void changes.push(new Change(log, ofEntry[0] as number));
@@ -233,12 +233,12 @@ export class History {
     return this.bytesMax ?? Math.min(usual, this.defaultBytesMax);
   }
 
-  #isBehind(at: number, revision: Revision, position: number): boolean {
+  #isAfter(at: number, revision: Revision, position: number): boolean {
     const own = this.log.revision(at);
     return own === revision ? this.log.position(at) > position : own > revision;
   }
 
-  #isWholeBehind({ revision, position }: Cursor): boolean {
+  #hasAllAfter({ revision, position }: Cursor): boolean {
     return revision > this.#floor || (revision === this.#floor && position === Infinity);
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { type Clock, limits } from "../../base/mod.ts";
-import type { Item, KeyRange, KvState, Listed, Past, Revision } from "../../kv/mod.ts";
+import type { Item, KeyRange, KvState, Listed, Revision, RevisionView } from "../../kv/mod.ts";
 import { commonPart, intersection, nextRange } from "./key_ranges.ts";
 
 export type Scan = {
@@ -124,7 +124,7 @@ export class RangeReader {
     }
   }
 
-  async #use<T>(read: (view: Past) => T): Promise<T | null> {
+  async #use<T>(read: (view: RevisionView) => T): Promise<T | null> {
     while (true) {
       if (this.#work.items >= limits.rangeItemsPerTurnMax) {
         this.#work.items = 0;

@@ -1,7 +1,7 @@
 /** KV Connect: what the real clients of `tests/e2e/deno_kv_test.ts` cannot be made to show. */
 
 import assert from "node:assert/strict";
-import { Encoding, MutationType, WRITE } from "../../../src/api/deno_kv/messages.ts";
+import { MutationType, ValueEncoding, WRITE } from "../../../src/api/deno_kv/messages.ts";
 import { encodeMessage } from "../../../src/api/protobuf/codec.ts";
 import type { Encodable } from "../../../src/api/protobuf/schema.ts";
 import { concat, latin1Text, limits } from "../../../src/base/mod.ts";
@@ -11,7 +11,7 @@ import { item } from "../support.ts";
 const SET = {
   key: item("a"),
   type: MutationType.set,
-  value: { data: new Uint8Array(8), encoding: Encoding.u64 },
+  value: { data: new Uint8Array(8), encoding: ValueEncoding.u64 },
 };
 const headers = { "x-denokv-version": "3" };
 const NO_LEADER = { code: "noLeader", effect: "none", reason: "None.", leader: null } as const;
@@ -66,7 +66,7 @@ http2Test(
       /^400 .*Queues are not/,
     );
     for (
-      const wrong of [{ type: 7 }, { sumClamp: true }, { value: { encoding: Encoding.u64 } }, {
+      const wrong of [{ type: 7 }, { sumClamp: true }, { value: { encoding: ValueEncoding.u64 } }, {
         key: item(""),
       }]
     ) {

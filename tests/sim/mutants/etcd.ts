@@ -98,7 +98,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-old-count-is-present",
     story: "A read of an earlier revision counts the items that have been created since.",
-    ...of("kv/history/past.ts"),
+    ...of("kv/history/revision_view.ts"),
     find: " - Number(log.isCreation(at));",
     replace: ";",
   },

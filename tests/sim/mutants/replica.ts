@@ -243,7 +243,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "watch-passes-over-a-gap",
     story: "A watch continues although the history no longer contains its position.",
     ...of("kv/history/history.ts"),
-    find: "    if (!this.#isWholeBehind(cursor)) return null;\n",
+    find: "    if (!this.#hasAllAfter(cursor)) return null;\n",
     replace: "",
   },
   {

@@ -18,7 +18,7 @@ type Index = { readonly byKey: Tree<number[]>; readonly from: number; end: numbe
 /** `rest` has the keys that were not examined; null: there are none. */
 type Part<T> = T & { readonly rest: KeyRange | null };
 
-export class Pasts {
+export class RevisionViews {
   readonly #data: ReplicatedData;
   readonly #history: History;
   #index: Index | null = null;
@@ -28,19 +28,22 @@ export class Pasts {
     this.#history = history;
   }
 
-  /** Valid until the next entry is applied. `indexing`: ask again in another turn. */
-  at(revision: Revision): Past | "forgotten" | "indexing" {
+  /**
+   * The view is valid until the next entry is applied. `forgotten`: the history no longer reaches back
+   * to `revision`. `indexing`: the index is not complete yet, so ask again in another turn.
+   */
+  at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     const { log, pastFloor } = this.#history;
     if (revision < pastFloor) return "forgotten";
     const isPresent = log.end === log.head || log.revision(log.end - 1) <= revision;
-    const first = isPresent ? log.end : this.#history.firstBehind({ revision, position: Infinity });
+    const first = isPresent ? log.end : this.#history.firstAfter({ revision, position: Infinity });
     const index = isPresent ? null : this.#indexFrom(first);
     if (index !== null && !catchUp(index, log)) return "indexing";
-    return new Past(this.#data, revision, { log, first, byKey: index?.byKey });
+    return new RevisionView(this.#data, revision, { log, first, byKey: index?.byKey });
   }
 
   /** Frees the index when the history has dropped most of its changes. */
-  review(): void {
+  dropStaleIndex(): void {
     const index = this.#index;
     if (index !== null && 2 * this.#history.log.head > index.from + index.end) this.#index = null;
   }
@@ -55,7 +58,7 @@ export class Pasts {
   }
 }
 
-/** Returns whether the index is complete. */
+/** Indexes as many further changes as one turn allows. Returns whether the index is complete. */
 function catchUp(index: Index, log: ChangeLog): boolean {
   const end = Math.min(log.end, index.end + limits.rangeChangesPerTurnMax);
   for (let bytes = 0; index.end < end && bytes < limits.turnBytesMax; index.end++) {
@@ -75,7 +78,7 @@ type Undone = {
   readonly byKey: Index["byKey"] | undefined;
 };
 
-export class Past {
+export class RevisionView {
   readonly #data: ReplicatedData;
   readonly #revision: Revision;
   readonly #undone: Undone;
@@ -151,6 +154,7 @@ export class Past {
     return { changed, next: null };
   }
 
+  /** Of the changes of one key, the first after the revision. Its previous item is the one to return. */
   #firstUndone(changes: readonly number[]): number | undefined {
     let [low, high] = [0, changes.length];
     while (low < high) {

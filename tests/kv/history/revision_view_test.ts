@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { limits, utf8 } from "../../../src/base/mod.ts";
-import type { KeyRange, KvState, Past } from "../../../src/kv/mod.ts";
+import type { KeyRange, KvState, RevisionView } from "../../../src/kv/mod.ts";
 import { withLimits } from "../../support/with_limits.ts";
 import { byKey, type Event, eventOf, type Row, rowOf, rowsOf } from "../revision_model.ts";
 import { forTwins, reloaded, Twins } from "../twins.ts";
 
 /** Some entries are applied between the calls of a read, as on a node. Null: it is forgotten. */
-function pastOf(twins: Twins, revision: number, seen: Set<string>): Past | null {
+function viewOf(twins: Twins, revision: number, seen: Set<string>): RevisionView | null {
   while (true) {
     if (twins.random.chance(1, 4)) twins.run(1);
     const past = twins.state.at(revision);
@@ -24,14 +24,15 @@ function checkPast(twins: Twins, seen: Set<string>): void {
   const [key, range, reverse] = [actions.key(), actions.range(), random.chance(1, 2)];
   const wanted = model.rowsAt(revision, range);
 
-  const past = pastOf(twins, revision, seen);
+  const past = viewOf(twins, revision, seen);
   if (past === null) return;
   const item = past.get(key);
   assert.deepEqual(item ? [rowOf(key, item)] : [], model.rowsAt(revision, key));
 
   let count = 0;
   for (let rest: KeyRange | null = range; rest !== null;) {
-    const part: ReturnType<Past["count"]> | undefined = pastOf(twins, revision, seen)?.count(rest);
+    const part: ReturnType<RevisionView["count"]> | undefined = viewOf(twins, revision, seen)
+      ?.count(rest);
     if (part === undefined) return;
     count += part.count;
     if ((rest = part.rest) !== null) seen.add("cut count");
@@ -40,7 +41,7 @@ function checkPast(twins: Twins, seen: Set<string>): void {
 
   const rows: Row[] = [];
   for (let rest: KeyRange | null = range; rest !== null;) {
-    const part: ReturnType<Past["page"]> | undefined = pastOf(twins, revision, seen)
+    const part: ReturnType<RevisionView["page"]> | undefined = viewOf(twins, revision, seen)
       ?.page(rest, reverse, random.between(1, 4));
     if (part === undefined) return;
     rows.push(...rowsOf(part.items));
@@ -135,7 +136,7 @@ Deno.test("History frees memory after a compaction, but keeps the compacted revi
   });
 });
 
-function indexed(state: KvState, revision: number): Past {
+function indexed(state: KvState, revision: number): RevisionView {
   const past = state.at(revision);
   assert.ok(past !== "forgotten");
   return past === "indexing" ? indexed(state, revision) : past;
