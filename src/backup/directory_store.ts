@@ -2,13 +2,13 @@
 
 import {
   type BackgroundFile,
-  concat,
   DiskError,
   HangError,
   OutsideFiles,
   type OutsidePorts,
   printableText,
 } from "../base/mod.ts";
+import { BulkWriter, inBackground } from "../storage/mod.ts";
 import {
   type BackupStore,
   CLEANUP_MS,
@@ -20,12 +20,6 @@ import {
 
 const TEMPORARY = ".tmp";
 const READ_BYTES = 1024 * 1024;
-/**
- * Each piece is synced at once, because the syncs of a node on the same disk wait for that. If the
- * data comes faster than the disk takes it, the pieces grow.
- */
-const PIECE_BYTES_MIN = 1024 * 1024;
-const PIECE_BYTES_MAX = 8 * PIECE_BYTES_MIN;
 /** The program that writes into a pipe may take its time. */
 const PIPE_TIMEOUT_MS = 24 * 3_600_000;
 const INTERRUPTED_TIMEOUT_MS = CLEANUP_MS - 500;
@@ -33,7 +27,7 @@ const INTERRUPTED_TIMEOUT_MS = CLEANUP_MS - 500;
 export class DirectoryStore implements BackupStore {
   readonly location: string;
   readonly #files: OutsideFiles;
-  /** For `read`. */
+  /** Used for reading. It waits longer if the source may be a pipe. */
   readonly #sources: OutsideFiles;
   /** With a slash at its end; empty for the current directory. */
   readonly #prefix: string;
@@ -70,8 +64,8 @@ export class DirectoryStore implements BackupStore {
     const temporary = path + TEMPORARY;
     const what = `cannot write ${path}`;
     await guard(what, async () => {
-      await this.#refuseExisting(path);
-      await this.#refuseUnfinished(temporary);
+      await this.#checkAbsent(path);
+      await this.#checkNoUnfinished(temporary);
     });
     /** Where the new file is, or may be after a call that hangs. */
     let written: string | undefined;
@@ -96,7 +90,7 @@ export class DirectoryStore implements BackupStore {
       discard,
       accept: () =>
         guard(what, async () => {
-          await this.#refuseExisting(path);
+          await this.#checkAbsent(path);
           await this.#files.rename(temporary, path);
           written = path;
           // After a power failure, the file would only have its temporary name.
@@ -129,12 +123,12 @@ export class DirectoryStore implements BackupStore {
     }
   }
 
-  async #refuseExisting(path: string): Promise<void> {
+  async #checkAbsent(path: string): Promise<void> {
     if (!await this.#files.exists(path)) return;
     throw new StoreError(`${printableText(path)} exists already, and a backup replaces no file`);
   }
 
-  async #refuseUnfinished(path: string): Promise<void> {
+  async #checkNoUnfinished(path: string): Promise<void> {
     if (!await this.#files.exists(path)) return;
     throw new StoreError(
       `${printableText(path)} exists: another process writes this backup, or one was killed; in ` +
@@ -182,40 +176,18 @@ async function* chunksOf(
   }
 }
 
-/** Collects the next piece while the one before it is written and synced. Closes the file. */
+/** Writes and syncs all chunks, and closes the file. */
 async function store(file: BackgroundFile, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  let parts: Uint8Array[] = [];
-  let lengthBytes = 0;
-  let writing = Promise.resolve();
-  let isWriting = false;
-  const flush = async (): Promise<void> => {
-    await writing;
-    isWriting = true;
-    const written = file.append(concat(parts)).then(() => file.sync());
-    writing = inBackground(written.finally(() => isWriting = false));
-    parts = [];
-    lengthBytes = 0;
-  };
+  const writer = new BulkWriter(file);
   try {
-    for await (const chunk of chunks) {
-      parts.push(new Uint8Array(chunk)); // its source may use the buffer again
-      lengthBytes += chunk.length;
-      if (lengthBytes >= (isWriting ? PIECE_BYTES_MAX : PIECE_BYTES_MIN)) await flush();
-    }
-    await flush();
-    await writing;
+    for await (const chunk of chunks) await writer.append(chunk);
+    await writer.finish();
   } catch (error) {
-    await writing.catch(() => {});
+    await writer.idle();
     await file.close().catch(() => {}); // the first error says more
     throw error;
   }
   await file.close();
-}
-
-/** A failure is reported when the work is waited for. */
-function inBackground<T>(work: Promise<T>): Promise<T> {
-  work.catch(() => {});
-  return work;
 }
 
 async function guard<T>(what: string, run: () => Promise<T>): Promise<T> {

@@ -1,45 +1,59 @@
 /**
- * Writes a large new file from its beginning to its end, for restores. While the caller
- * prepares one piece, other threads write the piece before it and sync the earlier ones.
+ * Writes a large new file from its beginning to its end, for backups and restores. While the caller
+ * prepares one piece, another thread writes and syncs the piece before it.
  */
 
-import type { Disk, DiskFile } from "../base/mod.ts";
+import type { DiskFile } from "../base/mod.ts";
 
 /**
- * Each piece is synced at once, because the syncs of a node on the same disk wait for that. If the
- * data comes faster than the disk takes it, several pieces share a sync.
+ * Each piece is synced at once, because the syncs of a node on the same disk would wait for a large
+ * backlog. If the data comes faster than the disk takes it, the pieces grow.
  */
-const PIECE_BYTES = 1024 * 1024;
-const UNSYNCED_BYTES_MAX = 64 * PIECE_BYTES;
+const PIECE_BYTES_MIN = 1024 * 1024;
+const PIECE_BYTES_MAX = 8 * PIECE_BYTES_MIN;
 
-/** Its methods throw DiskError, also for an earlier piece. */
+type AppendedFile = {
+  append(bytes: Uint8Array): Promise<void>;
+  sync(): Promise<void>;
+  /** Whether `append` may be called while a sync is running. */
+  readonly appendsDuringSync?: boolean;
+};
+
+/** `syncHandle` is a second handle of the same file, because one handle does one thing at a time. */
+export function appendedFile(file: DiskFile, syncHandle: DiskFile): AppendedFile {
+  return {
+    async append(bytes): Promise<void> {
+      await (file.writeInBackground?.(file.size(), bytes) ?? file.writeAt(file.size(), bytes));
+    },
+    sync: () => syncHandle.sync(),
+    appendsDuringSync: true,
+  };
+}
+
+/** `append` and `finish` throw the errors of the file, also those of an earlier piece. */
 export class BulkWriter {
-  readonly #file: DiskFile;
-  /** The same file again, because one handle does one thing at a time. */
-  readonly #syncHandle: DiskFile;
-  #piece = new Uint8Array(PIECE_BYTES);
-  #written = new Uint8Array(PIECE_BYTES);
-  #length = 0;
-  #offset = 0;
-  #syncedTo = 0;
+  readonly #file: AppendedFile;
+  /** One buffer is filled while the other one is written. */
+  #piece = new Uint8Array(PIECE_BYTES_MAX);
+  #spare = new Uint8Array(PIECE_BYTES_MAX);
+  #lengthBytes = 0;
   #writing = Promise.resolve();
   #syncing = Promise.resolve();
-  #isSyncing = false;
+  #isWriting = false;
 
-  /** `file` may have less than a piece already. The caller closes it, after `close`. */
-  constructor(disk: Disk, file: DiskFile) {
+  constructor(file: AppendedFile) {
     this.#file = file;
-    this.#length = file.readAt(0, this.#piece);
-    this.#syncHandle = disk.open(file.path, "write");
   }
 
-  async append(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length;) {
-      const part = bytes.subarray(at, at + PIECE_BYTES - this.#length);
-      this.#piece.set(part, this.#length);
+  /** Copies `chunk`, so the caller may use its buffer again. */
+  async append(chunk: Uint8Array): Promise<void> {
+    for (let at = 0; at < chunk.length;) {
+      const part = chunk.subarray(at, at + PIECE_BYTES_MAX - this.#lengthBytes);
+      this.#piece.set(part, this.#lengthBytes);
       at += part.length;
-      this.#length += part.length;
-      if (this.#length === PIECE_BYTES) await this.#flush();
+      this.#lengthBytes += part.length;
+      const pieceBytes = this.#isWriting ? PIECE_BYTES_MAX : PIECE_BYTES_MIN;
+      if (this.#lengthBytes >= pieceBytes) await this.#flush();
     }
   }
 
@@ -48,32 +62,33 @@ export class BulkWriter {
     await this.#flush();
     await this.#writing;
     await this.#syncing;
-    await this.#syncHandle.sync();
   }
 
-  close(): void {
-    this.#syncHandle.close();
+  /** Resolves when the file is no longer in use, even if a write has failed. */
+  async idle(): Promise<void> {
+    await this.#writing.catch(() => {});
+    await this.#syncing.catch(() => {});
   }
 
   async #flush(): Promise<void> {
     await this.#writing;
-    if (!this.#isSyncing || this.#offset - this.#syncedTo >= UNSYNCED_BYTES_MAX) {
-      await this.#syncing;
-      this.#isSyncing = true;
-      this.#syncedTo = this.#offset;
-      this.#syncing = inBackground(this.#syncHandle.sync().finally(() => this.#isSyncing = false));
-    }
-    const bytes = this.#piece.subarray(0, this.#length);
-    if (this.#file.writeInBackground === undefined) this.#file.writeAt(this.#offset, bytes);
-    else this.#writing = inBackground(this.#file.writeInBackground(this.#offset, bytes));
-    [this.#piece, this.#written] = [this.#written, this.#piece];
-    this.#offset += this.#length;
-    this.#length = 0;
+    this.#isWriting = true;
+    this.#writing = inBackground(this.#write(this.#piece.subarray(0, this.#lengthBytes)));
+    [this.#piece, this.#spare] = [this.#spare, this.#piece];
+    this.#lengthBytes = 0;
+  }
+
+  async #write(piece: Uint8Array): Promise<void> {
+    await this.#file.append(piece);
+    await this.#syncing;
+    this.#syncing = inBackground(this.#file.sync());
+    if (!this.#file.appendsDuringSync) await this.#syncing;
+    this.#isWriting = false;
   }
 }
 
-/** A failure is reported when the work is waited for. */
-function inBackground(work: Promise<void>): Promise<void> {
+/** Prevents an unhandled rejection. A failure is reported when the work is waited for. */
+export function inBackground<T>(work: Promise<T>): Promise<T> {
   work.catch(() => {});
   return work;
 }

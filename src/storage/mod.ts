@@ -20,6 +20,7 @@
  */
 
 export { BackupReader, type BackupSource } from "./backup.ts";
+export { BulkWriter, inBackground } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
 export {
   describeFault,

@@ -5,7 +5,7 @@
 
 import { assert, concat, type DiskFile, inTurns, lengthOf, ok, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
-import { BulkWriter } from "./bulk_writer.ts";
+import { appendedFile, BulkWriter } from "./bulk_writer.ts";
 import { attempt, attemptAsync, type StorageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { TEMPORARY } from "./segment.ts";
@@ -26,8 +26,9 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
   #dirtyBytes = 0;
-  /** Only without a node. */
+  /** These two exist only in a restore, where no log waits for the disk. */
   readonly #bulk: BulkWriter | undefined;
+  readonly #syncHandle: DiskFile | undefined;
   #blocks = 0;
   #bytes = 0;
 
@@ -42,7 +43,9 @@ export class SnapshotFileWriter implements SnapshotWriter {
     const head = { cluster: context.cluster, ref, level };
     const { offset, pieces } = this.#encoder.encode({ kind: "head", head });
     this.#file.writeAt(offset, concat(pieces));
-    this.#bulk = context.isOffline && new BulkWriter(context.disk, this.#file);
+    if (!context.isOffline) return;
+    this.#syncHandle = context.disk.open(this.#file.path, "write");
+    this.#bulk = new BulkWriter(appendedFile(this.#file, this.#syncHandle));
   }
 
   async append(...block: Uint8Array[]): Promise<Result<void, StorageError>> {
@@ -63,7 +66,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
       const trailer = { blocks: this.#blocks, bytes: this.#bytes, digest };
       await this.#write({ kind: "trailer", trailer });
       await (this.#bulk?.finish() ?? this.#sync());
-      this.#bulk?.close();
+      this.#syncHandle?.close();
       this.#open().close();
       this.#file = undefined;
       disk.rename(this.#path + TEMPORARY, this.#path);
@@ -79,7 +82,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (file === undefined) return;
     this.#file = undefined;
     // If this fails, the next snapshot at this position or the next start removes the file.
-    attempt(() => this.#bulk?.close());
+    attempt(() => this.#syncHandle?.close());
     attempt(() => file.close());
     attempt(() => this.#context.disk.remove(this.#path + TEMPORARY));
   }

@@ -10,7 +10,7 @@ import {
 } from "../../src/base/mod.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import { BulkWriter } from "../../src/storage/bulk_writer.ts";
+import { appendedFile, BulkWriter } from "../../src/storage/bulk_writer.ts";
 
 /** A disk and an empty folder on it. */
 export type DiskUnderTest = { disk: Disk; root: string; dispose: () => void };
@@ -90,13 +90,14 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
   });
 
   test("BulkWriter stores chunks of any size through two handles", async (disk, root) => {
-    const large = new Uint8Array(3_500_001).map((_, at) => at % 251);
+    const large = new Uint8Array(19_500_001).map((_, at) => at % 251);
     const file = disk.open(`${root}/a`, "create");
     file.writeAt(0, large.subarray(0, 5));
-    const writer = new BulkWriter(disk, file);
+    const syncHandle = disk.open(file.path, "write");
+    const writer = new BulkWriter(appendedFile(file, syncHandle));
     for (let at = 5; at < large.length; at *= 7) await writer.append(large.subarray(at, 7 * at));
     await writer.finish();
-    writer.close();
+    syncHandle.close();
     file.close();
     assert.ok(bytesEqual(disk.read(`${root}/a`, large.length), large));
   });
