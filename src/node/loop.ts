@@ -122,7 +122,10 @@ export class Loop implements LoopControl {
     if (ready.restore) applier.restore(ready.restore);
     for (const batch of ready.confirmedReads) reads.confirmed(batch);
     if (applier.advance(raft)) this.#applyMoreSoon();
-    else parts.fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
+    else {
+      parts.directory.wal.freeReadBuffer();
+      parts.fullDisk.applied(ready.confirmedReads.at(-1)?.index ?? 0);
+    }
     parts.members.review();
     reads.applied(applier.applied);
     this.advances.notify(applier.applied);

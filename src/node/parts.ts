@@ -118,8 +118,8 @@ export class Parts implements NodeContext {
       stored: {
         keptBytes: options.storage.logMemoryBytes ??
           Math.min(limits.logMemoryBytes, options.storage.snapshotBytes / 8),
-        read: (from, terms) => {
-          const read = directory.wal.read(from, terms);
+        read: (from, terms, purpose) => {
+          const read = directory.wal.read(from, terms, purpose);
           if (read.ok) return read;
           this.snapshots.replaceLog(from, read.error);
           this.scrubber.suspectLog();
@@ -148,7 +148,7 @@ export class Parts implements NodeContext {
       },
       levelMax: level.max,
       historyBytes: options.storage.historyBytes,
-      replayBytes: directory.recovered.released?.lengths.reduce((sum, bytes) => sum + bytes),
+      replayBytes: directory.recovered.evicted?.lengths.reduce((sum, bytes) => sum + bytes),
       isDiverged: this.isDiverged,
     }, kv);
     this.digests = new Digests(this);

@@ -27,8 +27,8 @@ import type {
   Message,
   NodeId,
   Position,
+  ReadPurpose,
   Recovered,
-  Released,
   Role,
   SnapshotRef,
   Term,
@@ -37,13 +37,13 @@ import type {
 
 /** The log on disk, from which entries come for a follower or a state machine that is far behind. */
 export type StoredLog = {
-  /** Beyond this size, entries that are applied and stable are released from memory. */
+  /** Beyond this size, entries that are applied and stable are evicted from memory. */
   readonly keptBytes: number;
   /**
    * The entries from `from` on that have these terms, or the first of them, or why they cannot be read.
    * Then a follower needs a snapshot that covers `from`.
    */
-  read(from: Index, terms: readonly Term[]): Result<Entry[], string>;
+  read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], string>;
 };
 
 export type RaftOptions = {
@@ -116,8 +116,6 @@ export class Core {
   /** The commit index that is worth a sync of its own. */
   commitToStore: Index = 0;
   applied: Index;
-  /** The entries that were released at the start, until they are applied. */
-  replay: { readonly last: Index; readonly read: Released["read"] } | undefined;
   snapshot: SnapshotRef;
   /** Replaced at each change (R14). */
   termStarts: readonly TermStart[];
@@ -166,9 +164,7 @@ export class Core {
     this.options = options;
     const { position, membership } = recovered.snapshot;
     this.snapshot = recovered.snapshot;
-    this.log = new Log(position, recovered.entries, recovered.released);
-    const { released } = recovered;
-    this.replay = released && { last: position.index + released.terms.length, read: released.read };
+    this.log = new Log(position, recovered.entries, recovered.evicted);
     this.#term = recovered.hard.term;
     this.#vote = recovered.hard.vote;
     this.#commit = Math.max(position.index, Math.min(recovered.hard.commit, this.log.last.index));

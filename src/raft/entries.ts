@@ -8,10 +8,10 @@
  */
 
 import { assert, EMPTY, limits, withoutRest } from "../base/mod.ts";
-import type { Entry, EntryKind, Index, Released, Term } from "./types.ts";
+import type { Entry, EntryKind, Evicted, Index, Term } from "./types.ts";
 
 const BLOCK_BYTES = 64 * 1024;
-const RELEASED_BLOCK_ENTRIES = 1024;
+const EVICTED_BLOCK_ENTRIES = 1024;
 
 /**
  * An entry is stored as one byte, the position of its kind in this list, followed by the payload.
@@ -23,7 +23,7 @@ type Block = {
   readonly first: Index;
   /** A long entry, whose payload was not copied. It is the only one in its block. */
   long: Entry | undefined;
-  /** Empty once the block is released. */
+  /** Empty once the block is evicted. */
   bytes: Uint8Array;
   /** The end offset of each entry. */
   readonly ends: number[];
@@ -36,21 +36,21 @@ export class Entries {
   #next: Index;
   /** The block that was used last. Most reads are sequential, so it saves the search. */
   #recent: Block | undefined;
-  /** The number of blocks at the start that are released. */
-  #released = 0;
+  /** The number of blocks at the start that are evicted. */
+  #evicted = 0;
   #sizeBytes = 0;
 
   /** `next` is the index of the first entry. */
-  constructor(next: Index, released?: Released) {
+  constructor(next: Index, evicted?: Evicted) {
     this.#next = next;
-    const { terms = [], lengths = [] } = released ?? {};
-    for (let from = 0; from < terms.length; from += RELEASED_BLOCK_ENTRIES) {
-      const to = Math.min(terms.length, from + RELEASED_BLOCK_ENTRIES);
+    const { terms = [], lengths = [] } = evicted ?? {};
+    for (let from = 0; from < terms.length; from += EVICTED_BLOCK_ENTRIES) {
+      const to = Math.min(terms.length, from + EVICTED_BLOCK_ENTRIES);
       let end = 0;
       const ends = lengths.slice(from, to).map((length) => end += 1 + length);
       this.#add({ long: undefined, bytes: EMPTY, ends, terms: terms.slice(from, to) });
       this.#next = next + to;
-      this.#released++;
+      this.#evicted++;
     }
   }
 
@@ -61,7 +61,7 @@ export class Entries {
 
   /** Of the entries before this one, only term and length are known. */
   get firstInMemory(): Index {
-    return this.#blocks[this.#released]?.first ?? this.#next;
+    return this.#blocks[this.#evicted]?.first ?? this.#next;
   }
 
   /** `index` must exist, here and below. */
@@ -122,7 +122,7 @@ export class Entries {
       // The free space is cut off, because it may contain bytes of truncated entries (R13).
       this.#blocks.push({ ...last, bytes: bytes.subarray(0, ends.at(-1)), ends, terms });
     }
-    this.#released = Math.min(this.#released, this.#blocks.length);
+    this.#evicted = Math.min(this.#evicted, this.#blocks.length);
     this.#next = index;
     this.#recent = undefined;
   }
@@ -132,7 +132,7 @@ export class Entries {
     const kept = this.#blocks.findIndex(({ first, ends }) => first + ends.length > index);
     const gone = this.#blocks.splice(0, kept === -1 ? this.#blocks.length : kept);
     for (const block of gone) this.#sizeBytes -= sizeOf(block);
-    this.#released = Math.max(0, this.#released - gone.length);
+    this.#evicted = Math.max(0, this.#evicted - gone.length);
     this.#recent = undefined;
   }
 
@@ -140,11 +140,11 @@ export class Entries {
    * Frees the oldest payloads while more than `keptBytes` are in memory, but none after `index`, and not
    * the last block.
    */
-  release(index: Index, keptBytes: number): void {
+  evict(index: Index, keptBytes: number): void {
     while (this.#sizeBytes > keptBytes) {
-      const following = this.#blocks[this.#released + 1];
+      const following = this.#blocks[this.#evicted + 1];
       if (following === undefined || following.first - 1 > index) return;
-      const block = this.#blocks[this.#released++] as Block;
+      const block = this.#blocks[this.#evicted++] as Block;
       this.#sizeBytes -= sizeOf(block);
       block.long = undefined;
       block.bytes = EMPTY;

@@ -1,6 +1,6 @@
 /**
  * The log in memory: all entries after `base`, and which of them are already on disk. Old
- * entries may be released: then their terms stay here, and their payloads are only on disk.
+ * entries may be evicted: then their terms stay here, and their payloads are only on disk.
  *
  * Invariants:
  * - R1 entries are contiguous, their terms never decrease, and none is at or below `base`.
@@ -12,7 +12,7 @@
 
 import { invariant } from "../base/mod.ts";
 import { Entries } from "./entries.ts";
-import type { Entry, Index, Position, Released, Term, WriteId } from "./types.ts";
+import type { Entry, Evicted, Index, Position, Term, WriteId } from "./types.ts";
 
 /** An unfinished write. A truncation lowers `last`. */
 type Pending = { readonly id: WriteId; readonly truncateFrom: Index | undefined; last: Index };
@@ -37,12 +37,12 @@ export class Log {
   #truncatedFrom: Index | undefined;
 
   /** The entries come from disk, so they are stable; see `Recovered`. */
-  constructor(base: Position, entries: readonly Entry[], released?: Released) {
-    const { terms = [] } = released ?? {};
+  constructor(base: Position, entries: readonly Entry[], evicted?: Evicted) {
+    const { terms = [] } = evicted ?? {};
     const index = base.index + terms.length;
     this.#base = base;
     this.#last = { index, term: terms.at(-1) ?? base.term };
-    this.#entries = new Entries(base.index + 1, released);
+    this.#entries = new Entries(base.index + 1, evicted);
     const first = entries.findLastIndex((entry) => terms.length > 0 && entry.index <= index) + 1;
     for (const entry of entries.slice(first)) this.append(entry);
     this.#written = this.#stable = this.#last.index;
@@ -72,16 +72,16 @@ export class Log {
   }
 
   /** Whether the entry at `index` is in this log, but must be read from disk. */
-  isReleased(index: Index): boolean {
+  isEvicted(index: Index): boolean {
     return this.#holds(index) && index < this.#entries.firstInMemory;
   }
 
   /** Frees stable entries up to `committed` while more than `keptBytes` are in memory. */
-  release(committed: Index, keptBytes: number): void {
-    this.#entries.release(Math.min(committed, this.#stable), keptBytes);
+  evict(committed: Index, keptBytes: number): void {
+    this.#entries.evict(Math.min(committed, this.#stable), keptBytes);
   }
 
-  /** Like `entryBytes`, also for a released entry. */
+  /** Like `entryBytes`, also for a evicted entry. */
   bytesAt(index: Index): number {
     return this.#entries.payloadBytes(index) + ENTRY_OVERHEAD_BYTES;
   }
@@ -123,11 +123,11 @@ export class Log {
     return entries;
   }
 
-  /** The terms of the released entries from `from` on, with the limits of `slice`. */
-  releasedTerms(from: Index, countMax: number, bytesMax: number): Term[] {
+  /** The terms of the evicted entries from `from` on, with the limits of `slice`. */
+  evictedTerms(from: Index, countMax: number, bytesMax: number): Term[] {
     const terms: Term[] = [];
     let bytes = 0;
-    for (let index = from; this.isReleased(index) && terms.length < countMax; index++) {
+    for (let index = from; this.isEvicted(index) && terms.length < countMax; index++) {
       bytes += this.bytesAt(index);
       if (terms.length > 0 && bytes > bytesMax) break;
       terms.push(this.#entries.term(index));

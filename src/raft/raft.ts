@@ -251,10 +251,9 @@ export class Raft {
     const core = this.#core;
     assert(index >= core.applied && index <= core.commit, "applies committed entries in order");
     core.applied = index;
-    if (core.replay !== undefined && index >= core.replay.last) core.replay = undefined;
     const keptBytes = core.options.stored?.keptBytes ?? Infinity;
-    core.log.release(index, keptBytes);
-    core.log.release(Math.min(index, core.matchedByAll), keptBytes * UNNEEDED_SHARE);
+    core.log.evict(index, keptBytes);
+    core.log.evict(Math.min(index, core.matchedByAll), keptBytes * UNNEEDED_SHARE);
   }
 
   /** Stores the commit index as soon as it covers `index`, so that it is known after a restart. */
@@ -335,7 +334,7 @@ export class Raft {
       advanceReads(core);
     }
     const { stored } = core.options;
-    if (stored !== undefined) core.log.release(core.commit, UNAPPLIED_MULTIPLE * stored.keptBytes);
+    if (stored !== undefined) core.log.evict(core.commit, UNAPPLIED_MULTIPLE * stored.keptBytes);
     const write = this.#takeWrite();
     const ready: Ready = {
       send: core.send,
@@ -357,16 +356,13 @@ export class Raft {
    */
   entries(from: Index, to: Index, bounds: { countMax: number; bytesMax: number }): Entry[] {
     const core = this.#core;
-    const { log, replay, options: { stored } } = core;
+    const { log, options: { stored } } = core;
     const { countMax, bytesMax } = bounds;
     assert(to <= core.commit, "only committed entries are applied");
-    if (!log.isReleased(from)) return log.slice(from, to, countMax, bytesMax);
-    const termsTo = (last: Index) =>
-      log.releasedTerms(from, Math.min(countMax, last - from + 1), bytesMax);
-    const read = replay !== undefined && from <= replay.last
-      ? replay.read(from, termsTo(Math.min(to, replay.last)))
-      : stored?.read(from, termsTo(to));
-    assert(read !== undefined, "only a stored log releases entries");
+    if (!log.isEvicted(from)) return log.slice(from, to, countMax, bytesMax);
+    const terms = log.evictedTerms(from, Math.min(countMax, to - from + 1), bytesMax);
+    const read = stored?.read(from, terms, "apply");
+    assert(read !== undefined, "only a stored log evicts entries");
     if (read.ok) return read.value;
     core.halt(`entry ${from} of the log cannot be read to apply it: ${read.error}`);
     return [];

@@ -108,7 +108,7 @@ export function tellCommit(core: Core, to: NodeId, progress: Progress): void {
 /** Returns false when it has sent none, as when a snapshot is needed instead. */
 function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
   // Otherwise each heartbeat would read from the disk for a follower that is down.
-  if (core.log.isReleased(progress.next) && !progress.isHeard(core.options.electionTicks)) {
+  if (core.log.isEvicted(progress.next) && !progress.isHeard(core.options.electionTicks)) {
     return false;
   }
   const isInLog = core.log.term(progress.next - 1) !== undefined;
@@ -133,10 +133,11 @@ function bytesOf(entries: readonly Entry[]): number {
 /** As many as a message takes; see `StoredLog.read`. `to` is not below the commit index. */
 function entriesToSend({ log, options }: Core, from: Index, to: Index): readonly Entry[] | null {
   const { appendEntriesMax, appendBytesMax } = limits;
-  if (options.stored === undefined || !log.isReleased(from)) {
+  if (options.stored === undefined || !log.isEvicted(from)) {
     return log.slice(from, to, appendEntriesMax, appendBytesMax);
   }
-  const read = options.stored.read(from, log.releasedTerms(from, appendEntriesMax, appendBytesMax));
+  const terms = log.evictedTerms(from, appendEntriesMax, appendBytesMax);
+  const read = options.stored.read(from, terms, "send");
   return read.ok ? read.value : null;
 }
 

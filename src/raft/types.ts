@@ -2,8 +2,6 @@
  * The data types of Raft, which `storage` and `peers` use too.
  */
 
-import type { Result } from "../base/mod.ts";
-
 /** The identity of a node in `keva.toml`. */
 export type NodeId = string;
 
@@ -108,22 +106,23 @@ export type LogWrite = {
 export type Recovered = {
   readonly hard: HardState;
   readonly snapshot: SnapshotRef;
-  /** Of the released ones, only memberships and those that the node has asked for. */
+  /** Of the evicted entries, this has only memberships and those that the node has asked for. */
   readonly entries: readonly Entry[];
-  readonly released?: Released;
+  readonly evicted?: Evicted;
 };
 
 /** The first entries after the snapshot, which are committed. Their payloads were left on disk. */
-export type Released = {
+export type Evicted = {
   readonly terms: readonly Term[];
-  /** Of the payloads. */
+  /** The length of each payload. */
   readonly lengths: readonly number[];
-  /**
-   * The entries from `from` on that have these terms, or the first of them, or why they cannot be read.
-   * `from` never decreases. Payloads up to `limits.turnBytesMax` are valid only until the next call.
-   */
-  readonly read: (from: Index, terms: readonly Term[]) => Result<Entry[], string>;
 };
+
+/**
+ * Why evicted entries are read. Those to `apply` are read in order, and their payloads up to
+ * `limits.turnBytesMax` are valid only until the next such read. Those to `send` stay valid.
+ */
+export type ReadPurpose = "apply" | "send";
 
 type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Term };
 

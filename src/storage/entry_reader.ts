@@ -3,10 +3,10 @@
  * that were truncated later, so an entry is identified by its index and its term.
  */
 
-import { type Disk, type DiskFile, err, type Hash, ok, type Result } from "../base/mod.ts";
-import type { Entry, Index, Term } from "../raft/mod.ts";
+import { type Disk, EMPTY, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
+import type { Entry, Index, ReadPurpose, Term } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
-import { frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
+import { parseFrame } from "./frame.ts";
 import { readRecords } from "./records.ts";
 import { HEAD_SEED, segmentName } from "./segment.ts";
 
@@ -25,107 +25,128 @@ export type Segment = {
 
 /** The start of a frame, and the largest index before it in its segment. */
 export type Place = { readonly offset: number; readonly indexMax: Index };
-type Search = { readonly from: Index; readonly terms: readonly Term[]; readonly found: Entry[] };
-export type ReaderOptions = {
+
+/** The frames of a segment from one place to the next. */
+type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
+
+/** The entries of a span, up to `fault` if it has one. */
+type LoadedSpan = Span & {
+  readonly entries: readonly Entry[];
+  readonly fault: StorageError | undefined;
+};
+
+type ReaderOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly path: string;
   readonly seed: number;
+  /** Oldest first. The writer keeps this list up to date. */
+  readonly segments: readonly Segment[];
 };
 
-/** The distance between known places, and the size of a read. */
+/** The least distance between two places, and so the usual size of a read. */
 const STEP_BYTES = 128 * 1024;
 
 /** Adds the start of a frame after all `places`, unless the last one is near. */
-export function notePlace(places: Place[], offset: number, indexMax: Index): void {
+export function addPlace(places: Place[], offset: number, indexMax: Index): void {
   if (offset >= (places.at(-1)?.offset ?? 0) + STEP_BYTES) places.push({ offset, indexMax });
 }
 
 export class EntryReader {
   readonly #options: ReaderOptions;
+  /** Entries to apply all pass through one buffer, because allocating takes longer than reading. */
+  #buffer: Uint8Array = EMPTY;
+  #buffered: LoadedSpan | undefined;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
   }
 
-  /** A frame was added to `segment`. */
-  grown(segment: Segment): void {
-    notePlace(segment.places ??= [], segment.sizeBytes, segment.indexMax);
-  }
-
   /** See `Wal.read`. */
-  read(
-    segments: readonly Segment[],
-    from: Index,
-    terms: readonly Term[],
-  ): Result<Entry[], StorageError> {
-    const { disk, path } = this.#options;
-    const search: Search = { from, terms, found: [] };
-    for (const segment of segments) {
-      if (segment.indexMax < from) continue;
-      const file = attempt(() =>
-        disk.open(`${path}/${segmentName(segment.firstSequence)}`, "read")
-      );
-      if (!file.ok) return file;
-      const searched = attempt(() => this.#search(file.value, segment, search));
-      file.value.close();
-      if (search.found.length > 0) return ok(search.found);
-      if (!searched.ok) return searched;
-      if (!searched.value.ok) return searched.value;
+  read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError> {
+    const isForApply = purpose === "apply";
+    const found: Entry[] = [];
+    for (const span of spansOf(this.#options.segments, from)) {
+      // Entries are applied in order, so the next one is never in an earlier span.
+      if (isForApply && this.#buffered !== undefined && isBefore(span, this.#buffered)) continue;
+      const { entries, fault } = isForApply
+        ? this.#loadBuffered(span)
+        : this.#load(span, new Uint8Array(span.end - span.offset));
+      for (const entry of entries) {
+        const { length } = found;
+        if (entry.index === from + length && entry.term === terms[length]) found.push(entry);
+      }
+      if (fault !== undefined) return found.length > 0 ? ok(found) : err(fault);
+      // The next span would overwrite the buffer.
+      if (found.length > 0 && (isForApply || found.length === terms.length)) break;
     }
-    return err(storageError("missing", path, `entry ${from} is in no segment`));
+    if (found.length > 0) return ok(found);
+    return err(storageError("missing", this.#options.path, `entry ${from} is in no segment`));
   }
 
-  #search(file: DiskFile, segment: Segment, search: Search): Result<void, StorageError> {
-    const { from, terms, found } = search;
-    let offset = segment.places?.findLast((place) => place.indexMax < from)?.offset ?? 0;
-    const frames = new Frames(file, this.#options);
-    while (offset < segment.sizeBytes && found.length < terms.length) {
-      const payload = frames.payloadAt(offset);
-      const isSound = payload !== undefined && (offset === 0 || readRecords(payload, (record) => {
-        if (record.kind !== "entry") return ok();
-        const { index, term } = record.entry;
-        if (index === from + found.length && term === terms[found.length]) found.push(record.entry);
-        return ok();
-      }).ok);
-      if (!isSound) return err(storageError("corrupt", file.path, "a frame is damaged", offset));
-      offset += frameBytes(payload.length);
+  freeBuffer(): void {
+    this.#buffer = EMPTY;
+    this.#buffered = undefined;
+  }
+
+  #loadBuffered(span: Span): LoadedSpan {
+    const last = this.#buffered;
+    if (last?.firstSequence === span.firstSequence && last.end === span.end) return last;
+    const lengthBytes = span.end - span.offset;
+    if (this.#buffer.length < lengthBytes) this.#buffer = new Uint8Array(2 * lengthBytes);
+    const loaded = this.#load(span, this.#buffer.subarray(0, lengthBytes));
+    return this.#buffered = { ...loaded, entries: loaded.entries.map(withOwnLongPayload) };
+  }
+
+  #load(span: Span, buffer: Uint8Array): LoadedSpan {
+    const { disk, hash, seed } = this.#options;
+    const path = `${this.#options.path}/${segmentName(span.firstSequence)}`;
+    const entries: Entry[] = [];
+    const bytes = attempt(() => {
+      const file = disk.open(path, "read");
+      try {
+        return buffer.subarray(0, file.readAt(span.offset, buffer));
+      } finally {
+        file.close();
+      }
+    });
+    if (!bytes.ok) return { ...span, entries, fault: bytes.error };
+    for (let at = 0; at < buffer.length;) {
+      const isHead = span.offset + at === 0;
+      const parsed = parseFrame(bytes.value, at, { hash, seed: isHead ? HEAD_SEED : seed });
+      const isValid = parsed.state === "sound" &&
+        (isHead || readRecords(parsed.frame.payload, (record) => {
+          if (record.kind === "entry") entries.push(record.entry);
+          return ok();
+        }).ok);
+      if (!isValid) {
+        const fault = storageError("corrupt", path, "a frame is damaged", span.offset + at);
+        return { ...span, entries, fault };
+      }
+      at = parsed.frame.endOffset;
     }
-    return ok();
+    return { ...span, entries, fault: undefined };
   }
 }
 
-/** Reads the frames of a segment in ascending order, many at a time. */
-class Frames {
-  readonly #file: DiskFile;
-  readonly #options: ReaderOptions;
-  #bytes: Uint8Array = new Uint8Array();
-  #start = 0;
-
-  constructor(file: DiskFile, options: ReaderOptions) {
-    this.#file = file;
-    this.#options = options;
-  }
-
-  /** Undefined if the frame is not sound. The result stays valid. */
-  payloadAt(offset: number): Uint8Array | undefined {
-    const checks = {
-      hash: this.#options.hash,
-      seed: offset === 0 ? HEAD_SEED : this.#options.seed,
-    };
-    const header = parseHeader(this.#from(offset, HEADER_BYTES), 0, checks);
-    if (header === undefined) return undefined;
-    const parsed = parseFrame(this.#from(offset, frameBytes(header.lengthBytes)), 0, checks);
-    return parsed.state === "sound" ? parsed.frame.payload : undefined;
-  }
-
-  /** At least `lengthBytes`, unless the file ends before. */
-  #from(offset: number, lengthBytes: number): Uint8Array {
-    if (offset + lengthBytes > this.#start + this.#bytes.length) {
-      const buffer = new Uint8Array(Math.max(STEP_BYTES, lengthBytes + HEADER_BYTES));
-      this.#bytes = buffer.subarray(0, this.#file.readAt(offset, buffer));
-      this.#start = offset;
+/** The spans that may contain entries from `from` on, oldest first. */
+function* spansOf(segments: readonly Segment[], from: Index): Generator<Span> {
+  for (const { firstSequence, places = [], sizeBytes, indexMax } of segments) {
+    if (indexMax < from) continue;
+    let offset = 0;
+    for (const { offset: end, indexMax: last } of [...places, { offset: sizeBytes, indexMax }]) {
+      if (last >= from && end > offset) yield { firstSequence, offset, end };
+      offset = end;
     }
-    return this.#bytes.subarray(offset - this.#start);
   }
+}
+
+function isBefore(one: Span, other: Span): boolean {
+  return (one.firstSequence - other.firstSequence || one.offset - other.offset) < 0;
+}
+
+/** The state machine keeps long values without copying them. */
+function withOwnLongPayload(entry: Entry): Entry {
+  const isLong = entry.payload.length > limits.turnBytesMax;
+  return isLong ? { ...entry, payload: entry.payload.slice() } : entry;
 }

@@ -13,7 +13,7 @@ import {
   ok,
   type Result,
 } from "../base/mod.ts";
-import type { Entry, Position, Recovered, Released, SnapshotRef } from "../raft/mod.ts";
+import type { Entry, Position, Recovered, SnapshotRef } from "../raft/mod.ts";
 import {
   decide,
   END_TABLE,
@@ -21,13 +21,12 @@ import {
   type SnapshotConditions,
   type Verdict,
 } from "./decision.ts";
-import { notePlace, type Place } from "./entry_reader.ts";
-import { attempt, describeStorageError, type StorageError, storageError } from "./errors.ts";
+import { addPlace, type Place } from "./entry_reader.ts";
+import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
 import { LogShape } from "./log_shape.ts";
-import { ReleasedReader } from "./released_reader.ts";
 import { Replay } from "./replay.ts";
-import { type Owner, recordsSeed, segmentName, segmentSequence } from "./segment.ts";
+import { type Owner, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
@@ -65,7 +64,7 @@ export function recoverContent(
 
 /**
  * Finds the same as {@link recoverContent}, for a node that starts: its loader reads the marked
- * snapshot, and committed entries are released.
+ * snapshot, and committed entries are evicted.
  */
 export async function loadContent(
   place: DirectoryPlace & { readonly loader?: Loader },
@@ -117,7 +116,6 @@ export type Decision = {
 export type FoundLog = {
   readonly segments: Segment[];
   readonly replay: Replay;
-  readonly reader: ReleasedReader;
   readonly end: ChainEnd;
   /** Size of the last segment's file, including the preallocated room after its last frame. */
   readonly fileBytes: number;
@@ -180,7 +178,7 @@ function* readLog(
         return ok();
       },
       records(frame, offset) {
-        notePlace(places, offset, (replay as Replay).segmentIndexMax);
+        addPlace(places, offset, (replay as Replay).segmentIndexMax);
         return (replay as Replay).read(frame.payload);
       },
     });
@@ -195,9 +193,7 @@ function* readLog(
     if (!newerSegments) {
       const last = { ...walk, ...judgeEnd(end as ChainEnd, source.synced) };
       if (last.row.action === "refuse") return err(refusalOf(path, last));
-      const seed = recordsSeed(hash, owner.directory);
-      const reader = new ReleasedReader({ disk, hash, path: walPath, seed }, segments);
-      return ok(found(path, bytes.value, { walk, segments, replay: read, reader }));
+      return ok(found(path, bytes.value, { walk, segments, replay: read }));
     }
   }
   return err(storageError("missing", walPath, "there is no log segment"));
@@ -214,7 +210,7 @@ export function judgeEnd(end: ChainEnd, synced?: SyncedEnd): Pick<SegmentWalk, "
 function found(
   path: string,
   bytes: Uint8Array,
-  parts: { walk: SegmentWalk } & Pick<FoundLog, "segments" | "replay" | "reader">,
+  parts: { walk: SegmentWalk } & Pick<FoundLog, "segments" | "replay">,
 ): FoundLog {
   const { walk, ...log } = parts;
   const cut = walk.row.action === "cut" ? { path, offset: walk.offset } : undefined;
@@ -279,11 +275,10 @@ export type FoundState = {
  * `isSound`: the caller has read all of the marked one.
  */
 export function recoverState(
-  log: Pick<FoundLog, "replay" | "reader">,
+  { replay }: Pick<FoundLog, "replay">,
   snapshots: SnapshotFiles,
   { path: snapshotsPath, isSound = false }: { path: string; isSound?: boolean },
 ): Result<FoundState, StorageError> {
-  const { replay } = log;
   const { mark } = replay.shape;
   const marked: Marked = isSound ? { state: "sound" } : checkMarked(mark, snapshots);
   const logReaches = replay.reaches(mark.position.index);
@@ -304,13 +299,13 @@ export function recoverState(
   }
   if (row.action === "start" || older === undefined) {
     const snapshot = marked.state === "none" ? undefined : mark;
-    return ok({ ...startAt(log, mark), snapshot, fellBack: false, decisions: [] });
+    return ok({ ...startAt(replay, mark), snapshot, fellBack: false, decisions: [] });
   }
   const { index, term } = older.position;
   const detail = `${marked.error?.reason}; starting from ${index}@${term}`;
   const decisions = [decisionOf(path, row, { detail })];
   const snapshot = index === 0 ? undefined : older;
-  return ok({ ...startAt(log, older), snapshot, fellBack: true, decisions });
+  return ok({ ...startAt(replay, older), snapshot, fellBack: true, decisions });
 }
 
 type Marked = { state: SnapshotConditions["marked"]; error?: StorageError };
@@ -353,7 +348,7 @@ function findFallback(
 }
 
 function startAt(
-  { replay, reader }: Pick<FoundLog, "replay" | "reader">,
+  replay: Replay,
   snapshot: SnapshotRef,
 ): { recovered: Recovered; shape: LogShape } {
   const { hard } = replay.shape;
@@ -363,15 +358,5 @@ function startAt(
   terms.forEach((term, at) => shape.append({ index: index + 1 + at, term }));
   for (const entry of entries) if (entry.index > shape.lastIndex) shape.append(entry);
   if (terms.length === 0) return { recovered: { hard, snapshot, entries }, shape };
-  return {
-    recovered: { hard, snapshot, entries, released: { terms, lengths, read: readerOf(reader) } },
-    shape,
-  };
-}
-
-function readerOf(reader: ReleasedReader): Released["read"] {
-  return (from, terms) => {
-    const read = reader.read(from, terms);
-    return read.ok ? read : err(describeStorageError(read.error));
-  };
+  return { recovered: { hard, snapshot, entries, evicted: { terms, lengths } }, shape };
 }

@@ -2,12 +2,12 @@
  * Rebuilds the log from its records. Entries up to the mark are kept until the end, because a
  * damaged snapshot may have to be replaced by an older one and the entries after it.
  *
- * The log may be as large as the state. So a starting node releases the entries that are known to be
+ * The log may be as large as the state. So a starting node evicts the entries that are known to be
  * committed: only their terms and lengths stay in memory.
  */
 
 import type { Result } from "../base/mod.ts";
-import type { Entry, Index, Position, Released, Term } from "../raft/mod.ts";
+import type { Entry, Evicted, Index, Position, Term } from "../raft/mod.ts";
 import { type Checkpoint, LogShape } from "./log_shape.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 
@@ -16,7 +16,7 @@ export class Replay {
   /** The state at the start of the oldest segment. */
   readonly oldest: Checkpoint;
   #startIndex: Index;
-  /** Of the released entries, from `#startIndex + 1` on. */
+  /** The terms and payload lengths of the evicted entries, from `#startIndex + 1` on. */
   readonly #terms: Term[] = [];
   readonly #lengths: number[] = [];
   /** Those of them that are needed in memory too. */
@@ -27,7 +27,7 @@ export class Replay {
   /** The largest index among the entries of the segment being read, 0 for none. */
   #segmentIndexMax: Index = 0;
 
-  /** `checkpoint` is the state at the start of the oldest segment. Without `isNeeded`, none is released. */
+  /** `checkpoint` is the state at the start of the oldest segment. Without `isNeeded`, none is evicted. */
   constructor(checkpoint: Checkpoint, isNeeded?: (entry: Entry) => boolean) {
     this.#isNeeded = isNeeded;
     this.oldest = checkpoint;
@@ -38,7 +38,7 @@ export class Replay {
   /** Applies all records of a frame, or says why they are impossible. */
   read(payload: Uint8Array): Result<void, string> {
     const read = readRecords(payload, (record) => this.#apply(record));
-    if (this.#isNeeded !== undefined) this.#release(this.#isNeeded);
+    if (this.#isNeeded !== undefined) this.#evict(this.#isNeeded);
     return read;
   }
 
@@ -64,7 +64,7 @@ export class Replay {
   }
 
   /** The log after `index`; see `Recovered`. */
-  after(index: Index): { entries: Entry[] } & Omit<Released, "read"> {
+  after(index: Index): { entries: Entry[] } & Evicted {
     const from = Math.max(0, index - this.#startIndex);
     return {
       terms: this.#terms.slice(from),
@@ -87,7 +87,7 @@ export class Replay {
     this.#entries.push(entry);
   }
 
-  #release(isNeeded: (entry: Entry) => boolean): void {
+  #evict(isNeeded: (entry: Entry) => boolean): void {
     const count = this.shape.hard.commit - this.#startIndex - this.#terms.length;
     if (count <= 0) return;
     for (const entry of this.#entries.splice(0, count)) {

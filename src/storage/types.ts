@@ -10,6 +10,7 @@ import type {
   Membership,
   NodeId,
   Position,
+  ReadPurpose,
   Recovered,
   SnapshotRef,
   Term,
@@ -56,7 +57,7 @@ export type OpenOptions = {
   readonly bootstrap: Membership | string;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
-  /** Absent: the directory is read without a pause, its snapshot is only checked, and no entry is released. */
+  /** Absent: the directory is read without a pause, its snapshot is only checked, and no entry is evicted. */
   readonly loader?: Loader;
 };
 
@@ -66,7 +67,7 @@ export type LoadStep = { readonly bytes: number; readonly share: number };
 /** Takes part in recovery, which holds the lock of the directory and has not changed anything yet. */
 export type Loader = {
   segmentRead(step: LoadStep): Promise<void>;
-  /** Whether `recovered.entries` must have this entry even if it is released. */
+  /** Whether `recovered.entries` must have this entry even if it is evicted. */
   readonly needs: (entry: Entry) => boolean;
   /**
    * Reads the marked snapshot, so that recovery need not read it too. True only if it was read to its
@@ -80,7 +81,7 @@ export type DataDirectory = {
   /** The state found by recovery. Not available after `forgetRecovered`. */
   readonly recovered: Recovered;
   /**
-   * Releases `recovered` once Raft has taken it over. Otherwise its entries would stay in memory
+   * Frees `recovered` once Raft has taken it over. Otherwise its entries would stay in memory
    * twice.
    */
   forgetRecovered(): void;
@@ -151,7 +152,9 @@ export interface Wal {
   /** Queues the write. All writes appended while a frame is being stored share the next frame. */
   append(write: LogWrite): void;
   /** The durable entries from `from` on that have these terms, or the first of them. */
-  read(from: Index, terms: readonly Term[]): Result<Entry[], StorageError>;
+  read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
+  /** Frees the memory that `read` keeps for the next entries to apply. */
+  freeReadBuffer(): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;
   /** Writes to the disk and syncs it if the log is idle, so that `status` shows a disk that hangs. */

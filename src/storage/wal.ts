@@ -15,9 +15,9 @@ import {
   limits,
   type Result,
 } from "../base/mod.ts";
-import type { Entry, Index, LogWrite, Position, Term } from "../raft/mod.ts";
+import type { Entry, Index, LogWrite, Position, ReadPurpose, Term } from "../raft/mod.ts";
 import { type Batch, WriteQueue } from "./batch.ts";
-import { EntryReader, type Segment } from "./entry_reader.ts";
+import { addPlace, EntryReader, type Segment } from "./entry_reader.ts";
 import { fromDiskError, type StorageError } from "./errors.ts";
 import { type FramePieces, FrameWriter, partsOf } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
@@ -119,7 +119,7 @@ export class SegmentedWal implements Wal {
     this.#options = options;
     this.#seed = recordsSeed(options.hash, options.owner.directory);
     this.#frame = new FrameWriter(options.hash, options.level);
-    this.#reader = new EntryReader({ ...options, seed: this.#seed });
+    this.#reader = new EntryReader({ ...options, seed: this.#seed, segments: start.segments });
     this.#segments = start.segments;
     this.#file = start.file;
     this.#end = start.end;
@@ -161,8 +161,12 @@ export class SegmentedWal implements Wal {
     return from > lastIndex ? rest : { ...rest, truncateFrom: from };
   }
 
-  read(from: Index, terms: readonly Term[]): Result<Entry[], StorageError> {
-    return this.#reader.read(this.#segments, from, terms);
+  read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError> {
+    return this.#reader.read(from, terms, purpose);
+  }
+
+  freeReadBuffer(): void {
+    this.#reader.freeBuffer();
   }
 
   retry(bytesNeeded = 0): void {
@@ -437,7 +441,7 @@ export class SegmentedWal implements Wal {
     const segment = this.#current;
     segment.sizeBytes += lengthBytes;
     segment.indexMax = Math.max(segment.indexMax, batch.indexMax);
-    this.#reader.grown(segment);
+    addPlace(segment.places ??= [], segment.sizeBytes, segment.indexMax);
     this.#rollDue = segment.sizeBytes >= this.#options.settings.segmentBytes;
     this.#count.frames++;
     this.#count.bytes += lengthBytes;

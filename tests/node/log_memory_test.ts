@@ -25,7 +25,7 @@ async function snapshotsToCatchUp(cluster: SimCluster, id: string): Promise<numb
   return cluster.node(id).metrics().snapshots.received;
 }
 
-Deno.test("A follower that returns gets released entries from disk, not a snapshot", async () => {
+Deno.test("A follower that returns gets evicted entries from disk, not a snapshot", async () => {
   const { cluster, absent } = await withAbsentNode();
   for (const id of cluster.running) {
     const { memory, status } = cluster.node(id).metrics();

@@ -17,7 +17,7 @@ import {
 } from "./support.ts";
 
 function read({ wal }: Open, wanted: readonly Entry[]): Entry[] {
-  return value(wal.read((wanted[0] as Entry).index, wanted.map(({ term }) => term)));
+  return value(wal.read((wanted[0] as Entry).index, wanted.map(({ term }) => term), "send"));
 }
 
 for (const segmentBytes of [64, 1024 * 1024]) {
@@ -31,7 +31,7 @@ for (const segmentBytes of [64, 1024 * 1024]) {
       const found = read(directory, log.slice(from));
       assert.deepEqual(shown(found), shown(log.slice(from, from + Math.max(1, found.length))));
     }
-    assert.equal(failure(directory.wal.read(5, [3])).code, "missing");
+    assert.equal(failure(directory.wal.read(5, [3], "send")).code, "missing");
   });
 }
 
@@ -56,5 +56,26 @@ Deno.test("Wal.read() returns nothing of a damaged frame", async () => {
   const directory = await openOn(disk);
   await appendAll(directory, [write(1, { entries: [entry(1, 1, "x".repeat(9_000))] })]);
   overwrite(disk, "data/wal/0000000000000001.wal", 5_000, Uint8Array.of(1));
-  assert.equal(failure(directory.wal.read(1, [1])).code, "corrupt");
+  assert.equal(failure(directory.wal.read(1, [1], "send")).code, "corrupt");
+});
+
+Deno.test("Entries to send and entries to apply do not overwrite each other", async () => {
+  const directory = await openOn(new SimDisk());
+  const log = Array.from({ length: 40 }, (_, at) => entry(at + 1, 1, `${at}`.padEnd(20_000)));
+  for (const one of log) await appendAll(directory, [write(one.index, { entries: [one] })]);
+  const sent = read(directory, log);
+  for (const one of log) {
+    const [applied] = value(directory.wal.read(one.index, [1, 1, 1], "apply"));
+    read(directory, log.slice(0, 1));
+    assert.deepEqual(applied, one);
+  }
+  assert.deepEqual(sent, log);
+});
+
+Deno.test("Wal.read() finds entries to apply that were stored since its last call", async () => {
+  const directory = await openOn(new SimDisk());
+  for (const one of entries(1, 3, 1)) {
+    await appendAll(directory, [write(one.index, { entries: [one] })]);
+    assert.deepEqual(value(directory.wal.read(one.index, [1], "apply")), [one]);
+  }
 });

@@ -190,9 +190,9 @@ export function latestMembership({ recovered }: Pick<DataDirectory, "recovered">
 }
 
 function logRecovery(log: Log, { identity, recovered }: DataDirectory): void {
-  const { snapshot: { position }, entries, released: { terms = [] } = {} } = recovered;
-  const released = { index: position.index + terms.length, term: terms.at(-1) ?? position.term };
-  const last = entries.findLast(({ index }) => index > released.index) ?? released;
+  const { snapshot: { position }, entries, evicted: { terms = [] } = {} } = recovered;
+  const evicted = { index: position.index + terms.length, term: terms.at(-1) ?? position.term };
+  const last = entries.findLast(({ index }) => index > evicted.index) ?? evicted;
   log.info("recovered", {
     boot: identity.boot,
     snapshot: position.index,
