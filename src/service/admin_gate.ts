@@ -34,6 +34,7 @@ export type AdminOptions = RequestOptions & {
 /** The log names the command, and what it is about. */
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
+/** What the gate tells a change that it lets through. */
 export type ChangeTerms = {
   /** The caller knew the cluster up to this revision. */
   readonly asOf: Revision;

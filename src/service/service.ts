@@ -25,12 +25,15 @@ import {
   PermissionCheck,
 } from "./access.ts";
 import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
-import { Administration, type AdministrationOptions } from "./admin/administration.ts";
+import {
+  Administration,
+  type AdministrationOptions,
+  sharedClusterView,
+} from "./admin/administration.ts";
 import { AuthorityService, type AuthorityServiceOptions } from "./auth/authority.ts";
 import { Logins } from "./auth/logins.ts";
 import { Policies, type PoliciesOptions } from "./auth/policies.ts";
 import { Tokens, type TokensOptions } from "./auth/tokens.ts";
-import { sharedClusterView } from "./admin/cluster_view.ts";
 import { Commands, requestName } from "./commands.ts";
 import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "./errors.ts";
 import { KeyWatch } from "./watch/key_watch.ts";

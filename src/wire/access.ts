@@ -37,7 +37,7 @@ export type TokenView = {
   /** The part of the token that is not secret. */
   readonly id: string;
   readonly roles: readonly string[];
-  /** According to the clock of the node that created it. */
+  /** The time is that of the node that created the token. */
   readonly createdAtMs: number;
 };
 
@@ -54,7 +54,7 @@ export type TokenChange = {
 
 /** An invitation for a user that can still be used. Its token will have the same name, id and roles. */
 export type OpenInvitation = TokenView & {
-  /** In cluster time. */
+  /** The invitation ends at this cluster time. */
   readonly expiresMs: number;
   /** The token that has made it, if any. The invitation ends when that is revoked. */
   readonly author?: string;

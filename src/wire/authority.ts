@@ -3,7 +3,7 @@
 export type AuthorityView = {
   /** All authorities that clients should trust, as PEM; the newest first. */
   readonly certificates: string;
-  /** Of the cluster, once it has one. A restored copy has the same authority, but another origin. */
+  /** The origin of the cluster, once it has one. A restored copy has the same authority, but not this. */
   readonly origin?: string;
 };
 
@@ -20,7 +20,7 @@ export type CertificateView = {
 export type AuthorityIds = {
   /** The authority that signs new certificates. */
   readonly authority: string;
-  /** The one before it, until the rotation is finished. */
+  /** The previous authority, until the rotation is finished. */
   readonly former: string | null;
 };
 
@@ -33,13 +33,13 @@ type Change = {
 };
 
 export type IssuedCertificate = CertificateView & Change & {
-  /** As PEM. */
+  /** The certificate as PEM. */
   readonly certificate: string;
 };
 
 export type Revocation = Change & { readonly revoked: readonly CertificateView[] };
 
 export type Rotation = AuthorityIds & Pick<AuthorityView, "certificates"> & Revocation & {
-  /** False: the rotation had been begun, or finished, before. */
+  /** False if the rotation had already been begun, or finished. */
   readonly isChanged: boolean;
 };

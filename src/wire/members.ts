@@ -16,12 +16,12 @@ export type MemberList = {
   readonly cluster: string;
   readonly leader: string | null;
   readonly members: readonly ListedMember[];
-  /** Those that can still be used. */
+  /** The invitations that can still be used. */
   readonly invitations: readonly {
     /** Empty if the new nodes choose their names. */
     readonly name: string;
     readonly expiresMs: number;
-    /** Only without a name: how many nodes it still admits. */
+    /** How many nodes an invitation without a name still admits. */
     readonly count?: number;
   }[];
 };
@@ -39,7 +39,7 @@ export type MemberUpdate = MemberList & {
 export type Invitation = {
   /** Empty if the new nodes choose their names. */
   readonly name: string;
-  /** For `keva join`. Whoever has it can join, and read all data. */
+  /** The text for `keva join`. Whoever has it can join, and read all data. */
   readonly invitation: string;
   readonly expiresMs: number;
 };
@@ -48,7 +48,7 @@ export type Removal = {
   readonly name: string;
   /** False: the removal is stored, but the leader has not finished it yet. */
   readonly isComplete: boolean;
-  /** Those that remain. */
+  /** The voters that remain. */
   readonly voters: readonly string[];
 };
 

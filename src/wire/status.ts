@@ -26,9 +26,9 @@ export type NodeStatus = {
   readonly diskFull: boolean;
   /** How long it has been waiting for its disk, if that is longer than `limits.diskStallMs`. */
   readonly diskStalledMs?: number;
-  /** In answers to questions: the time since its last sync. Absent on a full disk. */
+  /** The time since its last sync, in answers to other members. Absent on a full disk. */
   readonly syncedAgoMs?: number;
-  /** Added by the node that asked: it could not wait until the disk had answered or counted as stalled. */
+  /** The asking node sets this if it could not wait until the disk answered or counted as stalled. */
   readonly isDiskUnproven?: boolean;
   /**
    * Cluster time, by which items expire, as far as this node knows it. Older versions do not report
@@ -47,9 +47,9 @@ export type NodeStatus = {
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
-  /** The members with which it has links in both directions. Older versions: only of the leader. */
+  /** The members with which it has links in both directions. In older versions only the leader tells. */
   readonly linked?: readonly string[];
-  /** Of the leader: the members that have not answered it for an election timeout, if there are any. */
+  /** The leader lists the members that have not answered it for an election timeout, if any. */
   readonly unheard?: readonly string[];
   /** Why it serves no clients. `isPlanned`: it is drained, joins or leaves. */
   readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
@@ -73,7 +73,7 @@ export type NodeStatus = {
    * without measurements, and in older versions.
    */
   readonly fsyncP99Ms?: number;
-  /** The same for the delay of the event loop. */
+  /** The same percentile of the delay of the event loop. */
   readonly loopDelayP99Ms?: number;
   readonly backup?: BackupStatus;
 
@@ -101,29 +101,29 @@ export type NodeStatus = {
   readonly quotaBytes?: number;
   /** How much data this node accepts, by its settings and its memory. */
   readonly ownQuotaBytes?: number;
-  /** Some seconds old, like `memoryLimitBytes` and `openFiles`. */
+  /** This figure is some seconds old, like `memoryLimitBytes` and `openFiles`. */
   readonly residentBytes?: number;
   /** `storage.memory_bytes`, the limit of its control group, or the memory of the machine. */
   readonly memoryLimitBytes?: number;
   readonly openFiles?: number;
   /** The limit on open files, only if it is too low for `connections.configured`. */
   readonly openFilesMax?: number;
-  /** Of clients. `max` is less than `configured` if files are lacking. */
+  /** The connections of clients. `max` is less than `configured` if files are lacking. */
   readonly connections?: {
     readonly open: number;
     readonly max: number;
     readonly configured: number;
   };
-  /** The one that clients see. `isRenewed`: the node makes a new one in time. */
+  /** The certificate that clients see. `isRenewed`: the node makes a new one in time. */
   readonly certificate?: { readonly expiresMs: number; readonly isRenewed: boolean };
   /** Requests for items and leases in all protocols; no watches, probes or administration. */
   readonly reads?: RequestCounts;
   readonly writes?: RequestCounts;
 };
 
-/** Since the start of the node. `ratesBetween` in `diagnosis/` makes rates and percentiles of them. */
+/** Counts since the start of the node. `ratesBetween` in `diagnosis/` makes rates and percentiles. */
 export type RequestCounts = {
-  /** Those that failed through no fault of the client: the statuses from 500 on. */
+  /** The requests that failed through no fault of the client: the statuses from 500 on. */
   readonly errors: number;
   /** All requests, by the buckets of `LATENCY_BOUNDS_MS`, without zeros at the end. */
   readonly durations: readonly number[];
@@ -134,9 +134,9 @@ export type DamageStatus = {
   readonly found: number;
   /** While there are any, the node may be unable to start again. */
   readonly unrepaired: number;
-  /** The file and its fault: of one that is not repaired, or else of the last one. */
+  /** Names a file and its fault: one that is not repaired, or else the last one. */
   readonly reason: string;
-  /** Since the last one was found. */
+  /** The time since the last damaged file was found. */
   readonly agoMs: number;
 };
 
@@ -165,16 +165,16 @@ export type LastBackup = {
   readonly by: string;
 };
 
-/** Only of nodes with scheduled backups. */
+/** Only nodes with scheduled backups report this. */
 export type BackupStatus = {
   readonly everyMs: number;
   /** Absent: none is known. */
   readonly last?: LastBackup;
-  /** Of the leader: who is to make the backup that is due. */
+  /** The leader says who is to make the backup that is due. */
   readonly task?: { readonly id: string; readonly by: string };
   /** The backup that this node makes or has made last, and why that failed. */
   readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
-  /** Of the leader: why there is no newer backup. */
+  /** The leader says why there is no newer backup. */
   readonly problem?: string;
 };
 

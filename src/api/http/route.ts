@@ -1,6 +1,7 @@
 /**
  * How a route is described. The file of a handler describes its routes too; the router, the list at
- * `/` and the OpenAPI document are made from these descriptions.
+ * `/` and the OpenAPI document are made from these descriptions. A route with parameters or a JSON
+ * body is usually made by `define_route.ts`.
  */
 
 import type { ZodType } from "zod";
@@ -50,7 +51,7 @@ export type Route = {
   };
   /** Successful responses by status. */
   readonly responses: Responses;
-  /** Besides those that every route can report. */
+  /** The errors that it can report besides those of every route. */
   readonly errors: readonly ErrorCode[];
   /** How it reports an error. Absent: as a problem document (RFC 9457). */
   readonly problem?: (error: HttpError, request: Request) => Response;
@@ -60,13 +61,13 @@ export type Route = {
 export type Endpoint =
   & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
   & {
-    /** For a protocol that sends tokens in its own way: what counts as the header `Authorization`. */
+    /** Returns what counts as the header `Authorization`, if a protocol sends tokens in its own way. */
     readonly authorization?: ((request: Request) => string | null) | undefined;
-    /** For a path with several operations: the permission by which a request is a read or a write. */
+    /** Tells the metrics whether a request reads or writes, if a path has several operations. */
     readonly countsAs?: (request: Request) => Route["permission"];
     /** It gets `Request.input` in place of a body. */
     readonly isDuplex?: boolean;
-    /** Its body has values inside of other things, so it may be longer than a value. */
+    /** Its body is a message that contains values, so it may be longer than the longest value. */
     readonly wrapsValues?: boolean | undefined;
   };
 
@@ -80,7 +81,7 @@ export type ParameterDoc = {
   readonly required?: true;
 };
 
-/** By the name of the parameter or header. */
+/** The keys are the names of the parameters or headers. */
 export type ParameterDocs = Readonly<Record<string, ParameterDoc>>;
 
 export type Responses = Readonly<
@@ -88,8 +89,8 @@ export type Responses = Readonly<
 >;
 
 /**
- * By media type; null: any bytes or any text. Building all schemas would take a seventh of a node's
- * start, so these are functions, and those of requests use `z.lazy`.
+ * The schema of each media type; null allows any bytes or text. Building all schemas would take a
+ * seventh of a node's start, so these are functions, and those of requests use `z.lazy`.
  */
 type Content = Readonly<Record<string, (() => ZodType) | null>>;
 
@@ -122,5 +123,5 @@ export const IDEMPOTENCY_ERRORS: readonly ErrorCode[] = [
   "idempotencyKeyInvalid",
   "idempotencyKeyReused",
 ];
-/** Of changes of tokens and policies. */
+/** Changes of records, such as tokens and rules, can report these. */
 export const RECORD_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, "recordsFull", "outdated"];

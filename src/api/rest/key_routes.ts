@@ -190,7 +190,7 @@ async function deleteKey(
   return written(answer.value, body, false);
 }
 
-/** `tagged`: with an ETag, which only an existing item has. */
+/** `tagged` adds an ETag, which only an existing item has. */
 function written({ revision, replayed }: Written, body: string, tagged: boolean): Response {
   const headers: Record<string, string> = { "Content-Type": "application/json" };
   if (tagged) headers["ETag"] = entityTag(revision);

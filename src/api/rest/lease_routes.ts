@@ -150,10 +150,7 @@ export const leaseRoutes: readonly Route[] = [
     permission: "write",
     key,
     query: { timeout },
-    answer: {
-      description: "It has ended.",
-      schema: () => z.strictObject(done),
-    },
+    answer: { description: "It has ended.", schema: () => z.strictObject(done) },
     errors: [...WRITE_ERRORS, ...ERRORS_OF_ONE],
     async run({ service, caller, key: id, options }) {
       const revoked = await service.leases.revoke(caller, id, options);

@@ -99,10 +99,7 @@ export const memberRoutes: readonly Route[] = [
     permission: "admin",
     query: { name, timeout },
     headers: asOfHeader,
-    answer: {
-      description: "The invitation.",
-      schema: () => z.strictObject(invited),
-    },
+    answer: { description: "The invitation.", schema: () => z.strictObject(invited) },
     errors,
     run: async ({ service, caller, query: { name }, options }) =>
       revealInvitation(await service.members.invite(caller, { ...options, name })),
@@ -118,10 +115,7 @@ export const memberRoutes: readonly Route[] = [
     permission: "admin",
     query: { count, timeout },
     headers: asOfHeader,
-    answer: {
-      description: "The invitation.",
-      schema: () => z.strictObject(invited),
-    },
+    answer: { description: "The invitation.", schema: () => z.strictObject(invited) },
     errors,
     run: async ({ service, caller, query: { count }, options }) =>
       revealInvitation(await service.members.inviteSeveral(caller, { ...options, count })),
@@ -149,10 +143,7 @@ export const memberRoutes: readonly Route[] = [
     permission: "admin",
     query: { name, timeout },
     headers: asOfHeader,
-    answer: {
-      description: "The voters that remain.",
-      schema: () => z.strictObject(removed),
-    },
+    answer: { description: "The voters that remain.", schema: () => z.strictObject(removed) },
     errors: [...errors, "memberUnknown"],
     run: ({ service, caller, query: { name }, options }) =>
       service.members.remove(caller, { ...options, name }),

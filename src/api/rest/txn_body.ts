@@ -17,7 +17,7 @@ import { type JsonCheck, type JsonStep, transactionSchema } from "./txn_schema.t
 const DETAIL_CHARS_MAX = 300;
 
 /** Thrown while a field is decoded, and caught in this file. */
-class Wrong extends Error {}
+class InvalidField extends Error {}
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -37,7 +37,7 @@ export function transactRequest(json: unknown): Result<TransactRequest, HttpErro
       elseSteps: each("else", otherwise, stepOf),
     });
   } catch (error) {
-    if (error instanceof Wrong) return invalid(error.message);
+    if (error instanceof InvalidField) return invalid(error.message);
     throw error;
   }
 }
@@ -57,7 +57,9 @@ function each<T, U>(list: string, operations: readonly T[], decode: (one: T) => 
     try {
       return decode(operation);
     } catch (error) {
-      if (error instanceof Wrong) throw new Wrong(`${list}[${position}]: ${error.message}`);
+      if (error instanceof InvalidField) {
+        throw new InvalidField(`${list}[${position}]: ${error.message}`);
+      }
       throw error;
     }
   });
@@ -103,9 +105,9 @@ function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetim
   if (lease === undefined) {
     return ttl === undefined ? {} : { lifetime: { afterMs: Math.round(ttl * 1000) } };
   }
-  if (ttl !== undefined) throw new Wrong("ttl and lease exclude each other.");
+  if (ttl !== undefined) throw new InvalidField("ttl and lease exclude each other.");
   const id = parseLeaseText(lease);
-  if (id === null) throw new Wrong("lease must be 1 to 16 hexadecimal digits.");
+  if (id === null) throw new InvalidField("lease must be 1 to 16 hexadecimal digits.");
   return { lifetime: { lease: id } };
 }
 
@@ -115,7 +117,7 @@ function rangeOf(step: Fields): WantedStep {
   const start = optionalBytes(step, "start");
   const end = optionalBytes(step, "end");
   if (prefix === undefined && start === undefined && end === undefined) {
-    throw new Wrong('prefix, start and end are missing; "prefix": "" would be every key.');
+    throw new InvalidField('prefix, start and end are missing; "prefix": "" would be every key.');
   }
   return { kind: "deleteRange", prefix: prefix ?? EMPTY, start, end };
 }
@@ -123,19 +125,19 @@ function rangeOf(step: Fields): WantedStep {
 function int64Of(value: number | string): bigint {
   const number = BigInt(value);
   if (BigInt.asIntN(64, number) === number) return number;
-  throw new Wrong("value is no signed 64-bit number.");
+  throw new InvalidField("value is no signed 64-bit number.");
 }
 
 function bytesOf(fields: Fields, name: string): Uint8Array {
   const bytes = optionalBytes(fields, name);
-  if (bytes === undefined) throw new Wrong(`${name} or ${name}Base64 is missing.`);
+  if (bytes === undefined) throw new InvalidField(`${name} or ${name}Base64 is missing.`);
   return bytes;
 }
 
 function optionalBytes(fields: Fields, name: string): Uint8Array | undefined {
   const [text, encoded] = [fields[name], fields[`${name}Base64`]];
   if (text !== undefined && encoded !== undefined) {
-    throw new Wrong(`${name} and ${name}Base64 exclude each other.`);
+    throw new InvalidField(`${name} and ${name}Base64 exclude each other.`);
   }
   if (typeof text === "string") return textBytes(text, name);
   return typeof encoded === "string" ? base64Bytes(encoded, name) : undefined;
@@ -145,13 +147,13 @@ function base64Bytes(encoded: string, name: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(encoded);
   } catch {
-    throw new Wrong(`${name}Base64 is not base64.`);
+    throw new InvalidField(`${name}Base64 is not base64.`);
   }
 }
 
 function textBytes(text: string, name: string): Uint8Array {
   // A lone surrogate cannot be encoded as UTF-8: the key would silently become another one.
-  if (!text.isWellFormed()) throw new Wrong(`${name} is no well-formed text.`);
+  if (!text.isWellFormed()) throw new InvalidField(`${name} is no well-formed text.`);
   return utf8(text);
 }
 

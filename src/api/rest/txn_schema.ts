@@ -6,7 +6,7 @@
 import * as z from "zod";
 import { limits } from "../../base/mod.ts";
 
-/** Checked when it is decoded, because Zod's own check takes much longer. */
+/** Base64 is checked when it is decoded, because Zod's own check takes much longer. */
 const base64 = z.string().meta({ format: "base64", contentEncoding: "base64" });
 
 const key = () => ({ key: z.string().optional(), keyBase64: base64.optional() });

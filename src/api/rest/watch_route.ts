@@ -143,17 +143,17 @@ class EventStream implements ResponseStream {
       if (this.#ended) return null;
       void this.#wait().then(this.#waited.resolve, this.#waited.reject);
       const refused = await this.#waited.promise;
-      if (refused !== null) return await this.#written([{ kind: "closed", error: refused }]);
+      if (refused !== null) return await this.#encode([{ kind: "closed", error: refused }]);
     }
     if (this.#watch === null) return null;
     if (!this.#isOpened) {
       this.#isOpened = true;
       const opening = this.#opening();
-      if (opening !== null && !this.#ended) return await this.#written([opening]);
+      if (opening !== null && !this.#ended) return await this.#encode([opening]);
     }
     const events = await this.#watch.next();
     if (events === null) return null;
-    const bytes = await this.#written(events);
+    const bytes = await this.#encode(events);
     return this.#ended ? null : bytes;
   }
 
@@ -189,7 +189,7 @@ class EventStream implements ResponseStream {
     return { kind: initial ? "reset" : "progress", revision };
   }
 
-  async #written(events: readonly WatchEvent[]): Promise<Uint8Array> {
+  async #encode(events: readonly WatchEvent[]): Promise<Uint8Array> {
     const { service, request: { initial }, idBeforeItems } = this.#options;
     const writer = new JsonWriter(service);
     for (const event of events) {
@@ -221,7 +221,7 @@ function dataOf(event: WatchEvent): Record<string, unknown> {
   }
 }
 
-/** Empty for an event after which a watch cannot resume. */
+/** The line is empty for an event after which a watch cannot resume. */
 function idLine(event: WatchEvent): string {
   if (event.kind === "closed") return "";
   if (event.kind !== "put" && event.kind !== "delete") return `id: ${event.revision}\n`;

@@ -2,7 +2,7 @@
 
 import { type Clock, err, ok, printableText, type Result } from "../../base/mod.ts";
 import { TIME_LEVEL } from "../../kv/mod.ts";
-import type { Backup, NodeMetrics, Replica } from "../../node/mod.ts";
+import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../node/mod.ts";
 import type {
   ClusterView,
   DrainAnswer,
@@ -17,7 +17,7 @@ import { type Answer, readFailure, refusal, type ServiceError, writeFailure } fr
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "../linearize.ts";
 import type { RequestOptions } from "../types.ts";
-import { finishUpgrade } from "./upgrade.ts";
+import { revisionOf, settled } from "../record_change.ts";
 
 export type AdministrationOptions = {
   readonly replica: Replica;
@@ -63,11 +63,34 @@ export class Administration {
     return backup.ok ? backup : err(readFailure(backup.error));
   }
 
-  /** Gives the cluster the level of the new version. Its nodes cannot go back afterwards. */
+  /**
+   * Gives the cluster the level of the new version. Its nodes cannot go back afterwards. It is refused
+   * while a member is older than others or away, because that could not read new data.
+   */
   finishUpgrade(caller: Caller): Answer<FinishedUpgrade> {
-    const { gate, access, deadline } = this.#options;
-    const options = { ...this.#options, refuse: () => access.refuse(caller, "admin") };
-    return gate.run(caller, { action: "upgrade finish" }, () => finishUpgrade(options, deadline()));
+    const { replica, gate, access, deadline } = this.#options;
+    return gate.run(caller, { action: "upgrade finish" }, async () => {
+      const deadlineAt = deadline();
+      const refused = await linearize(replica, deadlineAt) ?? access.refuse(caller, "admin");
+      if (refused !== null) return err(refused);
+      const levels = [...replica.levels()];
+      const level = Math.max(...levels.map(([, supported]) => supported ?? 0));
+      if (replica.state.level === level) return ok({ level, pending: [] });
+      const away = levels.filter(([, supported]) => supported === null);
+      const older = levels.filter(([, supported]) => supported !== null && supported < level);
+      if (away.length > 0) return incomplete(`${names(away)} cannot be reached, and may be older.`);
+      if (older.length > 0) {
+        const have = older.length === 1 ? "has" : "have";
+        return incomplete(
+          `${names(older)} still ${have} a version that cannot read data of level ${level}.`,
+        );
+      }
+      const raised = revisionOf(await replica.raiseLevel(level, deadlineAt));
+      if (!raised.ok) return raised;
+      // Without a revision, another request has raised the level meanwhile.
+      const { pending } = await settled(this.#options, raised.value ?? replica.state.applied);
+      return ok({ level, pending });
+    });
   }
 
   /** Sets cluster time to the clocks of the voters, and says by how much. */
@@ -139,4 +162,29 @@ export class Administration {
     const refused = this.#options.access.refuse(caller, "inspect");
     return refused === null ? ok(look()) : err(refused);
   }
+}
+
+function incomplete(detail: string): Result<never, ServiceError> {
+  return err(refusal("upgradeIncomplete", detail));
+}
+
+function names(members: readonly (readonly [id: string, level: number | null])[]): string {
+  return members.map(([id]) => id).join(" and ");
+}
+
+/** Calls that arrive while the members are being asked get the same answer, to save messages. */
+export function sharedClusterView(replica: Replica): () => Promise<ClusterView> {
+  let running: Promise<ClusterView> | null = null;
+  return () => running ??= replica.clusterStatus().then(withLag).finally(() => running = null);
+}
+
+/** Adds how far each member is behind the highest commit index that any member reports. */
+function withLag(status: ClusterStatus): ClusterView {
+  const commits = status.members.map((member) => member.status?.commit ?? 0);
+  const commit = Math.max(0, ...commits);
+  const members = status.members.map((member) => ({
+    ...member,
+    lag: member.status === undefined ? null : Math.max(0, commit - member.status.applied),
+  }));
+  return { cluster: status.cluster, answeredBy: status.answeredBy, members };
 }

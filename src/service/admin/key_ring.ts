@@ -32,12 +32,12 @@ export type OwnKey = { readonly privateKeyPem: string; readonly own: PublicKey }
 export type NodeKeys = OwnKey & {
   readonly ownSource: () => Result<OwnKey, string>;
   readonly source: KeySource;
-  /** Called before these two for a reload, so that they need not wait for a disk. */
+  /** A reload calls this before the two sources, so that they need not wait for a disk. */
   readonly refresh?: Refresh;
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
-  /** Also if it has not joined, no file needs to list the key of this node. */
+  /** The address book has the key of this node although it has not joined, so no file needs to list it. */
   readonly isKeyInBook?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
   readonly replica: Replica;
@@ -60,7 +60,7 @@ export class KeyRing {
     this.#options = options;
     this.#own = options.own;
     this.#authorised = options.authorised;
-    this.#warn();
+    this.#warnIfUnlisted();
   }
 
   /**
@@ -72,7 +72,7 @@ export class KeyRing {
     const { replica, source, ownSource, refresh } = this.#options;
     if (refresh !== undefined) await refresh(() => void this.reload());
     const read = source();
-    if (!read.ok) return this.#refuse(read.error);
+    if (!read.ok) return this.#reloadFailed(read.error);
     const before = this.#authorised;
     this.#authorised = read.value;
     replica.authorise(byNode(read.value));
@@ -82,7 +82,7 @@ export class KeyRing {
     this.#audit("key revoked", without(without(before, read.value), this.#stillTrusted));
     // After the authorised keys, so that an error here does not keep a revoked key valid.
     const changed = this.#changeOwn(ownSource());
-    this.#warn();
+    this.#warnIfUnlisted();
     return changed.ok ? this.#reportStillTrusted() : changed;
   }
 
@@ -97,17 +97,19 @@ export class KeyRing {
   }
 
   #changeOwn(read: Result<OwnKey, string>): Result<void, ServiceError> {
-    if (!read.ok) return this.#refuse(read.error);
+    if (!read.ok) return this.#reloadFailed(read.error);
     const { own } = read.value;
     if (bytesEqual(own.bytes, this.#own.bytes)) return ok();
     if (!this.#isListed(this.#authorised, own)) {
-      return this.#refuse(`the new key of ${this.#options.replica.id} is not authorised here`);
+      return this.#reloadFailed(
+        `the new key of ${this.#options.replica.id} is not authorised here`,
+      );
     }
     void this.#change(read.value);
     return ok();
   }
 
-  #refuse(reason: string): Result<void, ServiceError> {
+  #reloadFailed(reason: string): Result<void, ServiceError> {
     this.#options.log.error("keys not reloaded", { reason });
     return err(refusal("keysInvalid", `${reason}; the previous keys stay in use.`));
   }
@@ -156,8 +158,8 @@ export class KeyRing {
     return isUsed ? "proven" : "absent";
   }
 
-  /** Other nodes with the same list of keys would refuse this node. */
-  #warn(): void {
+  /** Warns if other nodes with the same list of keys would refuse this node. */
+  #warnIfUnlisted(): void {
     if (this.#isListed(this.#authorised, this.#own)) return;
     const fields = { key: publicKeyLine(this.#own) };
     this.#options.log.warn("this node's own key is not among the authorised ones", fields);
@@ -181,7 +183,7 @@ export class KeyRing {
   }
 }
 
-/** In the form that the links use. */
+/** Groups keys by their node, which is the form that the links use. */
 export function byNode(keys: readonly NodeKey[]): Map<string, Uint8Array[]> {
   const nodes = new Map<string, Uint8Array[]>();
   for (const { node, key } of keys) nodes.set(node, [...nodes.get(node) ?? [], key.bytes]);

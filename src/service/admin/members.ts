@@ -37,7 +37,7 @@ export type MemberServiceOptions = {
   readonly deadline: (options?: RequestOptions) => number;
 };
 
-export type MemberRequest = AdminOptions & { readonly name: string };
+type MemberRequest = AdminOptions & { readonly name: string };
 
 type Server = { readonly id: string; readonly clientAddress: string; readonly isLeader: boolean };
 
@@ -46,8 +46,8 @@ type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commi
   readonly sizeBytes: number;
 };
 
-const NO_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
-const NO_COUNT = err(
+const INVALID_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
+const INVALID_COUNT = err(
   refusal("parameterInvalid", `The count must be a number from 1 to ${limits.nodesMax - 1}.`),
 );
 
@@ -58,7 +58,7 @@ export class MemberService {
     this.#options = options;
   }
 
-  /** As far as this node knows, so that it also works without a majority. */
+  /** It asks no other node, so that it also works without a majority. */
   list(caller: Caller): Result<MemberList, ServiceError> {
     const { access, replica } = this.#options;
     const refused = access.refuse(caller, "inspect");
@@ -74,17 +74,18 @@ export class MemberService {
     const { access, replica } = this.#options;
     const known = access.readable(caller, "read");
     if (!known.ok) return known;
-    const { outage, state: { sizeBytes } } = replica;
-    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const outage = this.#checkOutage();
+    if (outage !== null) return err(outage);
+    const { sizeBytes } = replica.state;
     const { leader, commit, applied } = replica.status();
     return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
   }
 
-  /** For every caller that is let in, because it needs them when its node fails. */
+  /** Every known caller may ask, because it needs other addresses when its node fails. */
   endpoints(): Result<EndpointList, ServiceError> {
     const { replica } = this.#options;
-    const { outage } = replica;
-    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const outage = this.#checkOutage();
+    if (outage !== null) return err(outage);
     const { cluster, members } = replica.memberList();
     const staying = members.filter(({ role }) => role !== "leaving");
     return ok({ cluster, endpoints: staying.map(({ clientAddress }) => clientAddress) });
@@ -94,17 +95,13 @@ export class MemberService {
     return this.#options.replica.id;
   }
 
-  /**
-   * The members that serve clients now. Every known caller may ask, because it needs them to connect.
-   * A node that is about to stop still answers, because some clients ask only one node, and keep their
-   * old list after an error.
-   */
+  /** The members that serve clients now. Every known caller may ask, because it needs them to connect. */
   async servers(caller: Caller): Answer<Server[]> {
-    const { access, replica, clusterView } = this.#options;
+    const { access, clusterView } = this.#options;
     const known = access.readable(caller, "read");
     if (!known.ok) return known;
-    const { outage } = replica;
-    if (outage !== null && outage.code !== "stopping") return err(readFailure(outage));
+    const outage = this.#checkOutage();
+    if (outage !== null) return err(outage);
     const { members } = await clusterView();
     const leader = leaderAmong(members);
     const voters = members.filter(({ isVoter }) => isVoter);
@@ -133,7 +130,7 @@ export class MemberService {
 
   invite(caller: Caller, request: MemberRequest): Answer<Invited> {
     const members = this.#options.replica.memberOperations;
-    return this.#change(
+    return this.#changeMember(
       caller,
       { ...request, action: "member invite" },
       (terms) => members.invite(request.name, terms),
@@ -146,10 +143,10 @@ export class MemberService {
   ): Answer<Invited> {
     const { count } = request;
     if (!Number.isInteger(count) || count < 1 || count >= limits.nodesMax) {
-      return Promise.resolve(NO_COUNT);
+      return Promise.resolve(INVALID_COUNT);
     }
     const members = this.#options.replica.memberOperations;
-    return this.#admitted(
+    return this.#change(
       caller,
       { ...request, action: "member invite", subject: `${count} nodes` },
       (terms) => members.inviteSeveral(count, terms),
@@ -158,7 +155,7 @@ export class MemberService {
 
   withdraw(caller: Caller, request: AdminOptions): Answer<MemberList> {
     const { replica } = this.#options;
-    return this.#admitted(caller, { ...request, action: "member withdraw" }, async (terms) => {
+    return this.#change(caller, { ...request, action: "member withdraw" }, async (terms) => {
       const withdrawn = await replica.memberOperations.withdraw(terms);
       return withdrawn.ok ? ok(replica.memberList()) : withdrawn;
     });
@@ -166,7 +163,7 @@ export class MemberService {
 
   replace(caller: Caller, request: MemberRequest): Answer<Invited & Removal> {
     const members = this.#options.replica.memberOperations;
-    return this.#change(
+    return this.#changeMember(
       caller,
       { ...request, action: "member replace" },
       (terms) => members.replace(request.name, terms),
@@ -175,7 +172,7 @@ export class MemberService {
 
   remove(caller: Caller, request: MemberRequest): Answer<Removal> {
     const members = this.#options.replica.memberOperations;
-    return this.#change(
+    return this.#changeMember(
       caller,
       { ...request, action: "member remove" },
       (terms) => members.remove(request.name, terms),
@@ -187,23 +184,32 @@ export class MemberService {
     const { gate, replica, deadline } = this.#options;
     const to = parseLocation(request.to);
     if (!to.ok) return err(refusal("parameterInvalid", `The new address ${to.error}.`));
-    if (!isNodeName(request.name)) return NO_NAME;
+    if (!isNodeName(request.name)) return INVALID_NAME;
     return await gate.run(caller, { action: "member move", subject: request.name }, async () => {
       const moved = await replica.memberOperations.move(request.name, to.value, deadline(request));
       return moved.ok ? ok(replica.memberList()) : err(writeFailure(moved.error));
     });
   }
 
-  async #change<T>(
+  /**
+   * A node that is about to stop still names the members, because some clients ask only one node, and
+   * keep their old list after an error.
+   */
+  #checkOutage(): ServiceError | null {
+    const { outage } = this.#options.replica;
+    return outage === null || outage.code === "stopping" ? null : readFailure(outage);
+  }
+
+  async #changeMember<T>(
     caller: Caller,
     request: MemberRequest & { readonly action: string },
     run: (terms: MemberTerms) => MemberAnswer<T>,
   ): Answer<T> {
-    if (!isNodeName(request.name)) return NO_NAME;
-    return await this.#admitted(caller, { ...request, subject: request.name }, run);
+    if (!isNodeName(request.name)) return INVALID_NAME;
+    return await this.#change(caller, { ...request, subject: request.name }, run);
   }
 
-  #admitted<T>(
+  #change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
     run: (terms: MemberTerms) => MemberAnswer<T>,
