@@ -17,7 +17,7 @@ import { NO_SLOT, type Slot } from "./items/slots.ts";
 import type { Item, KeyRange, LeaseId } from "./types.ts";
 import { type View, Views } from "./items/views.ts";
 
-/** The digest of all data, of which parts may be known only by their own digests. */
+/** The digest of all data. Items and expiry times are given by their digests, as an image is checked without them. */
 export function digestOf(
   data: Pick<
     ReplicatedData,
@@ -130,11 +130,11 @@ export class ReplicatedData {
     const { value, contentType, revision, lease } = item;
     const keyCheck = this.#hash.crc32(key);
     let slot = this.#items.find(key);
-    const previous = slot === NO_SLOT ? null : this.#leave(slot, keyCheck);
+    const previous = slot === NO_SLOT ? null : this.#beforeChange(slot, keyCheck);
     if (previous === null) slot = this.#items.add(key, value, contentType);
     else this.#items.rewrite(slot, key, value, contentType);
     const counts = previous !== null && this.isCounting ? countsAfter(previous, revision) : item;
-    this.#items.stamp(slot, revision, counts);
+    this.#items.setRevision(slot, revision, counts);
     this.#setLifetime(slot, key, item.expiresMs ?? 0, lease);
     const stored = this.#items.at(slot);
     this.#digest.add(keyCheck, key.length, stored);
@@ -148,7 +148,7 @@ export class ReplicatedData {
   delete(key: Uint8Array): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT) return false;
-    const stored = this.#leave(slot, this.#hash.crc32(key));
+    const stored = this.#beforeChange(slot, this.#hash.crc32(key));
     this.#setLifetime(slot, key, 0, undefined);
     this.#items.delete(slot, key);
     this.onChange(null, stored);
@@ -213,7 +213,7 @@ export class ReplicatedData {
   }
 
   /** Prepares for the item in `slot` to be replaced or deleted, and returns it. */
-  #leave(slot: Slot, keyCheck: number): StoredItem {
+  #beforeChange(slot: Slot, keyCheck: number): StoredItem {
     const stored = this.#items.at(slot);
     this.#digest.remove(keyCheck, stored.keyBytes, stored);
     if (stored.isCounted) this.#countedItems--;

@@ -137,7 +137,7 @@ class WaitingExpiries {
     this.bytes += expiryBytes(expiry);
   }
 
-  /** Takes them out, in the order of their times, in which they are loaded fastest. */
+  /** Takes the waiting times out as blocks. They are sorted, because they load fastest that way. */
   blocks(): Iterable<Block> {
     const expiries = this.#expiries.sort((a, b) => a[1] - b[1]);
     [this.#expiries, this.bytes] = [[], 0];
@@ -161,7 +161,7 @@ export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {
   return section(RECORDS, records, recordBytes, writeRecord);
 }
 
-/** For items that are not in a state. */
+/** The blocks for items that are not in a state, such as those from etcd. */
 export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterable<Block> {
   return section(
     COUNTED_ITEMS,
@@ -189,7 +189,7 @@ function* section<T>(
   sizeOf: (part: T) => number,
   write: (block: ByteWriter, part: T) => void,
 ): Generator<readonly Uint8Array[], void, undefined> {
-  // One for all blocks, because memory for another takes longer than to write it.
+  // All blocks share one buffer, because allocating one takes longer than filling it.
   const block = new ByteWriter(limits.imageBlockBytes, limits.turnBytesMax).u8(kind).u32(0);
   let count = 0;
   for (const part of parts) {

@@ -166,7 +166,7 @@ export type ActionCheck =
     | { readonly target: "value"; readonly operand: Uint8Array }
   );
 
-/** Both bounds are included. */
+/** A range of numbers that includes both ends. */
 export type Bounds = readonly [min: number, max: number];
 
 export type RangeQuery = {
@@ -176,7 +176,7 @@ export type RangeQuery = {
   readonly sortBy: "key" | "version" | "created" | "revision" | "value";
   readonly descending: boolean;
   readonly returns: "items" | "keys" | "count";
-  /** Other items are counted, but not returned. */
+  /** Items outside of these bounds are counted, but not returned. */
   readonly revisions: Bounds;
   readonly created: Bounds;
 };
@@ -190,7 +190,7 @@ export type ActionStep =
   | {
     readonly kind: "put";
     readonly key: Uint8Array;
-    /** Null, here and for the lease: that of the present item, which must exist. */
+    /** If value or lease is null, the item keeps its own, and must exist. */
     readonly value: Uint8Array | null;
     readonly lease: LeaseId | null;
     readonly returnsPrevious: boolean;

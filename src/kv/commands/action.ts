@@ -17,7 +17,7 @@ import type {
 type Put = Extract<ActionStep, { kind: "put" }>;
 type Planned = Result<ActionStepResult, Refusal>;
 
-/** The mutations are in `draft` afterwards. */
+/** Returns the result of the step, and leaves its mutations in `draft`. */
 export function planActionStep(step: ActionStep, draft: Draft): Planned {
   // If item and lease are both missing, etcd names the lease for a put, but the item in a transaction.
   if (step.kind === "put" && lacksLease(step, draft)) return err("leaseMissing");
@@ -26,8 +26,8 @@ export function planActionStep(step: ActionStep, draft: Draft): Planned {
 
 function planWithinLimits(step: ActionStep, draft: Draft): Planned {
   const planned = plan(step, draft);
-  const excess = planned.ok ? draft.excess : null;
-  return excess === null ? planned : err(excess);
+  const exceeded = planned.ok ? draft.exceededLimit : null;
+  return exceeded === null ? planned : err(exceeded);
 }
 
 function plan(step: ActionStep, draft: Draft): Planned {
@@ -59,14 +59,14 @@ function plan(step: ActionStep, draft: Draft): Planned {
 
 function heldBefore(check: ActionCheck, draft: Draft): boolean {
   const { keys } = check;
-  draft.examined();
+  draft.countItem();
   if (keys instanceof Uint8Array) return holds(check, draft.before.get(keys) ?? null);
   let isEmpty = true;
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
-    draft.examined();
-    draft.compared(comparedBytes(check, item));
-    if (draft.excess !== null || !holds(check, item)) return false;
+    draft.countItem();
+    draft.countCompared(comparedBytes(check, item));
+    if (draft.exceededLimit !== null || !holds(check, item)) return false;
   }
   return !isEmpty || holds(check, null);
 }
@@ -76,8 +76,11 @@ function range(query: RangeQuery, draft: Draft): ActionStepResult {
   const all = keys instanceof Uint8Array ? listed(keys, draft.get(keys)) : draft.range(keys);
   const { length: count } = all;
   const matching = query.returns === "count" ? [] : all.filter(({ item }) => matches(query, item));
-  for (const { item } of matching) draft.compared(comparedBytes(query, item));
-  const taken = (draft.excess === null ? sort(query, matching) : []).slice(0, query.limit || count);
+  for (const { item } of matching) draft.countCompared(comparedBytes(query, item));
+  const taken = (draft.exceededLimit === null ? sort(query, matching) : []).slice(
+    0,
+    query.limit || count,
+  );
   const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
@@ -113,7 +116,7 @@ function listed(key: Uint8Array, item: Item | null): Listed[] {
 /** Counts the items, and keeps only what the outcome of an action can contain. */
 function returned(items: readonly Listed[], draft: Draft): Listed[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
-    draft.returned(LISTED_BYTES + key.length + value.length);
+    draft.countReturned(LISTED_BYTES + key.length + value.length);
     const counts = { ...version !== undefined && { created, version }, ...lease && { lease } };
     return { key, item: { value, contentType: "", revision, ...counts } };
   });

@@ -73,7 +73,7 @@ const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 
 /** The most that a step or its result takes besides keys and values. */
 const STEP_BYTES = 64;
-/** The same for an item in a result. */
+/** The most that an item in a result takes besides its key and value. */
 export const LISTED_BYTES = 16 + COUNTS_BYTES_MAX;
 
 /** The steps and checks that a command may still have. This also bounds their depth. */

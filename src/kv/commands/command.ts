@@ -156,13 +156,13 @@ const REFUSAL_TAGS = REFUSALS.map((_, at) => at + 1);
 /** Kinds of outcomes that are not about a repeated request. */
 const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
 
-/** In the order of their kinds, from 5. */
+/** The steps on numbers, in the order of their kinds, which begin at `FIRST_NUMBER`. */
 const NUMBERS = ["sum", "min", "max"] as const;
 const FIRST_NUMBER = 5;
 const COMBINE = 9;
 const PUT_STAMPED = 10;
 const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8, COMBINE, PUT_STAMPED];
-/** Of the result of a get. */
+/** The states of the item in the result of a get. */
 const ABSENT = 0;
 const PRESENT = 1;
 const EXPIRING = 2;

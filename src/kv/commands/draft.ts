@@ -7,7 +7,7 @@ import { leaseOf, type Leases } from "../items/leases.ts";
 import type { Item, KeyMutation, KeyRange, Lifetime, Listed, Refusal, Revision } from "../types.ts";
 
 /** The state before the transaction. */
-export type Before = {
+type StateBefore = {
   readonly timeMs: number;
   readonly leases: Pick<Leases, "get">;
   get(key: Uint8Array): Item | undefined;
@@ -17,11 +17,11 @@ export type Before = {
 /** The cost of planning: items accessed, and bytes read or written. */
 export type Cost = { readonly items: number; readonly bytes: number };
 
-export type Excess = Extract<Refusal, "tooManyItems" | "tooManyBytes" | "resultsTooLong">;
+type ExceededLimit = Extract<Refusal, "tooManyItems" | "tooManyBytes" | "resultsTooLong">;
 
 export class Draft {
   readonly mutations: KeyMutation[] = [];
-  readonly before: Before;
+  readonly before: StateBefore;
   readonly revision: Revision;
   #items = 0;
   #bytesRead = 0;
@@ -29,10 +29,10 @@ export class Draft {
   #bytesCompared = 0;
   /** Changed items by the text of their key; null when deleted. */
   readonly #changed = new Map<string, Item | null>();
-  /** Of a deleted range. They go into `#changed` only if a later step reads, which few do. */
+  /** The items of the last deleted range. They go into `#changed` only if a later step reads. */
   #deleted: readonly Listed[] = [];
 
-  constructor(before: Before, revision: Revision) {
+  constructor(before: StateBefore, revision: Revision) {
     this.before = before;
     this.revision = revision;
   }
@@ -45,7 +45,7 @@ export class Draft {
   }
 
   /** The limit that the transaction has exceeded, or null. */
-  get excess(): Excess | null {
+  get exceededLimit(): ExceededLimit | null {
     if (this.#items > limits.transactionItemsMax) return "tooManyItems";
     if (this.#bytesWritten > limits.transactionBytesMax) return "tooManyBytes";
     if (this.#bytesCompared > limits.comparedBytesMax) return "tooManyBytes";
@@ -53,17 +53,17 @@ export class Draft {
   }
 
   /** Counts an item that was read from `before`. */
-  examined(): void {
+  countItem(): void {
     this.#items++;
   }
 
   /** Counts bytes of values before they are compared or sorted. */
-  compared(bytes: number): void {
+  countCompared(bytes: number): void {
     this.#bytesCompared += bytes;
   }
 
   /** Counts bytes of the result. */
-  returned(bytes: number): void {
+  countReturned(bytes: number): void {
     this.#bytesRead += bytes;
   }
 
@@ -147,7 +147,7 @@ export class Draft {
   }
 }
 
-/** For a put after which the item ends when it would have ended before. */
+/** The lifetime with which a put keeps the expiry time or lease of `item`. */
 export function sameLifetime(item: Item | null): { readonly lifetime?: Lifetime } {
   if (item?.lease !== undefined) return { lifetime: { lease: item.lease } };
   return item?.expiresMs === undefined ? {} : { lifetime: { atMs: item.expiresMs } };

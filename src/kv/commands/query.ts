@@ -30,7 +30,7 @@ export function holds(check: ActionCheck, item: Item | null): boolean {
   }
 }
 
-/** What `item` adds to the bytes that a request compares. A single value is no more than the request. */
+/** How many bytes of `item` a request compares or sorts. Only ranges count towards that limit. */
 export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): number {
   if (of.keys instanceof Uint8Array) return 0;
   if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;

@@ -17,29 +17,29 @@ import { combine, combined } from "./binary_numbers.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
 import type { Item, Step, StepFailure, StepResult } from "../types.ts";
 
-export type Refused = { readonly step: number; readonly reason: StepFailure };
+type FailedStep = { readonly step: number; readonly reason: StepFailure };
 
 type NumberStep = Extract<Step, { readonly operand: bigint }>;
-type Outcome = Result<StepResult, StepFailure>;
+type Planned = Result<StepResult, StepFailure>;
 
 const NUMBER = /^-?[0-9]{1,19}$/;
 const NUMBER_BYTES_MAX = 20;
 /** The content type of a number that a transaction creates. */
 const NUMBER_TYPE = "text/plain";
 
-/** The mutations are in `draft` afterwards. */
-export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResult[], Refused> {
+/** Returns the results of the steps, and leaves their mutations in `draft`. */
+export function planSteps(steps: readonly Step[], draft: Draft): Result<StepResult[], FailedStep> {
   const results: StepResult[] = [];
   for (const [step, one] of steps.entries()) {
     const result = planStep(one, draft);
-    const reason = result.ok ? draft.excess : result.error;
+    const reason = result.ok ? draft.exceededLimit : result.error;
     if (reason !== null) return err({ step, reason });
     if (result.ok) results.push(result.value);
   }
   return ok(results);
 }
 
-function planStep(step: Step, draft: Draft): Outcome {
+function planStep(step: Step, draft: Draft): Planned {
   switch (step.kind) {
     case "get":
       return ok({ kind: "got", item: read(step.key, draft) });
@@ -64,19 +64,19 @@ function planStep(step: Step, draft: Draft): Outcome {
   }
 }
 
-/** Only what the outcome of a transaction can contain. */
+/** Returns only the properties that the outcome of a transaction can contain. */
 function read(key: Uint8Array, draft: Draft): Item | null {
   const item = draft.get(key);
   if (item === null) return null;
   const { value, contentType, revision, expiresMs } = item;
-  draft.returned(value.length + contentType.length);
+  draft.countReturned(value.length + contentType.length);
   return { value, contentType, revision, ...expiresMs !== undefined && { expiresMs } };
 }
 
 function append(
   { key, value, bytesMax }: Extract<Step, { kind: "append" }>,
   draft: Draft,
-): Outcome {
+): Planned {
   const item = draft.get(key);
   const whole = item === null ? value : concat([item.value, value]);
   if (whole.length > bytesMax) return err("valueTooLong");
@@ -85,7 +85,7 @@ function append(
   return ok({ kind: "appended", bytes: whole.length });
 }
 
-function calculate({ kind, key, operand }: NumberStep, draft: Draft): Outcome {
+function calculate({ kind, key, operand }: NumberStep, draft: Draft): Planned {
   const item = draft.get(key);
   const present = item === null ? null : numberOf(item.value);
   if (item !== null && present === null) return err("notANumber");

@@ -14,7 +14,7 @@ export type Digestible = {
   readonly contentType: string;
   readonly length: number;
   readonly revision: number;
-  /** These count only if they differ from those of an item of level 2. */
+  /** These change the digest only if the item was rewritten or has a lease, so that of level 2 stays. */
   readonly created?: number | undefined;
   readonly version?: number | undefined;
   readonly lease?: bigint | undefined;
@@ -37,12 +37,12 @@ export class ItemsDigest {
   }
 
   /** `keyCheck` is the CRC-32 of the key. */
-  add(keyCheck: number, keyBytes: number, cell: Digestible): void {
-    this.#change(1, keyCheck, keyBytes, cell);
+  add(keyCheck: number, keyBytes: number, item: Digestible): void {
+    this.#change(1, keyCheck, keyBytes, item);
   }
 
-  remove(keyCheck: number, keyBytes: number, cell: Digestible): void {
-    this.#change(-1, keyCheck, keyBytes, cell);
+  remove(keyCheck: number, keyBytes: number, item: Digestible): void {
+    this.#change(-1, keyCheck, keyBytes, item);
   }
 
   /** The two sums. */
@@ -61,12 +61,12 @@ export class ItemsDigest {
     return high.toString(16).padStart(8, "0") + low.toString(16).padStart(8, "0");
   }
 
-  #change(sign: 1 | -1, keyCheck: number, keyBytes: number, cell: Digestible): void {
-    const { check, contentType, length, revision } = cell;
+  #change(sign: 1 | -1, keyCheck: number, keyBytes: number, item: Digestible): void {
+    const { check, contentType, length, revision } = item;
     const type = this.#checkOfType(contentType);
     const lengths = Math.imul(keyBytes, 0x9e3779b1) ^ length;
     const revisionHigh = Math.floor(revision / 2 ** 32);
-    const counts = checkOfCounts(cell);
+    const counts = checkOfCounts(item);
     const lane = (seed: number) => {
       let x = mix(seed ^ keyCheck ^ counts);
       x = mix(x ^ check);

@@ -83,7 +83,7 @@ export class Expiries {
   }
 }
 
-/** What the digest has of an expiry time. */
+/** The arguments with which an expiry time is added to a digest, or removed from it. */
 export function digestedExpiry(
   hash: Hash,
   key: Uint8Array,

@@ -49,7 +49,7 @@ export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
   return { start: readBound(), end: readBoolean(reader) ? readBound() : null };
 }
 
-/** The properties of an item that are new in level 3. */
+/** Writes the counts of an item: its creation revision, version and lease, all new in level 3. */
 export function writeCounts(
   writer: ByteWriter,
   { created = 0, version = 1, lease }: Pick<Item, "created" | "version" | "lease">,
@@ -59,7 +59,7 @@ export function writeCounts(
   if (lease !== undefined) writer.i64(lease);
 }
 
-/** Adds them to `item`. */
+/** Reads what `writeCounts` has written, and adds it to `item`. */
 export function readCounts(reader: ByteReader, item: Item): Item {
   const flags = reader.tag([0, REWRITTEN, LEASED, REWRITTEN | LEASED], "flags of an item");
   if (flags & REWRITTEN) {

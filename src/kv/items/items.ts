@@ -40,7 +40,7 @@ export class Items {
     return this.#slabs.sizeBytes;
   }
 
-  /** The part of it that no present item takes. */
+  /** The part of `sizeBytes` that no present item takes. */
   get unusedBytes(): number {
     return this.#slabs.unusedBytes;
   }
@@ -87,11 +87,11 @@ export class Items {
     if (this.#unordered?.delete(slot) !== true) this.#order.remove(slot, this.comparison(key));
     this.#index.remove(this.#hash.keyed(key), slot);
     this.#slabs.release(slot);
-    this.#slots.giveBack(slot);
+    this.#slots.free(slot);
   }
 
-  /** Sets what a write has changed besides the bytes and the lifetime. */
-  stamp(
+  /** Sets the revision of the item in `slot`, and the counts of its writes. */
+  setRevision(
     slot: Slot,
     revision: number,
     { created = revision, version = 1 }: Pick<Item, "created" | "version">,
@@ -134,7 +134,7 @@ export class Items {
     return new StoredItem(this.#slots, this.#slabs.of(slot), slot, this.#types);
   }
 
-  /** The same, but it stays valid, and keeps no other items of the state in memory. */
+  /** Like `at`, but the result stays valid, and keeps no other items of the state in memory. */
   copyAt(slot: Slot, copies: Copies): StoredItem {
     const stored = this.at(slot);
     if (!stored.slab.isShared) return stored.lent();
@@ -244,7 +244,7 @@ export class StoredItem implements Digestible {
     return this.version > 1 || this.lease !== undefined;
   }
 
-  /** Makes it valid as long as anything refers to it. */
+  /** Keeps the item valid as long as anything refers to it. */
   lent(): this {
     this.slab.lend();
     return this;
@@ -267,14 +267,17 @@ export class StoredItem implements Digestible {
     return this.offset + this.keyBytes + this.typeBytes;
   }
 
-  /** For reads of many items, because it copies nothing. */
+  /** The item with a view of its value. Reads of many items use it, because it copies nothing. */
   get item(): Item {
     return this.#withValue(this.value);
   }
 
-  /** Copies a short value. If single reads borrowed it, soon no slab could be freed at once. */
+  /**
+   * The item with a copy of its value, unless that is long. Single reads use it, because a slab that has
+   * lent a view is left to the garbage collector (S6), and soon that would be true of all slabs.
+   */
   get itemAlone(): Item {
-    return this.#withValue(this.slab.valueAlone(this.valueOffset, this.length));
+    return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));
   }
 
   get listed(): Listed {

@@ -1,6 +1,6 @@
 /**
- * Slots in the order of their keys, or of their lifetimes and keys: a list of short sorted runs. Freezing the order copies only
- * the list. A run is copied when it first changes after that.
+ * Slots in the order of their keys, or of their lifetimes and keys: a list of short sorted runs.
+ * Freezing the order copies only the list. A run is copied when it first changes after that.
  *
  * Invariants:
  * - S14 no run is empty, and all keys of a run are below those of the next. A run that becomes less

@@ -7,7 +7,7 @@ import { assert } from "../../base/mod.ts";
 import type { Slabs } from "./slabs.ts";
 import type { Slot, Slots } from "./slots.ts";
 
-/** A number has the digits, and then the position of the slot: 33 and 16 bits. */
+/** Each sorted number has 33 bits for four digits of a key, and 16 for the position of its slot. */
 export const SORTED_SLOTS_MAX = 2 ** 16;
 /** A digit is a byte plus one, or 0 after the end of the key. */
 const BASE = 257;

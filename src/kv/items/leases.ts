@@ -20,7 +20,7 @@ import { NO_SLOT, type Slot } from "./slots.ts";
 import { newTree } from "./tree.ts";
 import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "../types.ts";
 
-/** Far from the small numbers that people choose. */
+/** The ids that the cluster chooses begin far from the small numbers that people choose. */
 const FIRST_CHOSEN_ID = 1n << 62n;
 
 /** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
@@ -38,7 +38,7 @@ export class Leases {
   readonly #items: Items;
   /** The slots of the items that have a lease, ordered by lease and then by key. */
   readonly #leased = new KeyOrder();
-  /** Only of leases that have items. */
+  /** Leases without items have no entry here. */
   readonly #itemCounts = new Map<LeaseId, number>();
 
   constructor(hash: Hash, items: Items) {
@@ -58,7 +58,7 @@ export class Leases {
     return this.#byId.get(id);
   }
 
-  /** In the order in which they expire. Later changes do not affect them. */
+  /** All leases in the order in which they expire. Later changes do not affect them. */
   frozen(): Iterable<Lease> {
     return this.#byExpiry.clone().values();
   }
@@ -75,7 +75,7 @@ export class Leases {
     return this.#itemCounts.get(id) ?? 0;
   }
 
-  /** In ascending order. Read them within one turn, and change no item meanwhile. */
+  /** The keys of a lease in ascending order. Read them within one turn, and change no item meanwhile. */
   *keys(id: LeaseId): Generator<Uint8Array> {
     const unsigned = (one: LeaseId | undefined) => BigInt.asUintN(64, one as LeaseId);
     const start = (slot: Slot) => unsigned(id) > unsigned(this.#items.lease(slot)) ? 1 : -1;

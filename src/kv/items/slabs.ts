@@ -41,7 +41,7 @@ const CACHE_LINE_BYTES = 64;
 const FETCHED_BYTES_MAX = 1024;
 
 export class Slab {
-  /** Only for reading at once, or while the slab is held. */
+  /** The memory may be freed by the next change, so read it at once, or `hold` the slab. */
   readonly bytes: Uint8Array;
   /** The memory that it takes. */
   readonly sizeBytes: number;
@@ -56,7 +56,7 @@ export class Slab {
   #users = 1;
   #isLent = false;
 
-  /** Without a size, it is for many items. */
+  /** Without `ownBytes`, the slab is shared by many items. */
   constructor(ownBytes?: number, longValue?: Uint8Array) {
     const sizeBytes = ownBytes ?? SLAB_BYTES;
     this.isShared = ownBytes === undefined;
@@ -93,8 +93,8 @@ export class Slab {
     return this.#longValue ?? this.part(start, lengthBytes);
   }
 
-  /** The same, but it does not keep other items in memory. */
-  valueAlone(start: number, lengthBytes: number): Uint8Array {
+  /** Like `value`, but copies from a shared slab, so that it keeps no other items in memory. */
+  valueCopy(start: number, lengthBytes: number): Uint8Array {
     if (!this.isShared) return this.value(start, lengthBytes);
     const copy = pooledBytes(lengthBytes);
     copy.set(new Uint8Array(this.#memory, start, lengthBytes));
@@ -143,17 +143,17 @@ export class Copies {
 
 export class Slabs {
   readonly #slots: Slots;
-  /** By number. Number 0 (NO_SLAB) is not used. */
+  /** The slabs by their number. Number 0 (NO_SLAB) is not used. */
   readonly #slabs: (Slab | undefined)[] = [undefined];
   readonly #unusedNumbers: number[] = [];
   /** The slab for new items. */
   #open: number;
   /**
-   * The slab for moved items. Between new ones, they would take the memory of the history, which keeps
-   * the slabs of new items.
+   * The slab for moved items. They are kept apart from new items, because the history holds the slabs
+   * of those, and moved items would use up its memory.
    */
   #openForMoved = NO_SLAB;
-  /** Emptied by the last change, whose previous item may still be read from them. */
+  /** The slabs that the last change has emptied. Its previous item may still be read from them. */
   readonly #emptied: Slab[] = [];
   #sizeBytes = 0;
   #itemBytes = 0;
@@ -168,7 +168,7 @@ export class Slabs {
     return this.#sizeBytes;
   }
 
-  /** The part of it that is no key, content type or value of a present item. */
+  /** The part of `sizeBytes` that is no key, content type or value of a present item. */
   get unusedBytes(): number {
     return this.#sizeBytes - this.#itemBytes;
   }

@@ -40,13 +40,13 @@ export class Slots {
   readonly #counts: (Float64Array | null)[] = [];
   #end: Slot = 0;
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
-  #free: Slot = NO_SLOT;
+  #firstFree: Slot = NO_SLOT;
 
   /** A free slot without bytes. */
   take(): Slot {
-    const slot = this.#free;
+    const slot = this.#firstFree;
     if (slot !== NO_SLOT) {
-      this.#free = this.#get(slot, OFFSET) - 1;
+      this.#firstFree = this.#get(slot, OFFSET) - 1;
       return slot;
     }
     if (this.#end === this.#pages.length * PAGE_SLOTS) {
@@ -56,10 +56,10 @@ export class Slots {
     return this.#end++;
   }
 
-  giveBack(slot: Slot): void {
+  free(slot: Slot): void {
     this.#set(slot, SLAB, NO_SLAB);
-    this.#set(slot, OFFSET, this.#free + 1);
-    this.#free = slot;
+    this.#set(slot, OFFSET, this.#firstFree + 1);
+    this.#firstFree = slot;
   }
 
   /** Sets where the bytes of `slot` are. */

@@ -52,16 +52,13 @@ class ImageReader<T extends ImageTarget> {
 
   /** Blocks may have been left out, so that an item can lack its lease, and an expiry time its item. */
   hasGaps = false;
-  /** The number of items by the header. */
+  /** The number of items that the header announces. */
   size: number | null = null;
 
   /** Loads the next block. */
   block(bytes: Uint8Array): Result<void, string> {
     return decode(bytes, (reader) => {
-      const kind = reader.tag(
-        [HEADER, ITEMS, RECORDS, REQUESTS, FORGOTTEN, EXPIRIES, COUNTED_ITEMS, LEASES, COMPACTED],
-        "image block",
-      );
+      const kind = reader.tag(Object.keys(this.#read).map(Number), "image block");
       if (kind !== HEADER && this.#itemsLeft === null) {
         throw new DecodeError("an image block before the header");
       }
@@ -69,6 +66,7 @@ class ImageReader<T extends ImageTarget> {
     });
   }
 
+  /** The decoder for each kind of block. */
   readonly #read: Readonly<Record<number, (reader: ByteReader) => void>> = {
     [HEADER]: (reader) => this.#readHeader(reader),
     [ITEMS]: (reader) => this.#readItems(reader, false),
@@ -246,11 +244,11 @@ export class ImageCopy {
 }
 
 type CopiedImage = {
-  /** Of the original. */
+  /** The last applied index of the original. */
   readonly applied: number;
   /** The number of items. */
   readonly size: number;
-  /** Of the copy. */
+  /** The digest of the copy. */
   readonly digest: string;
   readonly records: RecordSource;
 };

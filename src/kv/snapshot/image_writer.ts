@@ -9,7 +9,7 @@ import { ImageSummary } from "./image_summary.ts";
 import { ACTIONS_LEVEL, levelRecord } from "../level.ts";
 import type { Item, Lease, Revision } from "../types.ts";
 
-/** Each is valid until the next one. */
+/** Each block is valid until the next one is taken. */
 type Blocks = Generator<readonly Uint8Array[], void, undefined>;
 
 export type ImageHead = {
@@ -27,7 +27,7 @@ export class ImageWriter {
     this.#summary = new ImageSummary(hash);
   }
 
-  /** Of all blocks so far. */
+  /** The digest of all blocks so far. */
   get digest(): string {
     return this.#summary.digest();
   }

@@ -53,7 +53,7 @@ class World {
     }
     const value = new Uint8Array(length).fill(number);
     const type = ["", "text/plain", "ä"][number % 3] as string;
-    if (slot === NO_SLOT) this.items.stamp(this.items.add(key, value, type), number, {});
+    if (slot === NO_SLOT) this.items.setRevision(this.items.add(key, value, type), number, {});
     else this.items.rewrite(slot, key, value, type);
     this.expected.set(hex(key), { key, value, type });
   }
@@ -249,7 +249,7 @@ Deno.test("At most a fifth of the full slabs is unused (S7)", () => {
       let slot = stored[at];
       if (slot !== undefined) slabs.release(slot);
       if (slot !== undefined && !keep) {
-        slots.giveBack(slot);
+        slots.free(slot);
         stored[at] = undefined;
       } else {
         slot ??= slots.take();
