@@ -21,9 +21,6 @@ export class Items {
   /** New items that are not in `#order` yet. Null: each is added at once. */
   #unordered: Set<Slot> | null = null;
   readonly #types = new ContentTypes();
-  /** The argument of `#isWanted`. Creating a closure would cost as much as the search itself. */
-  #wanted: Uint8Array = new Uint8Array();
-  readonly #isWanted = (slot: Slot): boolean => this.#holds(slot, this.#wanted);
   /** Set by `fetch` only so that V8 does not leave out its reads. */
   fetched = 0;
 
@@ -61,8 +58,7 @@ export class Items {
 
   /** The slot of the item under `key`, or NO_SLOT. */
   find(key: Uint8Array): Slot {
-    this.#wanted = key;
-    return this.#index.find(this.#hash.keyed(key), this.#isWanted);
+    return this.#index.find(this.#hash.keyed(key), (slot) => this.#holds(slot, key));
   }
 
   /** Adds an item for `key`, which must not have one. It has no revision and no lifetime yet. */

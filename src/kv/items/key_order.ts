@@ -36,7 +36,6 @@ type Place = { readonly run: number; readonly position: number };
 export class KeyOrder {
   readonly #runs: Run[] = [];
   #epoch = 0;
-  #lastRemoved: Place = { run: 0, position: 0 };
 
   /** The present order. Later changes do not affect it. */
   freeze(): Runs {
@@ -73,20 +72,15 @@ export class KeyOrder {
 
   /** `compare` compares the key of `slot`. */
   remove(slot: Slot, compare: Comparison): void {
-    // In a range that is deleted, each key moves up to the place of the one before, and needs no search.
-    if (!this.#holds(this.#lastRemoved, slot)) this.#lastRemoved = placeOf(this.#runs, compare);
-    assert(this.#holds(this.#lastRemoved, slot), "the key is in the order");
-    const { run: at, position } = this.#lastRemoved;
+    const { run: at, position } = placeOf(this.#runs, compare);
+    const found = this.#runs[at];
+    const isFound = found !== undefined && position < found.length && found.at(position) === slot;
+    assert(isFound, "the key is in the order");
     const run = this.#own(at);
     run.slots.copyWithin(position, position + 1, run.length);
     run.length--;
     if (run.length === 0) this.#runs.splice(at, 1);
     else if (run.length < RUN_SLOTS / 4 && !this.#join(at)) this.#join(at - 1);
-  }
-
-  #holds({ run: at, position }: Place, slot: Slot): boolean {
-    const run = this.#runs[at];
-    return run !== undefined && position < run.length && run.at(position) === slot;
   }
 
   #run(at: number): Run {
