@@ -1,11 +1,10 @@
 /** A backup in memory, and the configuration of a new cluster, for the commands that restore. */
 
 import assert from "node:assert/strict";
-import { type Disk, utf8 } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import type { TestCluster } from "../../src/mod.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import { on, withCluster } from "./real_cluster.ts";
+import { on, withCluster, writeFile } from "./machines.ts";
 
 const NODES = ["host1", "host2"].map((identity, i) =>
   `[[node]]\nidentity = "${identity}"\naddress = "10.0.0.${i}"\nkeva_port = 1\nuser_port = 2\n` +
@@ -19,18 +18,11 @@ export const RESTORE = ["restore", "/a.snap", "-i", "host1", "-w", "/data"];
 export function withBackup(test: (cluster: TestCluster, disk: MemoryDisk) => Promise<void>) {
   return withCluster(async (cluster) => {
     const disk = new MemoryDisk(systemClock());
-    write(disk, "/keva.toml", CONFIG);
+    writeFile(disk, "/keva.toml", CONFIG);
     const client = cluster.node("n1").client();
     await client.put("a", "1");
     await client.put("b", new Uint8Array(300_000), { ttlMs: 1_000_000 });
     assert.equal((await on(cluster, ["backup", "/a.snap"], { disk })).exit, 0);
     await test(cluster, disk);
   });
-}
-
-export function write(disk: Disk, path: string, text: string): void {
-  disk.remove(path);
-  const file = disk.open(path, "create");
-  file.writeAt(0, utf8(text));
-  file.close();
 }

@@ -6,7 +6,7 @@ import type { Context } from "../../src/cli/mod.ts";
 import type { TestCluster } from "../../src/mod.ts";
 import { fakeCluster } from "../client/fake_cluster.ts";
 import { keva, type Transcript, type WorldOptions } from "./fake_context.ts";
-import { on, withCluster } from "./real_cluster.ts";
+import { on, withCluster } from "./machines.ts";
 
 const ARGS = ["completion", "zsh", "--answer"];
 

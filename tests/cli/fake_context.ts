@@ -41,8 +41,10 @@ export type WorldOptions = {
   readonly args?: readonly string[];
   readonly env?: Record<string, string>;
   readonly files?: Record<string, string | Uint8Array>;
+  /** Replaces `files`, for commands that need a whole disk or share one. */
+  readonly disk?: Disk | undefined;
   readonly stdin?: Uint8Array | "terminal";
-  readonly cluster?: FakeCluster;
+  readonly cluster?: Pick<FakeCluster, "fetch">;
   readonly portsInUse?: readonly number[];
   readonly overrides?: Partial<Context>;
 };
@@ -75,7 +77,7 @@ export function world(options: WorldOptions = {}): World {
       tlsNetwork,
       certificateSigner,
       secureNetwork: { as: () => assert.fail("nothing listens or dials with a key here") },
-      disk: memoryDisk(files),
+      disk: options.disk ?? memoryDisk(files),
       network: {
         listen: (address) => listen(address.port, options.portsInUse ?? []),
         dial: () => assert.fail("nothing dials here"),

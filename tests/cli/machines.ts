@@ -1,10 +1,21 @@
-/** Machines in memory, on which commands run real nodes. Their network encrypts nothing. */
+/**
+ * Real nodes in memory for the tests of commands. `withCluster` and `on` run a client command against a
+ * ready cluster. A `Site` has machines on which commands run nodes, and clusters for a `Laptop`.
+ */
 
 import assert from "node:assert/strict";
-import { type Address, type Disk, type Network, NetworkError, utf8 } from "../../src/base/mod.ts";
-import { type Context, run } from "../../src/cli/mod.ts";
+import {
+  type Address,
+  type Disk,
+  type Network,
+  NetworkError,
+  ok,
+  pemText,
+  utf8,
+} from "../../src/base/mod.ts";
 import type { KevaClient } from "../../src/client/mod.ts";
 import { MemoryDisk, MemoryNetwork } from "../../src/memory/mod.ts";
+import { createTestCluster, type TestCluster } from "../../src/mod.ts";
 import {
   ed25519,
   nativeHash,
@@ -12,12 +23,23 @@ import {
   systemProcess,
   tlsNetwork,
 } from "../../src/platform/mod.ts";
+import { configText } from "../../src/server/embedded_options.ts";
 import { KevaNode } from "../../src/server/mod.ts";
+import { type Context, run } from "../../src/cli/mod.ts";
+import { SimDisk } from "../support/sim_disk.ts";
 import { simEndpoint } from "../support/sim_secure_network.ts";
 import { until } from "../support/wait.ts";
-import { world } from "./fake_context.ts";
+import { keva, type Transcript, world, type WorldOptions } from "./fake_context.ts";
 
 const hash = nativeHash();
+const MEMORY_BYTES = 4 * 1024 ** 3;
+/** These tests start hundreds of nodes, and each would examine the limits of this process. */
+const PROCESS: Context["ports"]["process"] = {
+  ...systemProcess,
+  memoryLimitBytes: () => MEMORY_BYTES,
+  spareFiles: (enough) => enough,
+  returnMemory: () => {},
+};
 
 export type Machine = {
   readonly hostname: string;
@@ -29,6 +51,8 @@ export type Machine = {
 };
 
 export type Files = Readonly<Record<string, Uint8Array>>;
+
+export const FOLDER = "/home/ann/.config/keva";
 
 export function diskWith(files: Files = {}): Disk {
   const disk = new MemoryDisk(systemClock());
@@ -68,13 +92,17 @@ export type Running = {
   stop(): Promise<number>;
 };
 
+/** Machines in one network, which encrypts nothing. */
 export class Site {
   /** The name server. Several addresses are separated by ", ". */
   readonly names = new Map<string, string>();
   /** Called before a node opens its port for clients. */
   onClientPort = (_: Machine): void => {};
+  /** All requests of laptops that have reached a host. */
+  readonly arrived: { readonly url: string; readonly authorization: string | null }[] = [];
   readonly #network = new MemoryNetwork(systemClock());
   readonly #commands: Running[] = [];
+  readonly #clusters: RemoteCluster[] = [];
 
   start(machine: Machine, ...args: string[]): Running {
     const given = world({ args, env: machine.env ?? {} });
@@ -123,6 +151,59 @@ export class Site {
     return command.text;
   }
 
+  /** Starts a cluster of one node, which laptops reach as `host`. */
+  async addCluster(host: string, signer = authorityNamed(host)): Promise<RemoteCluster> {
+    const number = this.#clusters.length + 1;
+    const place = { identity: "n1", address: `10.0.0.${number}`, peerPort: 1, userPort: 2 };
+    const text = configText([place], 'insecure = true\n[access]\nclients = "authenticated"\n');
+    const disk = diskWith({ "/keva.toml": utf8(text) });
+    const command = this.start(machine(number, { hostname: "n1", disk }), "serve");
+    await command.line(/ serves /);
+    const { token: adminToken } = await command.client.createToken("root", [], PATIENT);
+    const hosts = { hosts: [host], members: [host] };
+    const cluster = { node: command.node, adminToken, ...hosts, signer, builtIn: signer || null };
+    this.#clusters.push(cluster);
+    return cluster;
+  }
+
+  /** TLS is simulated: a request arrives if `authorities` has the signer of its host. */
+  fetchTrusting(authorities: string): Context["fetch"] {
+    return async (input, init) => {
+      const url = String(input);
+      const { hostname, pathname, protocol } = new URL(url);
+      const cluster = this.#clusters.find(({ hosts }) => hosts.includes(hostname));
+      if (cluster === undefined) throw new TypeError("client error (Connect): refused");
+      if (
+        protocol === "https:" && (cluster.signer === "" || !authorities.includes(cluster.signer))
+      ) {
+        throw new TypeError("invalid peer certificate: UnknownIssuer");
+      }
+      this.arrived.push({ url, authorization: new Headers(init?.headers).get("authorization") });
+      if (protocol === "http:" && cluster.signer !== "") {
+        throw new TypeError("invalid HTTP version parsed");
+      }
+      if (pathname === "/v1/authority" && cluster.builtIn !== null) {
+        const { origin } = (await cluster.node.client().status(PATIENT)).members[0]?.status ?? {};
+        return Response.json({ certificates: cluster.builtIn, origin });
+      }
+      const response = await cluster.node.fetch(input, init);
+      if (pathname !== "/v1/members/endpoints" || !response.ok) {
+        return cluster.intercept?.(url, response) ?? response;
+      }
+      const endpoints = cluster.members.map((host) => `${host}:380`);
+      return Response.json({ ...await response.json(), endpoints });
+    };
+  }
+
+  /** The output of `keva token invite` at the first host of the cluster. */
+  async invite(cluster: RemoteCluster, name: string): Promise<string> {
+    const laptop = new Laptop(this);
+    writeFile(laptop.disk, "ca.pem", cluster.signer);
+    const trust = cluster.signer === "" ? [] : ["--cacert", "ca.pem"];
+    const flags = ["-e", cluster.hosts[0] as string, "--token", cluster.adminToken, ...trust];
+    return await laptop.ok(["token", "invite", name, "--timeout", "60", ...flags]);
+  }
+
   /** Listens as another program would. */
   async occupy(machine: Machine, address: Address): Promise<void> {
     await this.#networkOf(machine).listen(address, (connection) => connection.close());
@@ -136,10 +217,15 @@ export class Site {
     const network = this.#networkOf(machine);
     const clock = systemClock();
     return {
-      clock: { ...clock, wallTime: () => clock.wallTime() + (machine.clockAheadMs ?? 0) },
+      clock: {
+        ...clock,
+        wallTime: () => clock.wallTime() + (machine.clockAheadMs ?? 0),
+        // The real one makes the runtime poll its sockets, which is costly, and there are none here.
+        yield: () => new Promise((resolve) => clock.soon(resolve)),
+      },
       disk: machine.disk,
       network,
-      process: { ...systemProcess, spareFiles: (enough) => enough, returnMemory: () => {} },
+      process: PROCESS,
       secureNetwork: { as: (pem) => simEndpoint(network, ed25519.publicKey(pem)) },
       tlsNetwork: {
         ...tlsNetwork,
@@ -199,4 +285,116 @@ export function recordStates(disk: Disk): Files[] {
     return file;
   };
   return states;
+}
+
+export async function withCluster(
+  test: (cluster: TestCluster) => Promise<void>,
+  size = 1,
+): Promise<void> {
+  const cluster = await createTestCluster(size);
+  try {
+    await test(cluster);
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Runs a command whose requests all go to the node n1. */
+export function on(
+  cluster: TestCluster,
+  args: readonly string[],
+  { stdin = "", ...options }: Pick<WorldOptions, "disk" | "overrides"> & {
+    readonly stdin?: string | Uint8Array;
+  } = {},
+): Promise<Transcript> {
+  const fetch: Context["fetch"] = (input, init) => cluster.node("n1").fetch(input, init);
+  return keva(args, { ...options, cluster: { fetch }, stdin: bytesOf(stdin) });
+}
+
+export function writeFile(disk: Disk, path: string, content: string | Uint8Array): void {
+  disk.remove(path);
+  const file = disk.open(path, "create");
+  file.writeAt(0, bytesOf(content));
+  file.close();
+}
+
+function bytesOf(content: string | Uint8Array): Uint8Array {
+  return typeof content === "string" ? utf8(content) : content;
+}
+
+export function authorityNamed(name: string): string {
+  return pemText({ label: "CERTIFICATE", bytes: utf8(name), encrypted: false });
+}
+
+type RemoteCluster = {
+  readonly node: KevaNode;
+  readonly adminToken: string;
+  /** The hosts that answer, each on port 380. */
+  hosts: string[];
+  /** The hosts that the cluster calls its members. */
+  members: string[];
+  /** Has signed the certificates of the hosts. Empty: they have no TLS. */
+  signer: string;
+  /** What the cluster calls its authority. Null: it has none. */
+  builtIn: string | null;
+  /** Changes what the client gets for an answer. */
+  intercept?: ((url: string, response: Response) => Response) | undefined;
+};
+
+const PATIENT = { timeoutMs: 60_000 };
+
+export function laptopTest(
+  name: string,
+  test: (parts: { site: Site; cluster: RemoteCluster; laptop: Laptop }) => Promise<void>,
+): void {
+  Deno.test(name, async () => {
+    await using site = new Site();
+    await test({ site, cluster: await site.addCluster("a1"), laptop: new Laptop(site) });
+  });
+}
+
+/** A user's machine, with a disk that can fail. */
+export class Laptop {
+  readonly disk = new SimDisk();
+  configDirectory: string | undefined = FOLDER;
+  readonly #site: Site;
+
+  constructor(site: Site) {
+    this.#site = site;
+  }
+
+  keva(
+    args: readonly string[],
+    env: Record<string, string> = {},
+    stdin = "",
+  ): Promise<Transcript> {
+    const overrides: Partial<Context> = {
+      configDirectory: this.configDirectory,
+      fetch: this.#site.fetchTrusting(""),
+      tlsFetch: ({ authorities = "" }) => ok(this.#site.fetchTrusting(authorities)),
+    };
+    return keva(args, { env, stdin: utf8(stdin), disk: this.disk, overrides });
+  }
+
+  /** The output of a command that must succeed. */
+  async ok(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
+    const { exit, stdout, stderr } = await this.keva(args, env);
+    assert.equal(exit, 0, `${args.join(" ")}: ${stderr}`);
+    return stdout.trim();
+  }
+
+  /** The message of a command that must fail. */
+  async fails(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
+    const { exit, stderr } = await this.keva(args, env);
+    assert.notEqual(exit, 0, args.join(" "));
+    return stderr;
+  }
+
+  async logIn(cluster: RemoteCluster, name: string, ...flags: string[]): Promise<string> {
+    return await this.ok(["login", await this.#site.invite(cluster, name), ...flags]);
+  }
+
+  read(path: string): string {
+    return new TextDecoder().decode(this.disk.read(path, 1 << 20));
+  }
 }

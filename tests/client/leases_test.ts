@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import type { ListOptions } from "../../src/mod.ts";
-import { withCluster } from "../cli/real_cluster.ts";
+import { withCluster } from "../cli/machines.ts";
 import { pause, until } from "../support/wait.ts";
 import { fakeCluster, problem } from "./fake_cluster.ts";
 import { KevaClient } from "../../src/client/mod.ts";

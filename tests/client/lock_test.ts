@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { KevaClient, Lock, LockOptions } from "../../src/mod.ts";
-import { withCluster } from "../cli/real_cluster.ts";
+import { withCluster } from "../cli/machines.ts";
 import { until } from "../support/wait.ts";
 import { problem } from "./fake_cluster.ts";
 import { clientOf, silence, textOf } from "./real_client.ts";

@@ -3,17 +3,12 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { concat, type Disk, latin1Text, utf8 } from "../../../src/base/mod.ts";
-import { run } from "../../../src/cli/mod.ts";
 import { gunzip } from "../../../src/platform/mod.ts";
+import { run } from "../../../src/cli/mod.ts";
 import { ObjectStore } from "../../support/object_store.ts";
 import { RESTORE, withBackup } from "../backup_on_disk.ts";
 import { world } from "../fake_context.ts";
-import { on } from "../real_cluster.ts";
-
-function write(disk: Disk, path: string, bytes: Uint8Array): void {
-  disk.remove(path);
-  disk.open(path, "create").writeAt(0, bytes);
-}
+import { on, writeFile } from "../machines.ts";
 
 function restore(file: string, directory: string): string[] {
   return ["restore", file, "-i", "host1", "-w", directory];
@@ -30,7 +25,7 @@ Deno.test("a backup gives the same from a pipe, with gzip, and with gzip in a pi
     const whole = disk.read("/a.snap", 1e6);
     const packed = new Uint8Array(gzipSync(whole));
     const members = concat([gzipSync(whole.subarray(0, 3)), gzipSync(whole.subarray(3))]);
-    write(disk, "/no-suffix", packed);
+    writeFile(disk, "/no-suffix", packed);
     const objects = new ObjectStore("shop");
     objects.buckets.get("shop")?.set("a.snap.gz", packed);
     const outside = { web: objects.fetch, variables: objects.variables("http://store.test") };
@@ -75,7 +70,7 @@ Deno.test("other formats are named with their command, and damaged gzip is calle
       [new Uint8Array(0), /the file is empty/],
     ];
     for (const [stdin, says] of cases) {
-      write(disk, "/x", stdin);
+      writeFile(disk, "/x", stdin);
       for (
         const args of [["backup", "verify", "/x"], ["backup", "print", "-"], restore("-", "/d")]
       ) {

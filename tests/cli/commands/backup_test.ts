@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import { concat, type Disk, DiskError, LEVELS } from "../../../src/base/mod.ts";
-import { run } from "../../../src/cli/mod.ts";
 import { KvState } from "../../../src/kv/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
 import { nativeHash, systemClock } from "../../../src/platform/mod.ts";
 import { snapshotFrames } from "../../../src/storage/mod.ts";
-import { fakeCluster } from "../../client/fake_cluster.ts";
+import { run } from "../../../src/cli/mod.ts";
 import { ObjectStore } from "../../support/object_store.ts";
 import { world } from "../fake_context.ts";
-import { on, withCluster } from "../real_cluster.ts";
+import { on, withCluster, writeFile } from "../machines.ts";
+import { fakeCluster } from "../../client/fake_cluster.ts";
 
 const VALUE = Uint8Array.from({ length: 300_000 }, (_, i) => i * 7);
 
@@ -30,13 +30,6 @@ function withItems(
 
 function read(disk: Disk, path: string): Uint8Array {
   return disk.read(path, 10_000_000);
-}
-
-function write(disk: Disk, path: string, bytes: Uint8Array): void {
-  disk.remove(path);
-  const file = disk.open(path, "create");
-  file.writeAt(0, bytes);
-  file.close();
 }
 
 Deno.test("a backup is named after cluster, revision and time, and has what export writes", () =>
@@ -127,7 +120,7 @@ Deno.test("verify and print refuse what cannot be restored, in one sentence", ()
       ["newer", newerBackup(), /was written by a newer version of Keva; use that version/],
     ];
     for (const [name, bytes, says] of cases) {
-      write(disk, `/${name}.snap`, bytes);
+      writeFile(disk, `/${name}.snap`, bytes);
       for (const command of ["verify", "print"]) {
         const refused = await on(cluster, ["backup", command, `/${name}.snap`], { disk });
         assert.deepEqual([refused.exit, refused.stdout], [1, ""], name);
@@ -257,7 +250,7 @@ Deno.test("backups are written to a store, verified there, and restored from the
     // The settings win over the variables.
     const config = `[cluster]\nname = "new"\n[backup]\nendpoint = "http://store.test"\n[[node]]\n` +
       `identity = "a"\naddress = "127.0.0.1"\nkeva_port = 1\nuser_port = 2\n`;
-    write(disk, "/keva.toml", new TextEncoder().encode(config));
+    writeFile(disk, "/keva.toml", new TextEncoder().encode(config));
     const other = { ...variables, AWS_ENDPOINT_URL: "http://other.test" };
     const web: typeof objects.fetch = (url, init) =>
       url.startsWith("http://store.test/")

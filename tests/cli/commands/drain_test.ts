@@ -1,13 +1,11 @@
 /** keva drain with a cluster in memory. */
 
 import assert from "node:assert/strict";
-import { createTestCluster } from "../../../src/mod.ts";
-import { on } from "../real_cluster.ts";
+import { on, withCluster } from "../machines.ts";
 
-Deno.test("drain says that a node is safe to stop, or why it is not", async () => {
-  const cluster = await createTestCluster(3);
-  const keva = (...args: string[]) => on(cluster, args);
-  try {
+Deno.test("drain says that a node is safe to stop, or why it is not", () =>
+  withCluster(async (cluster) => {
+    const keva = (...args: string[]) => on(cluster, args);
     const safe = "n1 is safe to stop: n2 and n3 have all data.\n";
     assert.deepEqual(await keva("drain", "n1", "--timeout", "60"), {
       exit: 0,
@@ -38,7 +36,4 @@ Deno.test("drain says that a node is safe to stop, or why it is not", async () =
       unknown.stderr,
       "keva: the cluster has no node n\\u{1b}4. Its nodes are n1, n2, n3.\n",
     );
-  } finally {
-    await cluster.close();
-  }
-});
+  }, 3));

@@ -2,17 +2,16 @@
 
 import assert from "node:assert/strict";
 import { bytesEqual, utf8 } from "../../../src/base/mod.ts";
-import { formatItem, parseItem } from "../../../src/cli/io/item_line.ts";
-import { type Context, run } from "../../../src/cli/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
-import { createTestCluster } from "../../../src/mod.ts";
 import { nativeDisk, systemClock } from "../../../src/platform/mod.ts";
-import { fakeCluster, problem } from "../../client/fake_cluster.ts";
-import { eventStream, mark, put } from "../../client/fake_events.ts";
+import { type Context, run } from "../../../src/cli/mod.ts";
+import { formatItem, parseItem } from "../../../src/cli/io/item_line.ts";
+import { fc } from "../../support/property.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
-import { on, withCluster } from "../real_cluster.ts";
-import { fc } from "../../support/property.ts";
+import { on, withCluster } from "../machines.ts";
+import { fakeCluster, problem } from "../../client/fake_cluster.ts";
+import { eventStream, mark, put } from "../../client/fake_events.ts";
 
 const BINARY = Uint8Array.from({ length: 256 }, (_, i) => i);
 
@@ -77,9 +76,8 @@ Deno.test("import stores the items that export wrote", () =>
     assert.equal((await on(cluster, ["export"])).stdout, all.stdout);
   }));
 
-Deno.test("only export --stale works without a majority", async () => {
-  const cluster = await createTestCluster(3);
-  try {
+Deno.test("only export --stale works without a majority", () =>
+  withCluster(async (cluster) => {
     await cluster.client().put("a", "1");
     await until("a on n1", async () => {
       const item = await cluster.node("n1").client().get("a", { consistency: "stale" });
@@ -91,10 +89,7 @@ Deno.test("only export --stale works without a majority", async () => {
     const stale = await on(cluster, ["export", "--stale", "--timeout", "0.5"]);
     const line = '{"key":"a","value":"1","contentType":"text/plain; charset=utf-8"}\n';
     assert.deepEqual([stale.exit, stale.stdout], [0, line]);
-  } finally {
-    await cluster.close();
-  }
-});
+  }, 3));
 
 Deno.test("import stores two lines with the same key in their order", () =>
   withCluster(async (cluster) => {

@@ -1,10 +1,11 @@
 /** `keva init`, `keva join` and `keva serve` on machines in memory. */
 
 import assert from "node:assert/strict";
-import { parseLoginInvitation } from "../../../src/cli/connect/login_invitation.ts";
+import { utf8 } from "../../../src/base/mod.ts";
 import { KevaClient } from "../../../src/client/mod.ts";
 import { createTestCluster } from "../../../src/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
+import { parseLoginInvitation } from "../../../src/cli/connect/login_invitation.ts";
 import { valueOf } from "../../support/value_of.ts";
 import { PATIENCE_MS } from "../../support/wait.ts";
 import {
@@ -98,7 +99,7 @@ Deno.test("init and two joins make a cluster, which the same commands or serve s
   assert.match(again.text, /^The cluster keva exists already/);
   assert.doesNotMatch(again.text, /keva (join|login) /);
   assert.deepEqual(await membersOf(again), members);
-  assert.notEqual(await clientOf(again, token).get("greeting"), undefined);
+  assert.deepEqual((await clientOf(again, token).get("greeting"))?.value, utf8("hello"));
 });
 
 Deno.test("a repeated init prints the same invitations, and none for a second administrator", async () => {
@@ -368,7 +369,7 @@ Deno.test("init --from and a join restore items, tokens, policy and authority", 
   await joined.line(VOTER);
   const { members, invitations } = await founder.client.members();
   assert.deepEqual([members.length, invitations.map(({ name }) => name)], [2, [""]]);
-  assert.notEqual(await clientOf(joined, token).get("greeting"), undefined);
+  assert.deepEqual((await clientOf(joined, token).get("greeting"))?.value, utf8("hello"));
   const { certificates, origin } = await joined.client.authority(PATIENT);
   assert.deepEqual([certificates, await rulesOf(joined)], [authority.certificates, rules]);
   assert.notEqual(origin ?? authority.origin, authority.origin);
@@ -399,7 +400,10 @@ Deno.test("init --from that is killed at any step is repeated, and its old token
     }
     const founder = await init(site, host, ...flags);
     await assert.rejects(clientOf(founder, token).get("greeting"), { code: "forbidden" });
-    assert.notEqual(await clientOf(founder, await logIn(founder)).get("greeting"), undefined);
+    assert.deepEqual(
+      (await clientOf(founder, await logIn(founder)).get("greeting"))?.value,
+      utf8("hello"),
+    );
   });
 });
 

@@ -6,7 +6,7 @@ import type { TestCluster } from "../../../src/mod.ts";
 import { clientOf } from "../../client/real_client.ts";
 import { until } from "../../support/wait.ts";
 import { keva, world } from "../fake_context.ts";
-import { on, withCluster } from "../real_cluster.ts";
+import { on, withCluster } from "../machines.ts";
 
 async function printed(cluster: TestCluster, line: string): Promise<string> {
   const { exit, stdout, stderr } = await on(cluster, line.split(" "));

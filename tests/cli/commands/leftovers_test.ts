@@ -8,7 +8,7 @@ import { fakeCluster, problem } from "../../client/fake_cluster.ts";
 import { failure, ObjectStore } from "../../support/object_store.ts";
 import { RESTORE, withBackup } from "../backup_on_disk.ts";
 import { world } from "../fake_context.ts";
-import { on } from "../real_cluster.ts";
+import { on } from "../machines.ts";
 
 function changed<T extends Disk>(disk: T, calls: Partial<Disk>): T {
   return new Proxy(disk, {

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import type { TestCluster } from "../../../src/mod.ts";
-import { CONFIG, RESTORE, withBackup, write } from "../backup_on_disk.ts";
-import { on } from "../real_cluster.ts";
+import { CONFIG, RESTORE, withBackup } from "../backup_on_disk.ts";
 import { world } from "../fake_context.ts";
+import { on, writeFile } from "../machines.ts";
 
 /** A disk with the data directories `/data` of host1 and `/other` of host2, with two items each. */
 function withDirectories(test: (cluster: TestCluster, disk: MemoryDisk) => Promise<void>) {
@@ -94,7 +94,7 @@ Deno.test("recover makes the data directory of a cluster with one node", () =>
 
 Deno.test("recover saves a single halted directory, and warns", () =>
   withDirectories(async (cluster, disk) => {
-    write(disk, "/data/halted", "it has another history");
+    writeFile(disk, "/data/halted", "it has another history");
     const recover = ["recover", "/data", "--to", "/r.snap", "--cluster-name", "keva"];
     const { exit, stdout } = await on(cluster, recover, { disk });
     assert.equal(exit, 0);
@@ -120,13 +120,13 @@ Deno.test("recover gives a single node its key, and a configuration that lists o
   withDirectories(async (cluster, disk) => {
     const recover = (to: string) =>
       on(cluster, ["recover", "/data", "--to", to, "--cluster-name", "keva"], { disk });
-    write(disk, "/data/node.key", "the key");
-    write(disk, "/data/keva.toml", CONFIG);
+    writeFile(disk, "/data/node.key", "the key");
+    writeFile(disk, "/data/keva.toml", CONFIG);
     assert.match((await recover("/first")).stdout, /It has the node\.key of \/data\.\nIf keva/);
     assert.deepEqual(disk.read("/first/node.key", 100), utf8("the key"));
     assert.ok(!disk.exists("/first/keva.toml"));
     const own = CONFIG.slice(0, CONFIG.lastIndexOf("[[node]]"));
-    write(disk, "/data/keva.toml", own);
+    writeFile(disk, "/data/keva.toml", own);
     assert.match((await recover("/second")).stdout, /: keva serve --working-directory \/second\n/);
     assert.deepEqual(disk.read("/second/keva.toml", 1000), utf8(own));
     assert.match((await recover("/r.snap")).stdout, /: keva init --from \/r\.snap\n/);

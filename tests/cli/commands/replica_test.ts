@@ -67,7 +67,7 @@ Deno.test("replicas form a cluster with the first token, and a further one leave
   await untilVoters(first, "keva-0,keva-1,keva-2");
   const returned = site.start(pods[3] as Machine, ...WITH_TOKEN);
   await untilVoters(returned, "keva-0,keva-1,keva-2,keva-3");
-  assert.notEqual(await clientOf(returned, TOKEN).get("greeting"), undefined);
+  assert.deepEqual((await clientOf(returned, TOKEN).get("greeting"))?.value, utf8("hello"));
   await returned.stop();
 });
 

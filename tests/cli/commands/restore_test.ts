@@ -7,7 +7,7 @@ import type { MemoryDisk } from "../../../src/memory/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { snapshotFrames } from "../../../src/storage/mod.ts";
 import { RESTORE, withBackup } from "../backup_on_disk.ts";
-import { on } from "../real_cluster.ts";
+import { on } from "../machines.ts";
 
 function filesIn(disk: Disk): string[] {
   return ["", "/wal", "/snapshots", "/incoming"].flatMap((folder) =>

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { ok, type TlsTrust } from "../../../src/base/mod.ts";
-import { type Context, run, type StartOptions } from "../../../src/cli/mod.ts";
 import { privateKeyPem, publicKeyLine } from "../../../src/keys/mod.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { ed25519, systemClock } from "../../../src/platform/mod.ts";
-import { fakeCluster } from "../../client/fake_cluster.ts";
+import { type Context, run, type StartOptions } from "../../../src/cli/mod.ts";
 import { keva, world, type WorldOptions } from "../fake_context.ts";
+import { done, fakeCluster } from "../../client/fake_cluster.ts";
 
 const FILE = `[[node]]
 identity = "host1"
@@ -291,10 +291,9 @@ Deno.test("serve and check-config warn if the node's name resolves to a loopback
 
 Deno.test("--cacert accepts every PEM file with certificates", async () => {
   const trusted: TlsTrust[] = [];
-  const cluster = fakeCluster(new Response(null, { status: 204 }));
   const tlsFetch: Context["tlsFetch"] = (trust) => {
     trusted.push(trust);
-    return ok(cluster.fetch);
+    return ok(fakeCluster(done({ revision: 1 })).fetch);
   };
   const files = {
     "ca.pem": "\ufeffCA",
@@ -302,7 +301,11 @@ Deno.test("--cacert accepts every PEM file with certificates", async () => {
     "old.pem": Uint8Array.of(0x43, 0xfc),
   };
   for (const file of ["ca.pem", "wide.pem"]) {
-    await keva(["delete", "a", "--cacert", file], { files, overrides: { tlsFetch } });
+    const { exit, stderr } = await keva(["delete", "a", "--cacert", file], {
+      files,
+      overrides: { tlsFetch },
+    });
+    assert.equal(exit, 0, stderr);
     assert.deepEqual(trusted.pop(), { authorities: "CA", own: undefined });
   }
   const old = await keva(["delete", "a", "--cacert", "old.pem"], { files });
@@ -310,7 +313,7 @@ Deno.test("--cacert accepts every PEM file with certificates", async () => {
 });
 
 Deno.test("serve reports errors in the configuration in the configured log format", async () => {
-  const wished = async (text: string, options: WorldOptions = {}) => {
+  const formatsFor = async (text: string, options: WorldOptions = {}) => {
     const formats: string[] = [];
     const given = world({
       files: { "keva.toml": text },
@@ -324,13 +327,15 @@ Deno.test("serve reports errors in the configuration in the configured log forma
     assert.equal(await run({ ...given.context, openLog }), 1);
     return formats;
   };
-  assert.deepEqual(await wished(`${FILE}[log]\nformat = "json"\nlevel = loud\n`), ["json"]);
-  assert.deepEqual(await wished(`log = { format = 'json' }\nnode = 1\n`), ["json"]);
-  assert.deepEqual(await wished(`# format = "json"\n`), ["text"]);
-  assert.deepEqual(await wished("", { env: { KEVA_LOG_FORMAT: "json" } }), ["json"]);
+  assert.deepEqual(await formatsFor(`${FILE}[log]\nformat = "json"\nlevel = loud\n`), ["json"]);
+  assert.deepEqual(await formatsFor(`log = { format = 'json' }\nnode = 1\n`), ["json"]);
+  assert.deepEqual(await formatsFor(`# format = "json"\n`), ["text"]);
+  assert.deepEqual(await formatsFor("", { env: { KEVA_LOG_FORMAT: "json" } }), ["json"]);
   assert.deepEqual(
-    await wished(`${FILE}[log]\nformat = "json"\nx = 1\n`, { args: ["--set", "log.format=text"] }),
+    await formatsFor(`${FILE}[log]\nformat = "json"\nx = 1\n`, {
+      args: ["--set", "log.format=text"],
+    }),
     ["text"],
   );
-  assert.deepEqual(await wished("", { files: {} }), ["text"]);
+  assert.deepEqual(await formatsFor("", { files: {} }), ["text"]);
 });

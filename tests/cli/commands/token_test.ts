@@ -1,12 +1,12 @@
 /** `keva token` with prefixes, invitations and `--out`. */
 
 import assert from "node:assert/strict";
-import { laptopTest } from "../laptop.ts";
+import { laptopTest } from "../machines.ts";
 
 laptopTest(
   "keva token create --prefix makes a token for these keys only",
-  async ({ site, laptop }) => {
-    await laptop.logIn(site, "ann");
+  async ({ cluster, laptop }) => {
+    await laptop.logIn(cluster, "ann");
     const created = await laptop.keva([
       "token",
       "create",
@@ -32,8 +32,8 @@ laptopTest(
   },
 );
 
-laptopTest("keva token lists and revokes open invitations", async ({ site, laptop }) => {
-  await laptop.logIn(site, "ann");
+laptopTest("keva token lists and revokes open invitations", async ({ cluster, laptop }) => {
+  await laptop.logIn(cluster, "ann");
   await laptop.ok(["token", "invite", "bob", "--role", "ops", "--ttl", "9000", "--out", "bob"]);
   assert.match(await laptop.ok(["token", "list"]), /\n\nINVITED.*\nbob +\w{12} +ops +2 h +ann$/);
   const names = async (...flags: string[]) =>
@@ -48,8 +48,8 @@ laptopTest("keva token lists and revokes open invitations", async ({ site, lapto
 laptopTest(
   "--out keeps its file after a failure, and makes no secret that it cannot write",
   async (test) => {
-    const { site, laptop } = test;
-    await laptop.logIn(site, "ann");
+    const { cluster, laptop } = test;
+    await laptop.logIn(cluster, "ann");
     laptop.disk.makeDirectory("out");
     await laptop.ok(["token", "create", "ci", "--out", "out/secret"]);
     const token = laptop.read("out/secret");

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type ItemEncoding, ItemReader } from "../../../src/cli/io/foreign_items.ts";
 import { formatItem } from "../../../src/cli/io/item_line.ts";
 import { utf8 } from "../../../src/base/mod.ts";
-import { on, withCluster } from "../real_cluster.ts";
+import { on, withCluster } from "../machines.ts";
 
 /** The items in the files below. */
 const EXPECTED = { "app/name": "Café", "app/port": "8080" };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { nativeDisk } from "../../../src/platform/mod.ts";
 import { world } from "../fake_context.ts";
-import { on, withCluster } from "../real_cluster.ts";
+import { on, withCluster } from "../machines.ts";
 
 const overrides = { ports: { ...world().context.ports, disk: nativeDisk() } };
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { on, withCluster } from "../real_cluster.ts";
+import { on, withCluster } from "../machines.ts";
 
 const KEYS = [
   `services/production/eu-central-1/payments/instances/${"web-".repeat(20)}1`,
