@@ -100,9 +100,15 @@ export const SUBFOLDERS: Readonly<Record<string, string[][]>> = {
     ["server"],
     ["proxy"],
   ],
-  cli: [["io"], ["config", "reports"], ["connect"], ["setup", "backup", "programs", "completion"], [
-    "commands",
-  ]],
+  cli: [
+    ["io"],
+    ["config"],
+    ["connect"],
+    ["setup", "backup", "programs", "completion"],
+    [
+      "commands",
+    ],
+  ],
   kv: [["items"], ["commands", "history"], ["snapshot"]],
   platform: [["workarounds"], ["process", "net"], ["disk", "tls"]],
   service: [["kv", "auth"], ["watch", "admin"]],
