@@ -30,12 +30,12 @@ export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./le
 export { leaseOf } from "./items/leases.ts";
 export type { RevisionView } from "./history/revision_view.ts";
 export {
+  checkHolds,
   comparedBytes,
-  holds,
-  matches,
-  numberOf,
+  isWithinBounds,
+  itemNumber,
   rangeOfKeys,
-  sort,
+  sortItems,
   withoutValue,
 } from "./commands/query.ts";
 export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";

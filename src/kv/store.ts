@@ -344,7 +344,7 @@ export class KvState {
       return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };
     }
     if (!this.#data.records.hasRoomFor(mutations)) return { kind: "recordsFull" };
-    const reason = this.#refuse(mutations);
+    const reason = this.#checkLimits(mutations);
     if (reason !== null) return { kind: "refused", reason };
     const existed = mutations.map((one) => this.#mutate(one));
     if (this.recordsVersion === this.applied) {
@@ -381,13 +381,13 @@ export class KvState {
 
   /** Makes the planned changes, or none of them. */
   #commit({ mutations }: Draft): Refusal | null {
-    const reason = this.#refuse(mutations);
+    const reason = this.#checkLimits(mutations);
     if (reason === null) { for (const mutation of mutations) this.#mutate(mutation); }
     return reason;
   }
 
-  #refuse(mutations: readonly Mutation[]): Refusal | null {
-    return this.#data.leases.refuse(mutations) ??
+  #checkLimits(mutations: readonly Mutation[]): Refusal | null {
+    return this.#data.leases.checkPuts(mutations) ??
       (exceedsQuota(this.#data, mutations, this.#quotaBytes) ? "quotaExceeded" : null);
   }
 

@@ -26,7 +26,7 @@ export type Item = {
   readonly lease?: LeaseId | undefined;
 };
 
-export type Listed = { readonly key: Uint8Array; readonly item: Item };
+export type KeyValue = { readonly key: Uint8Array; readonly item: Item };
 
 /** A signed 64-bit number, which clients of etcd may choose. 0 is no lease. */
 export type LeaseId = bigint;
@@ -216,7 +216,7 @@ export type Action =
   /** Clients of etcd's API can no longer read or watch revisions before this one. */
   | { readonly kind: "compact"; readonly revision: Revision };
 
-export type ActionStepResult<Items = readonly Listed[]> =
+export type ActionStepResult<Items = readonly KeyValue[]> =
   /** For range; for put and delete, the previous items. `more`: the limit has left some out. */
   | {
     readonly kind: "items";

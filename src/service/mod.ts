@@ -16,14 +16,14 @@ export type {
   Cursor,
   Item,
   Keys,
+  KeyValue,
   Lease,
   LeaseId,
   Lifetime,
-  Listed,
   Revision,
   StepResult,
 } from "../kv/mod.ts";
-export { numberOf } from "../kv/mod.ts";
+export { itemNumber } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./admin/administration.ts";
@@ -63,7 +63,7 @@ export {
 } from "./admin/key_ring.ts";
 export type { ListAnswer, ListRequest } from "./kv/list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
-export type { WantedOperation } from "./kv/operations.ts";
+export type { ActionStepRequest } from "./kv/actions.ts";
 export type { ManyItems, ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
 export type { PolicyQuestion } from "./auth/policies.ts";

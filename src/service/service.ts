@@ -15,7 +15,13 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
-import { ACTIONS_LEVEL, type Check, type Listed, type Mutation, type Revision } from "../kv/mod.ts";
+import {
+  ACTIONS_LEVEL,
+  type Check,
+  type KeyValue,
+  type Mutation,
+  type Revision,
+} from "../kv/mod.ts";
 import {
   type Access,
   type Caller,
@@ -42,7 +48,7 @@ import { linearize } from "./linearize.ts";
 import { overlaps } from "./kv/key_ranges.ts";
 import { type ListAnswer, type ListRequest, rangeOf, readPage } from "./kv/list.ts";
 import { MemberService } from "./admin/members.ts";
-import { OperationService } from "./kv/operations.ts";
+import { ActionService } from "./kv/actions.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
 import { ReadinessWatch } from "./watch/readiness_watch.ts";
 import { RangeReader } from "./kv/range_reader.ts";
@@ -115,7 +121,7 @@ export class Service {
   readonly members: MemberService;
   readonly authority: AuthorityService;
   readonly leases: LeaseService;
-  readonly operations: OperationService;
+  readonly actions: ActionService;
   readonly rangeWatches: RangeWatches;
   /** Long computations wait for this between their parts, so that other requests are served. */
   readonly pause: () => Promise<void>;
@@ -154,7 +160,7 @@ export class Service {
     const { replica, clock } = options;
     this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
     this.leases = new LeaseService(parts);
-    this.operations = new OperationService({ ...parts, leases: this.leases });
+    this.actions = new ActionService({ ...parts, leases: this.leases });
     this.rangeWatches = new RangeWatches({ ...parts, waker: this.#waker });
   }
 
@@ -249,7 +255,7 @@ export class Service {
    * The items of several ranges at one revision, however long they are. Those that the caller may not
    * read are left out, and a range in which it may read no key is refused.
    */
-  async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<Listed[][]> {
+  async readRanges(caller: Caller, requests: readonly ListRequest[]): Answer<KeyValue[][]> {
     const failed = await linearize(this.#replica, this.#commands.deadline());
     if (failed !== null) return err(failed);
     const readable = this.#access.readable(caller, "read");

@@ -15,9 +15,9 @@ import type {
   Item,
   KeyRange,
   Keys,
+  KeyValue,
   KvState,
   Lease,
-  Listed,
   Mutation,
   Outcome,
   RangeQuery,
@@ -316,7 +316,7 @@ export function rowOf(key: Uint8Array, item: Item): Row {
   return { key: latin1Text(key), value: latin1Text(item.value), created, revision, version, lease };
 }
 
-export function rowsOf(items: readonly Listed[]): Row[] {
+export function rowsOf(items: readonly KeyValue[]): Row[] {
   return items.map(({ key, item }) => rowOf(key, item));
 }
 

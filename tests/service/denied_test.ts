@@ -114,7 +114,7 @@ Deno.test("the first write after a start is judged by the rules that the node ha
     (service) => service.put(ANN, { key: KEY, value: utf8("1"), contentType: "" }),
     (service) => service.delete(ANN, KEY),
     (service) => service.transact(ANN, reading({ steps: [{ kind: "delete", key: KEY }] })),
-    (service) => service.operations.compact(ANN, 1, {}),
+    (service) => service.actions.compact(ANN, 1, {}),
     (service) => service.leases.grant(ANN, { ttlMs: 5_000 }),
     (service) => service.leases.renew(ANN, [1n]),
     (service) => service.leases.revoke(ANN, 1n),

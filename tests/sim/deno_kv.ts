@@ -10,7 +10,7 @@
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
 import { latin1Text, limits, ok, sleep, U64_TYPE, utf8, V8_TYPE } from "../../src/base/mod.ts";
-import { type Listed, nobody, type Service, type WantedStep } from "../../src/service/mod.ts";
+import { type KeyValue, nobody, type Service, type WantedStep } from "../../src/service/mod.ts";
 import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
@@ -123,7 +123,7 @@ export class DenoKvClient {
 }
 
 /** Returns the revision of the counter. */
-function checkedRevision([counters, bigints, stamped = []]: Listed[][]): number {
+function checkedRevision([counters, bigints, stamped = []]: KeyValue[][]): number {
   const [counter, bigint] = [counters?.[0], bigints?.[0]];
   const counts = [
     counter ? new BigUint64Array(counter.item.value.slice().buffer)[0] : 0n,

@@ -1,7 +1,13 @@
 /** etcd's service KV. */
 
 import { err, ok } from "../../base/mod.ts";
-import type { Listed, ManyItems, ReadResult, Service, WantedOperation } from "../../service/mod.ts";
+import type {
+  ActionStepRequest,
+  KeyValue,
+  ManyItems,
+  ReadResult,
+  Service,
+} from "../../service/mod.ts";
 import type { Answering, Call, Reply } from "../grpc/method.ts";
 import type { Decoded, Encodable, LongList } from "../protobuf/schema.ts";
 import { errors } from "./errors.ts";
@@ -25,7 +31,7 @@ import {
 type Items = Extract<ReadResult, { kind: "items" }>;
 type Branch = Extract<ReadResult, { kind: "branch" }>;
 type Answered = {
-  readonly operation: WantedOperation;
+  readonly operation: ActionStepRequest;
   readonly result: ReadResult;
   readonly header: Header;
   readonly service: Service;
@@ -63,19 +69,19 @@ export const compact: Answering<typeof messages.COMPACTION_REQUEST, typeof messa
     { revision },
     { service, caller, options },
   ) => {
-    const done = await service.operations.compact(caller, natural(revision), options);
+    const done = await service.actions.compact(caller, natural(revision), options);
     return done.ok ? ok({ header: headerOf(service, done.value.revision) }) : done;
   };
 
 async function run<T>(
-  operation: Reply<WantedOperation>,
+  operation: Reply<ActionStepRequest>,
   { call, isStale = false }: { readonly call: Call; readonly isStale?: boolean },
   respond: (answered: Answered) => T,
 ): Promise<Reply<T>> {
   if (!operation.ok) return operation;
   const { service, caller, options } = call;
   const consistency = isStale ? "stale" : "linearizable";
-  const done = await service.operations.run(caller, operation.value, { ...options, consistency });
+  const done = await service.actions.run(caller, operation.value, { ...options, consistency });
   if (!done.ok) return done.error.code === "valueTooLarge" ? err(errors.tooLarge) : done;
   const { revision, result } = done.value;
   const header = headerOf(service, revision);
@@ -90,7 +96,7 @@ function rangeResponse(
 }
 
 function putResponse({ result, header }: Answered): Encodable<typeof messages.PUT_RESPONSE> {
-  const [previous] = (result as Items).items as readonly Listed[];
+  const [previous] = (result as Items).items as readonly KeyValue[];
   return { header, prev_kv: previous && keyValue(previous) };
 }
 
@@ -116,7 +122,7 @@ function branchResponse(
   const { succeeded, results } = answered.result as Branch;
   const operations = taken(answered.operation, succeeded);
   const responses = results.map((result, at) => {
-    const operation = operations[at] as WantedOperation;
+    const operation = operations[at] as ActionStepRequest;
     if (operation.kind === "if") {
       return {
         response_txn: branchResponse({ operation, result, header: {}, service }, revisions),
@@ -136,21 +142,21 @@ function branchResponse(
   return { header, succeeded, responses };
 }
 
-function hasChanged(operation: WantedOperation, result: ReadResult): boolean {
+function hasChanged(operation: ActionStepRequest, result: ReadResult): boolean {
   if (result.kind === "items") {
     return operation.kind === "put" || (operation.kind === "delete" && result.count > 0);
   }
   const operations = taken(operation, result.succeeded);
-  return result.results.some((one, at) => hasChanged(operations[at] as WantedOperation, one));
+  return result.results.some((one, at) => hasChanged(operations[at] as ActionStepRequest, one));
 }
 
-function taken(operation: WantedOperation, succeeded: boolean): readonly WantedOperation[] {
-  const { steps, elseSteps } = operation as Extract<WantedOperation, { kind: "if" }>;
+function taken(operation: ActionStepRequest, succeeded: boolean): readonly ActionStepRequest[] {
+  const { steps, elseSteps } = operation as Extract<ActionStepRequest, { kind: "if" }>;
   return succeeded ? steps : elseSteps;
 }
 
 function keyValuesOf(
-  items: readonly Listed[] | ManyItems,
+  items: readonly KeyValue[] | ManyItems,
   service: Service,
 ): KeyValueMessage[] | LongList<KeyValueMessage> {
   if (typeof items !== "function") return listOf(items, keyValue, service);
@@ -162,6 +168,6 @@ function keyValuesOf(
   };
 }
 
-function keyValue({ key, item }: Listed): KeyValueMessage {
+function keyValue({ key, item }: KeyValue): KeyValueMessage {
   return keyValueOf(key, item);
 }

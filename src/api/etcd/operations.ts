@@ -1,7 +1,7 @@
 /** etcd's requests about keys as operations of the service, with the checks that etcd makes. */
 
 import { EMPTY, err, latin1Text, limits, ok } from "../../base/mod.ts";
-import type { ActionCheck, Keys, WantedOperation } from "../../service/mod.ts";
+import type { ActionCheck, ActionStepRequest, Keys } from "../../service/mod.ts";
 import type { Reply } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
@@ -16,7 +16,7 @@ import {
   type TXN_REQUEST,
 } from "./messages.ts";
 
-type Converted = Reply<WantedOperation>;
+type Converted = Reply<ActionStepRequest>;
 
 const SORTS = ["key", "version", "created", "revision", "value"] as const;
 const DESCEND = 2;
@@ -136,7 +136,7 @@ type Writes = {
 };
 
 /** What the operation may write; null if one run of it may put a key twice, or put and delete it. */
-function writesOf(operation: WantedOperation): Writes | null {
+function writesOf(operation: ActionStepRequest): Writes | null {
   if (operation.kind === "put") return { puts: [latin1Text(operation.key)], deletes: [] };
   if (operation.kind === "delete") return { puts: [], deletes: [textsOf(operation.keys)] };
   if (operation.kind === "range") return { puts: [], deletes: [] };
@@ -145,7 +145,7 @@ function writesOf(operation: WantedOperation): Writes | null {
     { puts: success.puts.concat(failure.puts), deletes: success.deletes.concat(failure.deletes) };
 }
 
-function writesOfAll(operations: readonly WantedOperation[]): Writes | null {
+function writesOfAll(operations: readonly ActionStepRequest[]): Writes | null {
   const puts = new Set<string>();
   const deletes: Writes["deletes"][number][] = [];
   for (const operation of operations) {

@@ -9,7 +9,7 @@
 
 import * as z from "zod";
 import { EMPTY, limits, ok } from "../../base/mod.ts";
-import type { ListAnswer, Listed } from "../../service/mod.ts";
+import type { KeyValue, ListAnswer } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
@@ -153,7 +153,7 @@ async function pageResponse(
   return { status: 200, headers, body: await writer.finish() };
 }
 
-function fieldsOf({ key, item }: Listed, detail: Detail): Record<string, unknown> {
+function fieldsOf({ key, item }: KeyValue, detail: Detail): Record<string, unknown> {
   if (detail.keysOnly) return { key };
   return {
     key,

@@ -1,15 +1,15 @@
 /** Plans the steps of an action, which is a transaction as etcd has them, before anything is changed. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
-import { LISTED_BYTES } from "./action_codec.ts";
+import { KEY_VALUE_BYTES } from "./action_codec.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
-import { comparedBytes, holds, matches, sort, withoutValue } from "./query.ts";
+import { checkHolds, comparedBytes, isWithinBounds, sortItems, withoutValue } from "./query.ts";
 import type {
   ActionCheck,
   ActionStep,
   ActionStepResult,
   Item,
-  Listed,
+  KeyValue,
   RangeQuery,
   Refusal,
 } from "../types.ts";
@@ -39,7 +39,7 @@ function plan(step: ActionStep, draft: Draft): Planned {
     case "delete": {
       const { keys } = step;
       const deleted = keys instanceof Uint8Array
-        ? listed(keys, draft.delete(keys))
+        ? oneOrNone(keys, draft.delete(keys))
         : draft.deleteRange(keys);
       const items = step.returnsPrevious ? returned(deleted, draft) : [];
       return ok({ kind: "items", items, count: deleted.length, more: false });
@@ -60,27 +60,27 @@ function plan(step: ActionStep, draft: Draft): Planned {
 function heldBefore(check: ActionCheck, draft: Draft): boolean {
   const { keys } = check;
   draft.countItem();
-  if (keys instanceof Uint8Array) return holds(check, draft.before.get(keys) ?? null);
+  if (keys instanceof Uint8Array) return checkHolds(check, draft.before.get(keys) ?? null);
   let isEmpty = true;
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
     draft.countItem();
     draft.countCompared(comparedBytes(check, item));
-    if (draft.exceededLimit !== null || !holds(check, item)) return false;
+    if (draft.exceededLimit !== null || !checkHolds(check, item)) return false;
   }
-  return !isEmpty || holds(check, null);
+  return !isEmpty || checkHolds(check, null);
 }
 
 function range(query: RangeQuery, draft: Draft): ActionStepResult {
   const { keys } = query;
-  const all = keys instanceof Uint8Array ? listed(keys, draft.get(keys)) : draft.range(keys);
+  const all = keys instanceof Uint8Array ? oneOrNone(keys, draft.get(keys)) : draft.range(keys);
   const { length: count } = all;
-  const matching = query.returns === "count" ? [] : all.filter(({ item }) => matches(query, item));
+  const matching = query.returns === "count"
+    ? []
+    : all.filter(({ item }) => isWithinBounds(query, item));
   for (const { item } of matching) draft.countCompared(comparedBytes(query, item));
-  const taken = (draft.exceededLimit === null ? sort(query, matching) : []).slice(
-    0,
-    query.limit || count,
-  );
+  const sorted = draft.exceededLimit === null ? sortItems(query, matching) : [];
+  const taken = sorted.slice(0, query.limit || count);
   const items = returned(query.returns === "keys" ? taken.map(withoutValue) : taken, draft);
   return { kind: "items", items, count, more: taken.length < matching.length };
 }
@@ -109,14 +109,14 @@ function lacksLease({ lease }: Put, { before }: Draft): boolean {
   return !!lease && before.leases.get(lease) === undefined;
 }
 
-function listed(key: Uint8Array, item: Item | null): Listed[] {
+function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
   return item === null ? [] : [{ key, item }];
 }
 
 /** Counts the items, and keeps only what the outcome of an action can contain. */
-function returned(items: readonly Listed[], draft: Draft): Listed[] {
+function returned(items: readonly KeyValue[], draft: Draft): KeyValue[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
-    draft.countReturned(LISTED_BYTES + key.length + value.length);
+    draft.countReturned(KEY_VALUE_BYTES + key.length + value.length);
     const counts = { ...version !== undefined && { created, version }, ...lease && { lease } };
     return { key, item: { value, contentType: "", revision, ...counts } };
   });

@@ -47,8 +47,8 @@ import type {
   ActionStep,
   ActionStepResult,
   Keys,
+  KeyValue,
   LeaseId,
-  Listed,
 } from "../types.ts";
 
 const RANGE = 1;
@@ -74,7 +74,7 @@ const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 /** The most that a step or its result takes besides keys and values. */
 const STEP_BYTES = 64;
 /** The most that an item in a result takes besides its key and value. */
-export const LISTED_BYTES = 16 + COUNTS_BYTES_MAX;
+export const KEY_VALUE_BYTES = 16 + COUNTS_BYTES_MAX;
 
 /** The steps and checks that a command may still have. This also bounds their depth. */
 type Budget = { left: number };
@@ -266,7 +266,7 @@ export function writeActionResult(writer: ByteWriter, result: ActionResult): voi
     writeMany(writer, result.results, writeActionResult);
   } else {
     writeBoolean(writer.u8(ITEMS).u32(result.count), result.more);
-    writeMany(writer, result.items, writeListed);
+    writeMany(writer, result.items, writeKeyValue);
   }
 }
 
@@ -279,7 +279,7 @@ export function readActionResult(reader: ByteReader): ActionResult {
 function readResult(reader: ByteReader, kind: number, budget: Budget): ActionStepResult {
   if (kind === ITEMS) {
     const [count, more] = [reader.u32(), readBoolean(reader)];
-    const items = readMany(reader, readListed, limits.transactionItemsMax);
+    const items = readMany(reader, readKeyValue, limits.transactionItemsMax);
     return { kind: "items", items, count, more };
   }
   const readNested = () => readResult(reader, reader.tag([ITEMS, BRANCH], "result"), budget);
@@ -287,11 +287,11 @@ function readResult(reader: ByteReader, kind: number, budget: Budget): ActionSte
   return { kind: "branch", succeeded, results: readWithin(reader, budget, readNested) };
 }
 
-function writeListed(writer: ByteWriter, { key, item }: Listed): void {
+function writeKeyValue(writer: ByteWriter, { key, item }: KeyValue): void {
   writeCounts(writer.bytes(key).u64(item.revision).bytes(item.value), item);
 }
 
-function readListed(reader: ByteReader): Listed {
+function readKeyValue(reader: ByteReader): KeyValue {
   const [key, revision] = [readKey(reader), reader.u64()];
   return { key, item: readCounts(reader, { value: readValue(reader), contentType: "", revision }) };
 }

@@ -4,7 +4,15 @@ import { latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
 import { countsAfter } from "../items/items.ts";
 import { expiryOf } from "../items/expiries.ts";
 import { leaseOf, type Leases } from "../items/leases.ts";
-import type { Item, KeyMutation, KeyRange, Lifetime, Listed, Refusal, Revision } from "../types.ts";
+import type {
+  Item,
+  KeyMutation,
+  KeyRange,
+  KeyValue,
+  Lifetime,
+  Refusal,
+  Revision,
+} from "../types.ts";
 
 /** The state before the transaction. */
 type StateBefore = {
@@ -30,7 +38,7 @@ export class Draft {
   /** Changed items by the text of their key; null when deleted. */
   readonly #changed = new Map<string, Item | null>();
   /** The items of the last deleted range. They go into `#changed` only if a later step reads. */
-  #deleted: readonly Listed[] = [];
+  #deleted: readonly KeyValue[] = [];
 
   constructor(before: StateBefore, revision: Revision) {
     this.before = before;
@@ -75,7 +83,7 @@ export class Draft {
   }
 
   /** The items in `range`, in order. If they are too many, only so many that the limit is exceeded. */
-  range(range: KeyRange): Listed[] {
+  range(range: KeyRange): KeyValue[] {
     this.#noteDeleted();
     const texts = new Set<string>();
     const [low, high] = [latin1Text(range.start), range.end && latin1Text(range.end)];
@@ -83,7 +91,7 @@ export class Draft {
       if (text >= low && (high === null || text < high)) texts.add(text);
     }
     const room = limits.transactionItemsMax - this.#items;
-    const items: Listed[] = [];
+    const items: KeyValue[] = [];
     if (texts.size === 0) {
       for (const [key, item] of this.before.items(range, false)) {
         if (items.length > room) break;
@@ -134,7 +142,7 @@ export class Draft {
   }
 
   /** Returns the previous items. */
-  deleteRange(range: KeyRange): readonly Listed[] {
+  deleteRange(range: KeyRange): readonly KeyValue[] {
     this.#deleted = this.range(range);
     for (const { key } of this.#deleted) this.mutations.push({ kind: "delete", key });
     return this.#deleted;

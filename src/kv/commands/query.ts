@@ -1,21 +1,21 @@
 /** What the checks and range queries of actions mean. Reads and transactions use the same functions. */
 
 import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
-import type { ActionCheck, Item, KeyRange, Keys, Listed, RangeQuery } from "../types.ts";
+import type { ActionCheck, Item, KeyRange, Keys, KeyValue, RangeQuery } from "../types.ts";
 
 export function rangeOfKeys(keys: Keys): KeyRange {
   return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
 }
 
 /** `item` is null if there is none in the keys of the check. */
-export function holds(check: ActionCheck, item: Item | null): boolean {
+export function checkHolds(check: ActionCheck, item: Item | null): boolean {
   let order: number;
   if (check.target === "value") {
     if (item === null) return false;
     order = compareBytes(item.value, check.operand);
   } else {
     const { target, operand } = check;
-    const own = item === null ? 0 : target === "lease" ? item.lease ?? 0 : numberOf(item, target);
+    const own = item === null ? 0 : target === "lease" ? item.lease ?? 0 : itemNumber(item, target);
     order = own < operand ? -1 : own > operand ? 1 : 0;
   }
   switch (check.relation) {
@@ -37,30 +37,30 @@ export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): nu
   return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
 }
 
-export function numberOf(item: Item, name: "version" | "created" | "revision"): number {
+export function itemNumber(item: Item, name: "version" | "created" | "revision"): number {
   if (name === "version") return item.version ?? 1;
   return name === "created" ? item.created ?? item.revision : item.revision;
 }
 
 /** Whether the query returns the item, unless there are too many. */
-export function matches({ revisions, created }: RangeQuery, item: Item): boolean {
-  const first = numberOf(item, "created");
+export function isWithinBounds({ revisions, created }: RangeQuery, item: Item): boolean {
+  const first = itemNumber(item, "created");
   return item.revision >= revisions[0] && item.revision <= revisions[1] &&
     first >= created[0] && first <= created[1];
 }
 
 /** Sorts `items` as the query wants. Equal ones are in the order of their keys. */
-export function sort({ sortBy, descending }: RangeQuery, items: Listed[]): Listed[] {
+export function sortItems({ sortBy, descending }: RangeQuery, items: KeyValue[]): KeyValue[] {
   const sign = descending ? -1 : 1;
   return items.sort((a, b) => {
     if (sortBy === "key") return sign * compareBytes(a.key, b.key);
     const order = sortBy === "value"
       ? compareBytes(a.item.value, b.item.value)
-      : numberOf(a.item, sortBy) - numberOf(b.item, sortBy);
+      : itemNumber(a.item, sortBy) - itemNumber(b.item, sortBy);
     return sign * order || compareBytes(a.key, b.key);
   });
 }
 
-export function withoutValue({ key, item }: Listed): Listed {
+export function withoutValue({ key, item }: KeyValue): KeyValue {
   return { key, item: { ...item, value: EMPTY } };
 }

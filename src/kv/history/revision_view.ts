@@ -10,7 +10,7 @@ import type { ChangeLog } from "./change_log.ts";
 import type { ReplicatedData } from "../data.ts";
 import type { History } from "./history.ts";
 import { newTree, type Tree } from "../items/tree.ts";
-import type { Item, KeyRange, Listed, Revision } from "../types.ts";
+import type { Item, KeyRange, KeyValue, Revision } from "../types.ts";
 
 /** The numbers of the changes of each key, from `from` up to, but without, `end`. */
 type Index = { readonly byKey: Tree<number[]>; readonly from: number; end: number };
@@ -111,24 +111,24 @@ export class RevisionView {
   }
 
   /** The first items of `range`, or the last ones. About `countMax` keys are examined. */
-  page(range: KeyRange, reverse: boolean, countMax: number): Part<{ readonly items: Listed[] }> {
+  page(range: KeyRange, reverse: boolean, countMax: number): Part<{ readonly items: KeyValue[] }> {
     const { changed, next } = this.#changedIn(range, reverse, countMax);
     let [part, rest] = cut(range, next, reverse);
-    const items: Listed[] = [];
+    const items: KeyValue[] = [];
     let examined = 0;
     for (const stored of this.#data.range(part, reverse)) {
       if (examined++ === countMax) {
         [part, rest] = cut(range, stored.key, reverse);
         break;
       }
-      if (stored.revision <= this.#revision) items.push(stored.listed);
+      if (stored.revision <= this.#revision) items.push(stored.keyValue);
     }
     const { length: unchanged } = items;
     const { log } = this.#undone;
     for (const changes of changed) {
       const at = this.#firstUndone(changes);
       const previous = at !== undefined && log.isIn(at, part) ? log.previous(at) : null;
-      if (previous !== null) items.push(previous.listed);
+      if (previous !== null) items.push(previous.keyValue);
     }
     const sign = reverse ? -1 : 1;
     if (items.length > unchanged) items.sort((a, b) => sign * compareBytes(a.key, b.key));

@@ -10,7 +10,7 @@ import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_ord
 import { sortByKey, SORTED_SLOTS_MAX } from "./key_sort.ts";
 import { type Copies, type Slab, Slabs } from "./slabs.ts";
 import { type Slot, Slots } from "./slots.ts";
-import type { Item, KeyRange, LeaseId, Listed } from "../types.ts";
+import type { Item, KeyRange, KeyValue, LeaseId } from "../types.ts";
 
 export class Items {
   readonly #hash: Hash;
@@ -276,7 +276,7 @@ export class StoredItem implements Digestible {
     return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));
   }
 
-  get listed(): Listed {
+  get keyValue(): KeyValue {
     return { key: this.key, item: this.item };
   }
 

@@ -120,7 +120,7 @@ export class Leases {
   }
 
   /** Why the puts among `mutations` cannot have their leases, or null. */
-  refuse(mutations: readonly Mutation[]): Refusal | null {
+  checkPuts(mutations: readonly Mutation[]): Refusal | null {
     let added: Map<LeaseId, number> | undefined;
     for (const mutation of mutations) {
       if (mutation.kind !== "put") continue;

@@ -1,7 +1,7 @@
 /** One page of the items in a range of keys. */
 
 import { limits, successor } from "../../base/mod.ts";
-import type { KeyRange, Listed, Revision } from "../../kv/mod.ts";
+import type { KeyRange, KeyValue, Revision } from "../../kv/mod.ts";
 import { commonPart, rangeUnder } from "./key_ranges.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
@@ -23,7 +23,7 @@ export type ListRequest = {
 };
 
 /** `next` is the `after` for the next page; null: this is the last one. */
-type Page = { readonly items: Listed[]; readonly next: Uint8Array | null };
+type Page = { readonly items: KeyValue[]; readonly next: Uint8Array | null };
 
 export type ListAnswer = Page & {
   /** The items are as of this revision. */
@@ -45,7 +45,7 @@ export async function readPage(
   { visible, bytesMax = limits.listBytesMax }: PageOptions,
 ): Promise<Page | null> {
   const { reverse, limit, values } = request;
-  const items: Listed[] = [];
+  const items: KeyValue[] = [];
   let bytes = 0;
   let next: Uint8Array | null = null;
   const scan = { range: rangeOf(request), visible, reverse, expected: limit + 1 };

@@ -1,16 +1,16 @@
-/** Answers a range query, or a compare, from the items of one revision. */
+/** Answers a range query, or the check of an action, from the items of one revision. */
 
 import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
+  checkHolds,
   comparedBytes,
-  holds,
+  isWithinBounds,
   type KeyRange,
-  type Listed,
-  matches,
+  type KeyValue,
   type RangeQuery,
-  sort,
+  sortItems,
   withoutValue,
 } from "../../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
@@ -20,9 +20,9 @@ import type { RangeReader } from "./range_reader.ts";
  * Stands for more items than a request may keep in memory. Each call reads the same ones again. If
  * their revision is no longer kept, the last result is null.
  */
-export type ManyItems = () => AsyncGenerator<readonly Listed[] | null, void>;
+export type ManyItems = () => AsyncGenerator<readonly KeyValue[] | null, void>;
 
-export type ReadResult = ActionStepResult<readonly Listed[] | ManyItems>;
+export type ReadResult = ActionStepResult<readonly KeyValue[] | ManyItems>;
 
 type Read = Result<Extract<ReadResult, { kind: "items" }>, ServiceError>;
 
@@ -67,7 +67,7 @@ export async function answerQuery(query: RangeQuery, source: Source): Promise<Re
   if (keys instanceof Uint8Array) {
     const item = await source.reader.get(keys);
     if (item === null) return COMPACTED;
-    const isReturned = item !== undefined && returns !== "count" && matches(query, item);
+    const isReturned = item !== undefined && returns !== "count" && isWithinBounds(query, item);
     const items = isReturned ? returned(query, [{ key: keys, item }]) : [];
     return ok({ kind: "items", items, count: Number(item !== undefined), more: false });
   }
@@ -79,25 +79,25 @@ export async function answerQuery(query: RangeQuery, source: Source): Promise<Re
   return await (query.sortBy === "key" ? inKeyOrder : sorted)(query, source, count);
 }
 
-export async function answerCompare(
-  compare: ActionCheck,
+export async function answerCheck(
+  check: ActionCheck,
   { reader, budget }: Omit<Source, "ranges">,
 ): Promise<Result<boolean, ServiceError>> {
-  const { keys } = compare;
+  const { keys } = check;
   if (keys instanceof Uint8Array) {
     const item = await reader.get(keys);
-    return item === null ? COMPACTED : ok(holds(compare, item ?? null));
+    return item === null ? COMPACTED : ok(checkHolds(check, item ?? null));
   }
   let isEmpty = true;
   for await (const page of reader.pages([keys], { expected: 1 })) {
     if (page === null) return COMPACTED;
     for (const { item } of page) {
-      if ((budget.comparedBytes -= comparedBytes(compare, item)) < 0) return TOO_MUCH_TO_COMPARE;
-      if (!holds(compare, item)) return ok(false);
+      if ((budget.comparedBytes -= comparedBytes(check, item)) < 0) return TOO_MUCH_TO_COMPARE;
+      if (!checkHolds(check, item)) return ok(false);
     }
     isEmpty = false;
   }
-  return ok(!isEmpty || holds(compare, null));
+  return ok(!isEmpty || checkHolds(check, null));
 }
 
 async function inKeyOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
@@ -110,7 +110,7 @@ async function inKeyOrder(query: RangeQuery, source: Source, count: number): Pro
     return ok({ kind: "items", items: many, count, more: count > limit });
   }
   // Whether a filter leaves further items shows only by looking for one.
-  const items: Listed[] = [];
+  const items: KeyValue[] = [];
   let found = 0;
   for await (const page of matching(query, source, isFiltered ? limit + 1 : limit)) {
     if (page === null) return COMPACTED;
@@ -133,7 +133,7 @@ async function* matching(
   let left = countMax;
   for await (const page of reader.pages(ranges, { reverse: query.descending, expected: left })) {
     if (page === null) return yield null;
-    const items = page.filter(({ item }) => matches(query, item)).slice(0, left);
+    const items = page.filter(({ item }) => isWithinBounds(query, item)).slice(0, left);
     yield returned(query, items);
     left -= items.length;
     if (left === 0) return;
@@ -144,18 +144,18 @@ async function* matching(
 async function sorted(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const { reader, ranges, budget } = source;
   const limit = query.limit || Infinity;
-  let items: Listed[] = [];
+  let items: KeyValue[] = [];
   let found = 0;
-  let unsorted: Listed[] = [];
+  let unsorted: KeyValue[] = [];
   const merge = (): void => {
     // `items` is sorted already, and the sort of the runtime is fast on sorted runs.
-    items = sort(query, items.concat(unsorted)).slice(0, limit);
+    items = sortItems(query, items.concat(unsorted)).slice(0, limit);
     unsorted = [];
     reader.worked(items.length);
   };
   for await (const page of reader.pages(ranges)) {
     if (page === null) return COMPACTED;
-    const matched = page.filter(({ item }) => matches(query, item));
+    const matched = page.filter(({ item }) => isWithinBounds(query, item));
     found += matched.length;
     for (const { item } of matched) budget.comparedBytes -= comparedBytes(query, item);
     if (budget.comparedBytes < 0) return TOO_MUCH_TO_COMPARE;
@@ -170,6 +170,6 @@ async function sorted(query: RangeQuery, source: Source, count: number): Promise
   return ok({ kind: "items", items, count, more: found > limit });
 }
 
-function returned({ returns }: RangeQuery, items: Listed[]): Listed[] {
+function returned({ returns }: RangeQuery, items: KeyValue[]): KeyValue[] {
   return returns === "keys" ? items.map(withoutValue) : items;
 }

@@ -5,7 +5,7 @@
  */
 
 import { type Clock, limits } from "../../base/mod.ts";
-import type { Item, KeyRange, KvState, Listed, Revision, RevisionView } from "../../kv/mod.ts";
+import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
 import { commonPart, intersection, nextRange } from "./key_ranges.ts";
 
 export type Scan = {
@@ -68,7 +68,7 @@ export class RangeReader {
   async *pages(
     ranges: readonly KeyRange[],
     { reverse = false, expected = Infinity } = {},
-  ): AsyncGenerator<Listed[] | null, void> {
+  ): AsyncGenerator<KeyValue[] | null, void> {
     let countMax: number = Math.max(PAGE_ITEMS_MIN, expected);
     for (const range of reverse ? ranges.toReversed() : ranges) {
       for (let rest: KeyRange | null = range; rest !== null;) {
@@ -89,7 +89,7 @@ export class RangeReader {
    * kept. The newest revision is read at once and without the history, so that cannot fail, and `visit`
    * must stop after a bounded number of items.
    */
-  async scan(scan: Scan, visit: (found: Listed) => boolean): Promise<boolean> {
+  async scan(scan: Scan, visit: (found: KeyValue) => boolean): Promise<boolean> {
     if (this.revision === this.#state.applied) {
       this.#scanNewest(scan, visit);
       return true;
@@ -110,7 +110,7 @@ export class RangeReader {
    * Looks up the next item before its range, because a policy may divide the keys into thousands of
    * ranges, most of them without items.
    */
-  #scanNewest({ range, visible, reverse }: Scan, visit: (found: Listed) => boolean): void {
+  #scanNewest({ range, visible, reverse }: Scan, visit: (found: KeyValue) => boolean): void {
     const ordered = reverse ? visible.toReversed() : visible;
     for (let rest: KeyRange | null = range; rest !== null;) {
       const [next] = this.#state.items(rest, reverse);

@@ -14,17 +14,17 @@ import {
   ACTIONS_LEVEL,
   type Command,
   eachStep,
+  type KeyValue,
   type Lease,
-  type Listed,
 } from "../../../src/kv/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import { REFUSALS } from "../../../src/service/errors.ts";
 import {
+  type ActionStepRequest,
   nobody,
   type ReadResult,
   type Service,
   type ServiceError,
-  type WantedOperation,
 } from "../../../src/service/mod.ts";
 import { type Answer, rowsOf } from "../../kv/revision_model.ts";
 import { Asking } from "../asking.ts";
@@ -139,13 +139,15 @@ export class EtcdClients {
   async #read(id: string): Promise<void> {
     const { cluster, random, actions, referee: { model }, serviceOf, tally, trace } = this.#options;
     const old = random.chance(1, 2) ? actions.revision() : 0;
-    const operation: WantedOperation = old ? { ...actions.query(), revision: old } : actions.read();
+    const operation: ActionStepRequest = old
+      ? { ...actions.query(), revision: old }
+      : actions.read();
     const isStale = random.chance(1, 5);
     const { applied, compacted } = isStale ? { applied: 0, compacted: 0 } : model;
     const [node, service] = [cluster.node(id), serviceOf(id)];
     const done = await this.#asking.ask(id, async (): Promise<Done> => {
       const options = isStale ? { consistency: "stale" } as const : LINEARIZABLE;
-      return await answered(await service.operations.run(nobody, operation, options));
+      return await answered(await service.actions.run(nobody, operation, options));
     });
     const what = `${id}: ${isStale ? "stale " : ""}read of revision ${old}`;
     trace.add("etcd", `${what}: ${done?.ok ? done.value.revision : done?.error.code}`);
@@ -198,13 +200,13 @@ async function send(service: Service, command: Command): Promise<Done> {
     case "revoke":
       return await service.leases.revoke(nobody, action.id);
     case "compact":
-      return await service.operations.compact(nobody, action.revision, {});
+      return await service.actions.compact(nobody, action.revision, {});
     default:
-      return await answered(await service.operations.run(nobody, action, LINEARIZABLE));
+      return await answered(await service.actions.run(nobody, action, LINEARIZABLE));
   }
 }
 
-async function answered(done: Awaited<ReturnType<Service["operations"]["run"]>>): Promise<Done> {
+async function answered(done: Awaited<ReturnType<Service["actions"]["run"]>>): Promise<Done> {
   if (!done.ok) return done;
   return ok({ revision: done.value.revision, answer: await answerOf(done.value.result) });
 }
@@ -218,7 +220,7 @@ async function answerOf(result: ReadResult): Promise<Answer | null> {
   }
   const { items, count, more } = result;
   const pages = typeof items === "function" ? await Array.fromAsync(items()) : [items];
-  return pages.includes(null) ? null : { rows: rowsOf(pages.flat() as Listed[]), count, more };
+  return pages.includes(null) ? null : { rows: rowsOf(pages.flat() as KeyValue[]), count, more };
 }
 
 /** Values are never repeated. */

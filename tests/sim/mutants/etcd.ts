@@ -77,14 +77,14 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
   {
     name: "etcd-revision-goes-back-after-crash",
     story: "A read names the revision of the last change in the history, which a restart empties.",
-    ...of("service/kv/operations.ts", restarts),
+    ...of("service/kv/actions.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
     replace: "ok({ revision: state.history.log.end && present.revision, result: result.value })",
   },
   {
     name: "etcd-paused-leader-reads",
     story: "A node that takes itself for the leader, such as a paused one, reads without asking.",
-    ...of("service/kv/operations.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
+    ...of("service/kv/actions.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
     find: 'if (options.consistency === "linearizable" || ',
     replace: 'if ((options.consistency === "linearizable" && replica.leader !== replica.id) || ',
   },

@@ -1,5 +1,5 @@
 /**
- * Transactions as etcd has them: compares, ranges and nesting. One without writes is a read, and does
+ * Transactions as etcd has them: checks, ranges and nesting. One without writes is a read, and does
  * not go through the log. So only that may name earlier revisions, which differ between nodes.
  *
  * The caller needs the permissions for both branches. What reveals something about an item, even its
@@ -26,12 +26,12 @@ import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "
 import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
 import { intersection } from "./key_ranges.ts";
-import { answerCompare, answerQuery, type Budget, newBudget, type ReadResult } from "./range.ts";
+import { answerCheck, answerQuery, type Budget, newBudget, type ReadResult } from "./range.ts";
 import { RangeReader } from "./range_reader.ts";
 import type { ReadOptions, RequestOptions, Written } from "../types.ts";
 import { checkKey, checkKeys, checkOperationCount, checkValue, firstError } from "../validation.ts";
 
-export type OperationsOptions = {
+export type ActionServiceOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly access: Access;
@@ -41,11 +41,11 @@ export type OperationsOptions = {
 };
 
 /** A range may name the revision that it reads. */
-export type WantedOperation = ActionStep & { readonly revision?: Revision };
+export type ActionStepRequest = ActionStep & { readonly revision?: Revision };
 
-export type OperationAnswer = { readonly revision: Revision; readonly result: ReadResult };
+export type ActionAnswer = { readonly revision: Revision; readonly result: ReadResult };
 
-type Request = { readonly operation: WantedOperation; readonly permission: PermissionCheck };
+type Request = { readonly step: ActionStepRequest; readonly permission: PermissionCheck };
 
 /** `present` reads the revision at which the request began. */
 type ReadContext = {
@@ -63,23 +63,23 @@ const REVISION_IN_WRITE = refusal(
   "A transaction with writes cannot read an earlier revision.",
 );
 
-export class OperationService {
-  readonly #options: OperationsOptions;
+export class ActionService {
+  readonly #options: ActionServiceOptions;
 
-  constructor(options: OperationsOptions) {
+  constructor(options: ActionServiceOptions) {
     this.#options = options;
   }
 
-  /** `options.consistency` applies only to an operation without writes. */
-  run(caller: Caller, operation: WantedOperation, options: ReadOptions): Answer<OperationAnswer> {
-    const all: WantedOperation[] = [];
-    eachStep(operation, (one) => all.push(one));
+  /** `options.consistency` applies only to a step without writes. */
+  run(caller: Caller, step: ActionStepRequest, options: ReadOptions): Answer<ActionAnswer> {
+    const all: ActionStepRequest[] = [];
+    eachStep(step, (one) => all.push(one));
     const writes = all.some(({ kind }) => kind === "put" || kind === "delete");
     const check = () => firstError(all, (one) => this.#checkAccess(caller, one, writes));
     const permission = new PermissionCheck(this.#options.access, caller, check);
     const refused = this.#checkInput(all, writes) ?? permission.check();
     if (refused !== null) return Promise.resolve(err(refused));
-    const request = { operation, permission };
+    const request = { step, permission };
     return writes ? this.#write(request, options) : this.#read(request, options);
   }
 
@@ -94,13 +94,13 @@ export class OperationService {
 
   // --- Checks -------------------------------------------------------------------------------------
 
-  #checkInput(all: readonly WantedOperation[], writes: boolean): ServiceError | null {
+  #checkInput(all: readonly ActionStepRequest[], writes: boolean): ServiceError | null {
     const { valueBytesMax } = this.#options;
     const count = all.reduce((sum, one) => sum + (one.kind === "if" ? one.checks.length : 0), 0);
     return checkOperationCount(count + all.length, limits.operationsPerLargeCommandMax) ??
       firstError(all, (one) => {
         if (writes && one.revision) return REVISION_IN_WRITE;
-        if (one.kind === "if") return firstError(one.checks, checkCompare);
+        if (one.kind === "if") return firstError(one.checks, checkCondition);
         if (one.kind !== "put") return checkKeys(one.keys);
         return checkKey(one.key) ?? (one.value && checkValue(one.value, valueBytesMax));
       }) ?? (writes ? checkSize(all[0] as ActionStep) : null);
@@ -110,31 +110,31 @@ export class OperationService {
    * A read leaves out the keys that the caller may not see. In a write it must be allowed to read the
    * whole range, because that is evaluated by the state machine, which knows no policy.
    */
-  #checkAccess(caller: Caller, operation: ActionStep, writes: boolean): ServiceError | null {
+  #checkAccess(caller: Caller, step: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;
     if (!access.guarded) return null;
     const check = (action: "read" | "write", keys: Keys) =>
       keys instanceof Uint8Array
         ? access.refuse(caller, action, keys)
         : access.refuseRange(caller, action, keys);
-    switch (operation.kind) {
+    switch (step.kind) {
       case "if":
-        return operation.checks.length === 0
+        return step.checks.length === 0
           ? checkIdentity(access, caller)
-          : firstError(operation.checks, ({ keys }) => check("read", keys));
+          : firstError(step.checks, ({ keys }) => check("read", keys));
       case "delete":
-        return check("write", operation.keys) ??
-          (operation.returnsPrevious ? check("read", operation.keys) : null);
+        return check("write", step.keys) ??
+          (step.returnsPrevious ? check("read", step.keys) : null);
       case "put": {
-        const { key, value, lease, returnsPrevious } = operation;
+        const { key, value, lease, returnsPrevious } = step;
         const reveals = returnsPrevious || value === null || lease === null;
         return check("write", key) ?? (reveals ? check("read", key) : null) ??
           (lease ? leases.checkItems(caller, lease) : null);
       }
       case "range": {
-        const refused = check("read", operation.keys);
+        const refused = check("read", step.keys);
         if (refused === null || writes) return refused;
-        const visible = this.#visible(caller, operation.keys);
+        const visible = this.#visible(caller, step.keys);
         return visible.ok && visible.value.length > 0 ? null : refused;
       }
     }
@@ -148,46 +148,46 @@ export class OperationService {
   // --- Writes -------------------------------------------------------------------------------------
 
   async #write(
-    { operation, permission }: Request,
+    { step, permission }: Request,
     options: RequestOptions,
-  ): Answer<OperationAnswer> {
+  ): Answer<ActionAnswer> {
     const { commands, replica } = this.#options;
     const { caller } = permission;
-    const done = await commands.act(permission, operation, options);
+    const done = await commands.act(permission, step, options);
     if (!done.ok) return done;
     const { revision } = done.value;
     const result = done.value.result as ActionStepResult;
     // Rules name callers, so no rule applies to a caller without a name.
     if (caller.name === null) return ok({ revision, result });
-    const failed = revealsValues(operation, result)
+    const failed = revealsValues(step, result)
       ? await linearize(replica, commands.deadline(options))
       : null;
     const denied = failed ?? permission.recheck();
     if (denied !== null) return err({ ...denied, effect: "unknown" });
-    return ok({ revision, result: this.#withoutHiddenCounts(caller, operation, result) });
+    return ok({ revision, result: this.#withoutHiddenCounts(caller, step, result) });
   }
 
   /** The number of deleted items would reveal whether keys existed that the caller may not read. */
   #withoutHiddenCounts(
     caller: Caller,
-    operation: ActionStep,
+    step: ActionStep,
     result: ActionStepResult,
   ): ActionStepResult {
-    if (operation.kind === "if" && result.kind === "branch") {
-      const taken = result.succeeded ? operation.steps : operation.elseSteps;
+    if (step.kind === "if" && result.kind === "branch") {
+      const taken = result.succeeded ? step.steps : step.elseSteps;
       const results = result.results.map((one, at) =>
         this.#withoutHiddenCounts(caller, taken[at] as ActionStep, one)
       );
       return { ...result, results };
     }
-    if (operation.kind !== "delete") return result;
-    const refused = this.#options.access.refuseRange(caller, "read", rangeOfKeys(operation.keys));
+    if (step.kind !== "delete") return result;
+    const refused = this.#options.access.refuseRange(caller, "read", rangeOfKeys(step.keys));
     return refused === null ? result : { kind: "items", items: [], count: 0, more: false };
   }
 
   // --- Reads --------------------------------------------------------------------------------------
 
-  async #read({ operation, permission }: Request, options: ReadOptions): Answer<OperationAnswer> {
+  async #read({ step, permission }: Request, options: ReadOptions): Answer<ActionAnswer> {
     const { replica, clock, commands } = this.#options;
     const { caller } = permission;
     const deadlineAt = commands.deadline(options);
@@ -202,16 +202,16 @@ export class OperationService {
     if (refused !== null) return err(refused);
     const { state } = replica;
     const present = new RangeReader(state, state.applied, clock);
-    const result = await this.#evaluate(operation, { caller, present, budget: newBudget() });
+    const result = await this.#evaluate(step, { caller, present, budget: newBudget() });
     return result.ok ? ok({ revision: present.revision, result: result.value }) : result;
   }
 
-  async #evaluate(operation: WantedOperation, context: ReadContext): Answer<ReadResult> {
-    if (operation.kind === "range") return await this.#range(operation, context);
-    const { checks, steps, elseSteps } = operation as Extract<ActionStep, { kind: "if" }>;
+  async #evaluate(step: ActionStepRequest, context: ReadContext): Answer<ReadResult> {
+    if (step.kind === "range") return await this.#range(step, context);
+    const { checks, steps, elseSteps } = step as Extract<ActionStep, { kind: "if" }>;
     let succeeded = true;
-    for (const compare of checks) {
-      const held = await answerCompare(compare, {
+    for (const check of checks) {
+      const held = await answerCheck(check, {
         reader: context.present,
         budget: context.budget,
       });
@@ -228,7 +228,7 @@ export class OperationService {
   }
 
   async #range(
-    query: Extract<WantedOperation, { kind: "range" }>,
+    query: Extract<ActionStepRequest, { kind: "range" }>,
     { caller, present, budget }: ReadContext,
   ): Answer<ReadResult> {
     const { state } = this.#options.replica;
@@ -251,7 +251,7 @@ const OVERTAKEN = err(refusal(
   "More was written during the read than storage.history_bytes can keep.",
 ));
 
-function checkCompare({ keys, target, operand }: ActionCheck): ServiceError | null {
+function checkCondition({ keys, target, operand }: ActionCheck): ServiceError | null {
   return checkKeys(keys) ??
     (target === "value" ? checkValue(operand, limits.valueBytesCeiling) : null);
 }
@@ -263,16 +263,16 @@ function checkIdentity(access: Access, caller: Caller): ServiceError | null {
 }
 
 /** A write is one command in the log, whose size is limited. */
-function checkSize(operation: ActionStep): ServiceError | null {
-  const bytes = actionBytes(operation);
+function checkSize(step: ActionStep): ServiceError | null {
+  const bytes = actionBytes(step);
   if (bytes <= limits.commandBytesMax) return null;
   const detail = `The write needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
   return refusal("valueTooLarge", detail);
 }
 
-function revealsValues(operation: ActionStep, result: ActionStepResult): boolean {
+function revealsValues(step: ActionStep, result: ActionStepResult): boolean {
   if (result.kind === "items") return result.items.length > 0;
-  const { checks, steps, elseSteps } = operation as Extract<ActionStep, { kind: "if" }>;
+  const { checks, steps, elseSteps } = step as Extract<ActionStep, { kind: "if" }>;
   const taken = result.succeeded ? steps : elseSteps;
   return checks.some(({ target }) => target === "value") ||
     result.results.some((one, at) => revealsValues(taken[at] as ActionStep, one));
