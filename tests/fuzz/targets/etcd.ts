@@ -117,7 +117,7 @@ async function executed(request: Decoded<typeof TXN_REQUEST>): Promise<string> {
   const [replica, clock] = [new FakeReplica(), new VirtualClock()];
   replica.state = level3Run().state;
   clock.yield = () => Promise.resolve();
-  const { operations } = new Service({ replica, clock });
-  const done = await operations.run(nobody, operation.value, { consistency: "linearizable" });
+  const { actions } = new Service({ replica, clock });
+  const done = await actions.run(nobody, operation.value, { consistency: "linearizable" });
   return done.ok ? `done ${replica.state.size}` : done.error.code;
 }
