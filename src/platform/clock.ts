@@ -5,11 +5,10 @@
 import { uptime } from "node:os";
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../base/mod.ts";
+import { yieldToAll } from "./workarounds/event_loop.ts";
 
 /** `setTimeout` turns a longer delay into none at all. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
-
-const NOTHING = new Uint8Array();
 
 export function systemClock(): Clock {
   return {
@@ -28,34 +27,7 @@ export function systemClock(): Clock {
   };
 }
 
-/**
- * While it has work, this runtime runs up to 61 turns of its event loop before it asks the system
- * which connections have sent something. It asks when it has to wait: always for a timer, which takes
- * 2 ms, and mostly for a hash in another thread, which takes 60 µs.
- */
-const TIMER_INTERVAL_MS = 20;
-/** If a timer takes longer, other work ran in its time, and the runtime may not have waited at all. */
-const TIMER_LATE_MS = 3;
-
-function yieldToAll(): () => Promise<void> {
-  let timerAt = -Infinity;
-  /** All callers wait together, because one that goes on would keep the runtime busy. */
-  let waiting: Promise<void> | undefined;
-  const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
-  const wait = async (): Promise<void> => {
-    const startedAt = performance.now();
-    await timer();
-    if (performance.now() - startedAt > TIMER_LATE_MS) await timer();
-    [timerAt, waiting] = [performance.now(), undefined];
-  };
-  return async () => {
-    await crypto.subtle.digest("SHA-1", NOTHING);
-    if (performance.now() - timerAt >= TIMER_INTERVAL_MS) return await (waiting ??= wait());
-    await new Promise((resolve) => void setImmediate(resolve));
-  };
-}
-
-/** A program with a node in itself may have been started with fewer permissions. */
+/** A program that embeds a node may have been started with fewer permissions. */
 function maySeeUptime(): boolean {
   return Deno.permissions.querySync({ name: "sys", kind: "osUptime" }).state === "granted";
 }

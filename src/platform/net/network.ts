@@ -12,7 +12,7 @@ import {
 } from "../../base/mod.ts";
 import { addressesOf, dialEach, targetsOf } from "./addresses.ts";
 import { SocketConnection } from "./socket_connection.ts";
-import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
+import { guardSocket, keepAccepting, remoteOf } from "../workarounds/sockets.ts";
 
 /** Error code and description for each error of the runtime. */
 const FAILURES: Readonly<Record<string, [code: NetworkError["code"], says: string]>> = {
@@ -38,8 +38,6 @@ const NODE_NAMES: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: "AddrNotAvailable",
   EACCES: "PermissionDenied",
 };
-
-const ACCEPT_RETRY_MS = 500;
 
 export const network: Network = {
   listen,
@@ -75,30 +73,15 @@ export async function listenOn(server: Server, address: Address): Promise<Listen
       server.listen({ host: address.host, port: address.port }, () => resolve());
     }));
   server.on("error", () => {}); // an error of one connection must not end the process
-  const retries = setInterval(() => retryAccept(server), ACCEPT_RETRY_MS);
+  const stopRetries = keepAccepting(server);
   const bound = server.address() as { address: string; port: number };
   return {
     address: { host: bound.address, port: bound.port },
     close: () => {
-      clearInterval(retries);
+      stopRetries();
       server.close();
     },
   };
-}
-
-/** The part of a server's handle in the runtime that `retryAccept` needs. */
-type ListeningHandle = { onread?: () => void; readStart?(): number; readStop?(): number };
-
-/**
- * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, this runtime reports nothing
- * and never looks at the listening socket again. It does look at a socket that starts to read. Unlike
- * listening anew, that keeps the port and the connections that wait, and needs no file descriptor.
- */
-function retryAccept(server: Server): void {
-  const { _handle: handle } = server as Server & { _handle: ListeningHandle };
-  handle.onread ??= () => {}; // it refuses to start without one
-  handle.readStart?.();
-  handle.readStop?.();
 }
 
 async function dial(address: Address, timeoutMs: number): Promise<Connection> {
@@ -126,7 +109,7 @@ export class TcpConnection implements Connection {
     this.#tcp = tcp;
     this.#reworded = reworded;
     this.remote = { host: tcp.remoteAddr.hostname, port: tcp.remoteAddr.port };
-    if ("setNoDelay" in tcp) sendAtOnce(tcp);
+    if ("setNoDelay" in tcp) setNoDelay(tcp);
   }
 
   get local(): Address {
@@ -161,7 +144,7 @@ export class TcpConnection implements Connection {
 }
 
 /** Messages are already batched by the caller, so the system must not delay them. */
-export function sendAtOnce(tcp: Deno.TcpConn): void {
+export function setNoDelay(tcp: Deno.TcpConn): void {
   try {
     tcp.setNoDelay(true);
   } catch {

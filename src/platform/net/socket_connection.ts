@@ -1,17 +1,17 @@
 /**
  * A Connection on a socket of `node:net` or `node:tls`, which pushes what arrives. The socket must be
- * guarded (`sockets.ts`).
+ * guarded (`workarounds/sockets.ts`).
  */
 
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { type Address, type Connection, limits, NetworkError } from "../../base/mod.ts";
-import { socketClosed } from "../workarounds/free_memory.ts";
-import { connectionOpened, depart } from "../workarounds/departures.ts";
+import { freeReadBuffer, socketClosed } from "../workarounds/memory.ts";
+import { connectionOpened, writeFairly } from "../workarounds/event_loop.ts";
 import { resumeReading, stopReading } from "../workarounds/sockets.ts";
 
 const BROKEN = "the other side broke the connection";
-/** Past this, what has arrived and nobody has read stops the other side. */
+/** With so many unread bytes the socket is paused, which stops the sender. */
 const UNREAD_BYTES_MAX = 64 * 1024;
 /** The runtime copies what the system does not take at once, so long writes are divided. */
 const WRITE_BYTES_MAX = 256 * 1024;
@@ -39,8 +39,8 @@ export class SocketConnection implements Connection {
   #failure: string | undefined;
   /** The read that waits for bytes. */
   #reader: Reader | undefined;
-  /** Settles each write that was given to the socket and has not left it. */
-  readonly #leaving = new Set<() => void>();
+  /** Settles each write that the socket has not sent yet. */
+  readonly #pendingWrites = new Set<() => void>();
 
   constructor(
     socket: Socket,
@@ -62,7 +62,7 @@ export class SocketConnection implements Connection {
       closed();
       if (!encrypted) socketClosed("plain"); // the others are counted where they are accepted
       this.#fail("closed on this side");
-      for (const settle of this.#leaving) settle();
+      for (const settle of this.#pendingWrites) settle();
     });
   }
 
@@ -85,19 +85,19 @@ export class SocketConnection implements Connection {
 
   #write(bytes: Uint8Array): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(broken(this.#failure));
-    // An empty buffer that is no part of another ends the whole process, in this runtime.
+    // The runtime panics on an empty buffer (https://github.com/denoland/deno/pull/33737).
     if (bytes.length === 0) return Promise.resolve();
     this.#hasWritten = true;
     return new Promise((resolve, reject) => {
       const settle = (): void => {
-        this.#leaving.delete(settle);
+        this.#pendingWrites.delete(settle);
         if (this.#failure !== undefined) reject(broken(this.#failure));
         else resolve();
       };
-      this.#leaving.add(settle);
-      // Of a socket that this side has destroyed it says that all is well.
-      depart(() => {
-        if (this.#socket.destroyed) return; // its close settles this
+      this.#pendingWrites.add(settle);
+      writeFairly(() => {
+        // A destroyed socket would report success. Its "close" event settles this write.
+        if (this.#socket.destroyed) return;
         // The buffer was freed meanwhile. Writing it would throw where nobody catches it.
         if (bytes.length === 0) return this.close();
         this.#socket.write(bytes, (error) => {
@@ -118,7 +118,7 @@ export class SocketConnection implements Connection {
     const socket = this.#socket;
     if (socket.destroyed) return;
     // A peer that stops reading would block a graceful close.
-    if (this.#leaving.size > 0) return void socket.destroy();
+    if (this.#pendingWrites.size > 0) return void socket.destroy();
     // A graceful close takes several turns, in which refused connections could use up all descriptors.
     if (!this.#hasWritten && this.alpn === undefined) return void socket.destroy();
     socket.destroySoon();
@@ -132,7 +132,7 @@ export class SocketConnection implements Connection {
     if (reader !== undefined && bytes.length <= reader.buffer.length) {
       reader.buffer.set(bytes);
       const count = bytes.length;
-      giveBack(bytes);
+      freeReadBuffer(bytes);
       return reader.resolve(count);
     }
     this.#unreadBytes += bytes.length;
@@ -140,7 +140,7 @@ export class SocketConnection implements Connection {
       this.#unread.push(bytes);
     } else {
       this.#unread.push(new Uint8Array(bytes));
-      giveBack(bytes);
+      freeReadBuffer(bytes);
     }
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
       this.#paused = true;
@@ -179,14 +179,6 @@ export class SocketConnection implements Connection {
     this.#reader?.reject(broken(this.#failure));
     this.#reader = undefined;
   }
-}
-
-/**
- * Frees the buffer of a read at once, so that the next read gets the same memory. The runtime takes
- * 64 KiB for each read, and otherwise frees them only when the garbage collector runs.
- */
-function giveBack({ buffer, length }: Uint8Array): void {
-  if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
 }
 
 function broken(reason: string): NetworkError {

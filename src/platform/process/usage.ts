@@ -5,7 +5,7 @@
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../../base/mod.ts";
 import { controlGroupLimits } from "./control_group.ts";
-import { beginCollection, returnMemory } from "../workarounds/free_memory.ts";
+import { beginCollection, returnMemory } from "../workarounds/memory.ts";
 
 export const systemProcess: Process = {
   usage() {
@@ -15,7 +15,7 @@ export const systemProcess: Process = {
       cpuSeconds: (user + system) / 1e6,
       residentBytes: rss,
       heapBytes: heapUsed,
-      bufferBytes: unwrapped(external, rss),
+      bufferBytes: external,
       openFiles: countOpenFiles(),
     };
   },
@@ -25,18 +25,13 @@ export const systemProcess: Process = {
   spareFiles: (enough) => tryFiles(enough).count,
 };
 
-/** The runtime reports the size of buffers modulo 4 GiB. Nearly all of a large process is buffers. */
-export function unwrapped(bufferBytes: number, residentBytes: number): number {
-  return bufferBytes + 2 ** 32 * Math.max(0, Math.floor((residentBytes - bufferBytes) / 2 ** 32));
-}
-
 function memoryLimitBytes(): number | undefined {
   const isKnown = isGranted({ name: "sys", kind: "systemMemoryInfo" });
   const machine = isKnown ? Deno.systemMemoryInfo().total : 0;
   // Without all permissions, the runtime still tells the hard limit of the process's own group. Later
   // versions of Deno than ours want a permission for that.
   const own = isKnown || Deno.version.deno.startsWith("2.7.") ? process.constrainedMemory() : 0;
-  // Without a limit, version 2 gives 0, and version 1 about 2^63.
+  // Without a limit, cgroup v2 gives 0, and v1 about 2^63.
   const known = [...controlGroupLimits(), own, machine]
     .filter((bytes) => bytes > 0 && Number.isSafeInteger(bytes));
   return known.length === 0 ? undefined : Math.min(...known);

@@ -31,9 +31,9 @@ import { dialEach } from "../net/addresses.ts";
 import { certificateOf, certifiesKey, signerOf, throwawaySigner } from "./certificate.ts";
 import { ed25519, signWith, verifyWith } from "../ed25519.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
-import { dialTcp, mapErrors, sendAtOnce, TcpConnection } from "../net/network.ts";
+import { dialTcp, mapErrors, setNoDelay, TcpConnection } from "../net/network.ts";
 import { SocketConnection } from "../net/socket_connection.ts";
-import { guardSocket } from "../workarounds/sockets.ts";
+import { peerCertificateOf, probeTls } from "../workarounds/start_tls.ts";
 import { listenTls, type TlsContext, type TlsServer } from "./tls_server.ts";
 
 const NONCE_BYTES = 32;
@@ -106,7 +106,7 @@ export class TlsEndpoint implements SecureEndpoint {
       if (this.#stalled.has(where)) await probeTls(address, timeoutMs);
       this.#stalled.delete(where);
       const tcp = await dialTcp(address, timeoutMs);
-      sendAtOnce(tcp); // not possible on the TLS connection
+      setNoDelay(tcp); // not possible on the TLS connection
       const tls = await Deno.startTls(tcp, {
         hostname: address.host,
         caCerts: [anchor], // without any, the runtime would end the process
@@ -118,7 +118,7 @@ export class TlsEndpoint implements SecureEndpoint {
           if (error instanceof Deno.errors.Interrupted) this.#noteStalled(where);
           throw error;
         });
-        if (!certifiesKey(certificateShownOn(tls), key)) throw new Deno.errors.InvalidData();
+        if (!certifiesKey(peerCertificateOf(tls), key)) throw new Deno.errors.InvalidData();
         const nonce = await readExactly(connection, NONCE_BYTES);
         const { privateKeyPem, key: own } = this.#own;
         const message = proofMessage(nonce, key, own);
@@ -132,36 +132,6 @@ export class TlsEndpoint implements SecureEndpoint {
     if (this.#stalled.size >= limits.stalledAddressesMax) this.#stalled.clear();
     this.#stalled.add(where);
   }
-}
-
-/**
- * Rejects unless a handshake is finished in time. The runtime cannot close a connection of
- * `Deno.startTls` during its handshake, so each attempt to reach a frozen node would keep a file
- * descriptor. This connection can be closed. It proves nothing, and nothing is sent on it.
- */
-async function probeTls({ host, port }: Address, timeoutMs: number): Promise<void> {
-  const { connect } = await import("node:tls");
-  const socket = connect({ host, port, rejectUnauthorized: false });
-  guardSocket(socket);
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const late = () => reject(new NetworkError("timeout", `no answer within ${timeoutMs} ms`));
-  const timer = setTimeout(late, timeoutMs);
-  // After any other failure, the real attempt finds out what is wrong.
-  socket.on("secureConnect", resolve).on("close", () => resolve());
-  await promise.finally(() => {
-    clearTimeout(timer);
-    socket.destroy();
-  });
-}
-
-/** As DER. The runtime has no public function for this. */
-function certificateShownOn(tls: Deno.TlsConn): Uint8Array {
-  type Keyed<T> = Readonly<Record<symbol, T>>;
-  const runtime = Deno as unknown as Keyed<{ getPeerCertificate: symbol }> & { internal: symbol };
-  const method = runtime[runtime.internal]?.getPeerCertificate as symbol;
-  const shown = (tls as unknown as Keyed<() => { raw: Uint8Array } | null>)[method]?.();
-  if (shown) return shown.raw;
-  throw new NetworkError("other", `Deno ${Deno.version.deno} does not show its certificate`);
 }
 
 type OwnKey = {

@@ -7,7 +7,7 @@ import type { TlsOptions, TLSSocket } from "node:tls";
 import type { Address } from "../../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { isOfBrowser, peekAtHello } from "./client_hello.ts";
-import { socketClosed } from "../workarounds/free_memory.ts";
+import { socketClosed } from "../workarounds/memory.ts";
 import { listenOn } from "../net/network.ts";
 import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
 

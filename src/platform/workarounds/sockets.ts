@@ -1,23 +1,42 @@
 /**
- * Closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is given to
+ * Accepts, closes and pauses sockets of `node:net` and `node:tls` safely. Every accepted socket is given to
  * {@link guardSocket}. After that, anybody may destroy it, or the TLS socket on it, at any time.
  *
  * Invariant: a TLS socket is destroyed before its TCP socket. A TLS socket notices only a turn later
  * that its TCP socket is gone, and a write to it in that time makes the runtime panic.
  */
 
-import type { Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import type { Address } from "../../base/mod.ts";
 
 /** The event just before a guarded socket is destroyed. */
 const DESTROYING = "keva:destroying";
+const ACCEPT_RETRY_MS = 500;
 
-/** The parts of a socket that the runtime does not publish. */
+/** The parts of a socket or server that the runtime does not publish. */
 type Internals = {
   readonly _parent?: Socket | null;
-  readonly _handle?: { readStart(): number; readStop(): number } | null;
+  readonly _handle?: { onread?: () => void; readStart?(): number; readStop?(): number } | null;
 };
+
+/**
+ * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, the runtime reports nothing
+ * and never looks at the listening socket again. It does look at a socket that starts to read. Unlike
+ * listening anew, that keeps the port and the connections that wait, and needs no file descriptor.
+ *
+ * Returns what to call before the server is closed.
+ */
+export function keepAccepting(server: Server): () => void {
+  const retries = setInterval(() => {
+    const handle = (server as Internals)._handle;
+    if (!handle) return;
+    handle.onread ??= () => {}; // it refuses to start without one
+    handle.readStart?.();
+    handle.readStop?.();
+  }, ACCEPT_RETRY_MS);
+  return () => clearInterval(retries);
+}
 
 /** If `waits` returns true, the socket is destroyed a turn later. */
 export function guardSocket(socket: Socket, waits?: () => boolean): void {
@@ -47,12 +66,12 @@ export function tcpUnder(socket: Socket): Socket | undefined {
 /** A paused TLS socket would go on reading its TCP socket, and keep all that arrives. */
 export function stopReading(socket: Socket): void {
   socket.pause();
-  (tcpUnder(socket) as Internals | undefined)?._handle?.readStop();
+  (tcpUnder(socket) as Internals | undefined)?._handle?.readStop?.();
 }
 
 export function resumeReading(socket: Socket): void {
   if (socket.destroyed) return;
-  (tcpUnder(socket) as Internals | undefined)?._handle?.readStart();
+  (tcpUnder(socket) as Internals | undefined)?._handle?.readStart?.();
   socket.resume();
 }
 

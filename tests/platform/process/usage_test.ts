@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { systemProcess } from "../../../src/platform/mod.ts";
-import { unwrapped } from "../../../src/platform/process/usage.ts";
 import { PERMISSIONS } from "../../../tools/npm/deno_options.js";
 import { ROOT } from "../../../tools/paths.ts";
 import { OWN_MOUNTS, sampleControlGroup } from "../../support/control_group.ts";
@@ -43,7 +42,7 @@ testWith("systemProcess counts open files, and those to spare up to the limit of
 });
 
 const MEMORY = `
-import { systemProcess } from "${ROOT}/src/platform/usage.ts";
+import { systemProcess } from "${ROOT}/src/platform/process/usage.ts";
 console.log(String(systemProcess.memoryLimitBytes()));`;
 
 testWith("systemProcess takes the memory limit from the control group, or from the machine", [
@@ -75,9 +74,9 @@ testWith("systemProcess takes the memory limit from the control group, or from t
 
 /** Prints the limit as the program sees it, before and after the file of its argument has changed. */
 const CHANGING = `
-import { giveUpChildren } from "${ROOT}/src/platform/process.ts";
-import { prepareForNode } from "${ROOT}/src/platform/privileges.ts";
-import { systemProcess } from "${ROOT}/src/platform/usage.ts";
+import { giveUpChildren } from "${ROOT}/src/platform/process/process.ts";
+import { prepareForNode } from "${ROOT}/src/platform/process/privileges.ts";
+import { systemProcess } from "${ROOT}/src/platform/process/usage.ts";
 prepareForNode();
 await giveUpChildren();
 const before = systemProcess.memoryLimitBytes();
@@ -120,12 +119,4 @@ testWith("the lowest limit counts, also of groups further up, and may change lat
       await Deno.remove(directory, { recursive: true });
     }
   }
-});
-
-Deno.test("The size of buffers is right beyond 4 GiB", () => {
-  const MIB = 2 ** 20;
-  for (const mib of [0, 100, 4_000, 4_097, 8_100, 9_000]) {
-    assert.equal(unwrapped(mib * MIB % 2 ** 32, (mib + 300) * MIB), mib * MIB);
-  }
-  assert.equal(unwrapped(200 * MIB, 100 * MIB), 200 * MIB, "buffers that were never written");
 });

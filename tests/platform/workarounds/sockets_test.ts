@@ -6,7 +6,7 @@ import { Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import type { TLSSocket } from "node:tls";
 import { type Address, NetworkError } from "../../../src/base/mod.ts";
-import { connectionOpened } from "../../../src/platform/workarounds/departures.ts";
+import { connectionOpened } from "../../../src/platform/workarounds/event_loop.ts";
 import { SocketConnection } from "../../../src/platform/net/socket_connection.ts";
 import { listenTls } from "../../../src/platform/tls/tls_server.ts";
 import { UnfinishedHandshakes } from "../../../src/platform/tls/unfinished_handshakes.ts";

@@ -41,7 +41,10 @@ export function returnMemory(process: Pick<Process, "spareFiles">): void {
   }, COLLECTION_MS));
 }
 
-/** The system never provides this memory, because nothing is written to it. */
+/**
+ * Allocates so much that V8 begins a full collection. The system never provides this memory, because
+ * nothing is written to it.
+ */
 export function beginCollection(): void {
   const { rss, heapUsed } = Deno.memoryUsage();
   const bytes = ENOUGH.bytes + Math.ceil(ENOUGH.residentShare * rss) + ENOUGH.heaps * heapUsed;
@@ -50,4 +53,12 @@ export function beginCollection(): void {
   } catch {
     // The system refuses so much, and V8 has collected all garbage before it gave up.
   }
+}
+
+/**
+ * Frees the buffer of a read at once, so that the next read gets the same memory. The runtime takes
+ * 64 KiB for each read, and otherwise frees them only when the garbage collector runs.
+ */
+export function freeReadBuffer({ buffer, length }: Uint8Array): void {
+  if (length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
 }

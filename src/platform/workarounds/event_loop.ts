@@ -1,0 +1,65 @@
+/**
+ * Keeps a busy event loop from starving connections. While it has work, the runtime runs up to 61 turns
+ * before it asks the system which connections have sent something. Upstream has fixed one cause of
+ * that after our version: https://github.com/denoland/deno/pull/33860.
+ */
+
+import { setImmediate } from "node:timers";
+
+/** How often `yieldToAll` waits for a timer. */
+const TIMER_INTERVAL_MS = 20;
+/** If a timer takes longer, other work ran in its time, and the runtime may not have waited at all. */
+const TIMER_LATE_MS = 3;
+const NOTHING = new Uint8Array();
+
+/**
+ * Returns the function for `Clock.yield`. The runtime asks the system when it has to wait: always for
+ * a timer, which takes 2 ms, and mostly for a hash in another thread, which takes 60 µs.
+ */
+export function yieldToAll(): () => Promise<void> {
+  let timerAt = -Infinity;
+  /** All callers wait together, because one that goes on would keep the runtime busy. */
+  let waiting: Promise<void> | undefined;
+  const timer = () => new Promise((resolve) => setTimeout(resolve, 0));
+  const wait = async (): Promise<void> => {
+    const startedAt = performance.now();
+    await timer();
+    if (performance.now() - startedAt > TIMER_LATE_MS) await timer();
+    [timerAt, waiting] = [performance.now(), undefined];
+  };
+  return async () => {
+    await crypto.subtle.digest("SHA-1", NOTHING);
+    if (performance.now() - timerAt >= TIMER_INTERVAL_MS) return await (waiting ??= wait());
+    await new Promise((resolve) => void setImmediate(resolve));
+  };
+}
+
+/** With fewer connections nobody waits long, so writes need not be deferred. */
+const MANY_CONNECTIONS = 16;
+
+let openConnections = 0;
+let deferred: (() => void)[] = [];
+
+/** Returns what to call when the connection is closed. */
+export function connectionOpened(): () => void {
+  openConnections++;
+  return () => openConnections--;
+}
+
+/**
+ * While many connections are open, defers `write` by a turn. A client that is answered at once has its
+ * next request there when the runtime reads from it again, and is served again and again while others
+ * starve. After the delay the runtime has found those connections empty, and has asked the system.
+ */
+export function writeFairly(write: () => void): void {
+  if (openConnections < MANY_CONNECTIONS) return write();
+  deferred.push(write);
+  // The first of the two still belongs to the turn in which the request came.
+  if (deferred.length === 1) setImmediate(() => setImmediate(writeDeferred));
+}
+
+function writeDeferred(): void {
+  const all = deferred;
+  deferred = [];
+  for (const write of all) write();
+}

@@ -1,0 +1,34 @@
+/** What connections of `Deno.startTls` lack. */
+
+import { type Address, NetworkError } from "../../base/mod.ts";
+import { guardSocket } from "./sockets.ts";
+
+/**
+ * Rejects unless a handshake is finished in time. The runtime cannot close a connection of
+ * `Deno.startTls` during its handshake, so each attempt to reach a frozen node would keep a file
+ * descriptor. This connection can be closed. It proves nothing, and nothing is sent on it.
+ */
+export async function probeTls({ host, port }: Address, timeoutMs: number): Promise<void> {
+  const { connect } = await import("node:tls");
+  const socket = connect({ host, port, rejectUnauthorized: false });
+  guardSocket(socket);
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const late = () => reject(new NetworkError("timeout", `no answer within ${timeoutMs} ms`));
+  const timer = setTimeout(late, timeoutMs);
+  // After any other failure, the real attempt finds out what is wrong.
+  socket.on("secureConnect", resolve).on("close", () => resolve());
+  await promise.finally(() => {
+    clearTimeout(timer);
+    socket.destroy();
+  });
+}
+
+/** The certificate of the other side, as DER. The runtime has no public function for this. */
+export function peerCertificateOf(tls: Deno.TlsConn): Uint8Array {
+  type Keyed<T> = Readonly<Record<symbol, T>>;
+  const runtime = Deno as unknown as Keyed<{ getPeerCertificate: symbol }> & { internal: symbol };
+  const method = runtime[runtime.internal]?.getPeerCertificate as symbol;
+  const shown = (tls as unknown as Keyed<() => { raw: Uint8Array } | null>)[method]?.();
+  if (shown) return shown.raw;
+  throw new NetworkError("other", `Deno ${Deno.version.deno} does not show its certificate`);
+}

@@ -1,0 +1,137 @@
+/**
+ * Reproduces the defects of Deno that `src/platform/workarounds` works around, without any code of
+ * Keva. Its argument names one. It prints whether the defect has shown, unless the runtime panics.
+ */
+
+import { once } from "node:events";
+import net from "node:net";
+import { setImmediate } from "node:timers";
+import tls from "node:tls";
+import { Authority, LOCAL_NAMES } from "../../support/certificates.ts";
+import { pause } from "../../support/wait.ts";
+
+declare const gc: () => void;
+
+const hostname = "127.0.0.1";
+const MIB = 2 ** 20;
+
+async function listen(server: net.Server): Promise<{ hostname: string; port: number }> {
+  await once(server.listen(0, hostname), "listening");
+  return { hostname, port: (server.address() as net.AddressInfo).port };
+}
+
+async function tlsPair(): Promise<{ client: Deno.TlsConn; tcp: net.Socket; socket: net.Socket }> {
+  const authority = await Authority.make("CN=ca");
+  const pair = await authority.issue({ subject: "CN=a", names: LOCAL_NAMES });
+  const server = tls.createServer({ cert: pair.certificate, key: pair.privateKey });
+  const accepted = Promise.all([once(server, "connection"), once(server, "secureConnection")]);
+  const caCerts = [authority.certificate];
+  const client = await Deno.connectTls({ ...await listen(server), caCerts });
+  await client.write(new Uint8Array(1));
+  const [[tcp], [socket]] = await accepted;
+  await once(socket, "data");
+  return { client, tcp, socket };
+}
+
+/** Whether `promise` is still pending after a second. */
+function hangs(promise: Promise<unknown>): Promise<boolean> {
+  return Promise.race([promise.then(() => false, () => false), pause(1_000).then(() => true)]);
+}
+
+const DEFECTS: Record<string, () => boolean | Promise<boolean>> = {
+  async acceptStops() {
+    const server = net.createServer().on("error", () => {});
+    const address = await listen(server);
+    const accepted = new Promise((resolve) => server.on("connection", resolve));
+    const files: Deno.FsFile[] = [];
+    try {
+      while (true) files.push(Deno.openSync("/dev/null"));
+    } catch {
+      files.pop()?.close(); // for the client
+    }
+    await Deno.connect(address);
+    await pause(200);
+    for (const file of files) file.close();
+    return await hangs(accepted);
+  },
+  async socketsStarve() {
+    const server = net.createServer();
+    const accepted = once(server, "connection");
+    const client = await Deno.connect(await listen(server));
+    const [socket] = await accepted;
+    let [received, turnsMax] = [0, 0];
+    socket.on("data", () => received++);
+    for (let sent = 1; sent <= 20; sent++) {
+      await pause(1);
+      await client.write(new Uint8Array(1));
+      for (let turns = 1; received < sent; turns++) {
+        await new Promise((resolve) => setImmediate(resolve));
+        turnsMax = Math.max(turnsMax, turns);
+      }
+    }
+    return turnsMax > 20;
+  },
+  async writeAfterTcpClosePanics() {
+    const { tcp, socket } = await tlsPair();
+    socket.on("error", () => {});
+    tcp.destroy();
+    socket.write(new Uint8Array(32));
+    await pause(200);
+    return false;
+  },
+  async emptyWritePanics() {
+    (await tlsPair()).socket.write(new Uint8Array(0));
+    await pause(200);
+    return false;
+  },
+  async pausedTlsReads() {
+    const { client, socket } = await tlsPair();
+    socket.pause();
+    const flood = async () => {
+      for (let sent = 0; sent < 64 * MIB;) sent += await client.write(new Uint8Array(MIB / 16));
+      return true;
+    };
+    return await Promise.race([flood(), pause(30_000).then(() => false)]);
+  },
+  async handshakeCannotBeClosed() {
+    const server = net.createServer();
+    const accepted = once(server, "connection");
+    const tcp = await Deno.connect(await listen(server));
+    const caCerts = [(await Authority.make("CN=ca")).certificate];
+    const client = await Deno.startTls(tcp, { hostname, caCerts });
+    client.handshake().catch(() => {});
+    const [socket] = await accepted;
+    await once(socket, "data");
+    client.close();
+    return await hangs(once(socket, "end"));
+  },
+  async peerCertificateIsPrivate() {
+    const { client } = await tlsPair();
+    const names = [Object.getPrototypeOf(client), await client.handshake()]
+      .flatMap(Object.getOwnPropertyNames);
+    return !names.some((name) => /cert/i.test(name));
+  },
+  async freedMemoryIsKept() {
+    const before = Deno.memoryUsage().rss;
+    const buffers = Array.from({ length: 8_192 }, () => new Uint8Array(MIB / 64).fill(1));
+    for (const [at, { buffer }] of buffers.entries()) if (at % 64 !== 63) buffer.transfer(0);
+    gc();
+    await pause(1_000);
+    return Deno.memoryUsage().rss - before > buffers.length * MIB / 128;
+  },
+  async abortIsLost() {
+    const head = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n";
+    const { port } = await listen(net.createServer((one) => one.on("data", () => one.write(head))));
+    const call = new AbortController();
+    const { body } = await fetch(`http://${hostname}:${port}`, { signal: call.signal });
+    const reading = body!.getReader().read();
+    await pause(10);
+    gc();
+    call.abort();
+    return await hangs(reading);
+  },
+  datagramsAreUnstable: () => !("listenDatagram" in Deno),
+};
+
+console.log(String(await DEFECTS[Deno.args[0]!]!()));
+Deno.exit();
