@@ -1,27 +1,16 @@
 /** `Deno.openKv` and `@deno/kv` with a cluster. */
 
 import assert from "node:assert/strict";
-import { type AddressInfo, connect, createServer } from "node:net";
 import { ROOT } from "../../tools/paths.ts";
-import { PATIENCE_MS, pause } from "../support/wait.ts";
-import { BROWSER, openBrowser } from "./browser/chromium.ts";
 import { freePorts } from "../support/ports.ts";
-import { type Cluster, clusterTest, type Node } from "./support/cluster.ts";
+import { PATIENCE_MS } from "../support/wait.ts";
+import { BROWSER, openBrowser } from "./browser/chromium.ts";
+import { CLIENT, DENO, env, RUN, script } from "./deno_kv/counters.ts";
+import { clusterTest, type Node } from "./support/cluster.ts";
 import { textOf } from "./support/kv.ts";
 import { forNode } from "./support/node_program.ts";
 import { output, printed, RunningProcess } from "./support/process.ts";
 import { clientTls, newCertificates, replaceFile, TLS, writePair } from "./support/tls.ts";
-
-const DENO = Deno.execPath();
-const RUN = ["run", "-A", "--no-check", "--unstable-kv"];
-const CLIENT = `${ROOT}/tests/e2e/deno_kv/client.ts`;
-const env = { DENO_KV_ACCESS_TOKEN: "none", NO_COLOR: "1" };
-const KILLS = Number(Deno.env.get("E2E_LEADER_KILLS") ?? 4);
-const KILL_INTERVAL_MS = 2_500;
-
-function script(url: string, code: string): string[] {
-  return ["eval", "--unstable-kv", `const kv = await Deno.openKv("${url}"); ${code}`];
-}
 
 clusterTest(
   "Deno KV: both clients get the results of the local database",
@@ -66,59 +55,6 @@ clusterTest(
     );
   },
 );
-
-clusterTest(
-  "Deno KV: no increment is lost or doubled while leaders are killed",
-  {},
-  async ({ cluster }) => {
-    await cluster.start();
-    await using balancer = await loadBalancer(cluster);
-    const url = `http://127.0.0.1:${balancer.port}/deno/counts`;
-    const clients = [
-      new RunningProcess(DENO, { args: [...RUN, CLIENT, "count", url], env }),
-      new RunningProcess("node", {
-        args: [await forNode(CLIENT, cluster.directory), "count", url],
-        env,
-      }),
-    ];
-    try {
-      for (const client of clients) await client.line(/^watched [1-9]/);
-      for (let kill = 0; kill < KILLS; kill++) {
-        const leader = await cluster.leader();
-        await leader.kill();
-        leader.start();
-        await Promise.all([cluster.ready(), pause(KILL_INTERVAL_MS)]);
-      }
-      const stop = `await kv.set(["stop"], true);
-      console.log((await kv.getMany([["counter"], ["sum"]])).map(({ value }) => value).join())`;
-      const stored = await printed(DENO, { args: script(url, stop), env });
-      let added = 0;
-      for (const client of clients) added += Number((await client.line(/^added (\d+)/))[1]);
-      console.log(`${added} increments, ${KILLS} leaders killed`);
-      assert.equal(stored, `${added},${added}\n`);
-      for (const client of clients) await client.line(new RegExp(`^watched ${added}$`));
-    } finally {
-      await Promise.all(clients.map((client) => client.kill()));
-    }
-  },
-);
-
-/** Passes each connection on to the next node. */
-async function loadBalancer({ nodes }: Cluster): Promise<AsyncDisposable & { port: number }> {
-  let count = 0;
-  const server = createServer({ noDelay: true }, (client) => {
-    const { userPort: port } = nodes[count++ % nodes.length] as Node;
-    const node = connect({ host: "127.0.0.1", port, noDelay: true });
-    for (const [from, to] of [[client, node], [node, client]] as const) {
-      from.on("error", () => {}).on("close", () => to.destroy()).pipe(to);
-    }
-  });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  return {
-    port: (server.address() as AddressInfo).port,
-    [Symbol.asyncDispose]: () => new Promise((resolve) => server.close(() => resolve())),
-  };
-}
 
 const certificates = await newCertificates("deno");
 
