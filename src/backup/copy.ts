@@ -12,18 +12,21 @@ import { type BackupFault, caught, faultOf, type LoadOptions, revisionFault } fr
 import type { StoredFile } from "./store.ts";
 
 export type RestorableBackup = BackupSource & {
-  /** Of its data. It is needed before the data is read. */
+  /** The digest of its data, which is needed before the data is read. */
   readonly digest: string;
 };
 
 export type BackupEnd = {
-  /** Undefined if the file has no valid end. Whether it is that of the data is not known yet. */
+  /** The digest in the trailer, not yet compared with the data. Undefined without a valid trailer. */
   readonly digest: string | undefined;
-  /** Then the file can be read only once. */
+  /** A pipe can be read only once. */
   readonly mayBePipe: boolean;
 };
 
-export async function endOf(file: StoredFile, hash: Hash): Promise<Result<BackupEnd, BackupFault>> {
+export async function readBackupEnd(
+  file: StoredFile,
+  hash: Hash,
+): Promise<Result<BackupEnd, BackupFault>> {
   return await caught(async () => {
     const end = await file.end(TRAILER_BYTES);
     return ok({ digest: digestAtEnd(end, hash), mayBePipe: end.length === 0 });

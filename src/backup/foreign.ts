@@ -7,12 +7,12 @@ import { SnapshotStream } from "../storage/mod.ts";
 export type ForeignData = ImageHead & {
   /** Identifies the store. */
   readonly source: string;
-  /** What it throws ends the work. */
+  /** An error that this throws ends the work. */
   readonly parts: AsyncIterable<ForeignPart>;
 };
 
 export type ForeignPart = {
-  /** Those that no earlier part had. */
+  /** The leases that no earlier part had. */
   readonly leases: readonly Lease[];
   readonly items: readonly (readonly [key: Uint8Array, item: Item])[];
 };

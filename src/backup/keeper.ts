@@ -24,7 +24,7 @@ export type KeeperOptions = {
   readonly cluster: string;
   /** The identity of the cluster, in hexadecimal. The names of its backups have its first digits. */
   readonly origin: () => string;
-  /** What version 0.1.0 puts there instead. All clusters of one name have the same. */
+  /** The id that version 0.1.0 puts into those names instead. All clusters of one name have the same. */
   readonly sharedId: string;
   /** The origin that a backup contains. Backups of level 1 have none. */
   readonly originIn: (backup: CheckedBackup) => string | undefined;

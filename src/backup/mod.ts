@@ -8,7 +8,7 @@
  * May import: base, kv, storage.
  */
 
-export { BackupCopy, endOf, type RestorableBackup } from "./copy.ts";
+export { BackupCopy, readBackupEnd, type RestorableBackup } from "./copy.ts";
 export {
   type BackupFault,
   checkBackup,
@@ -28,4 +28,4 @@ export type { Outside } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
 export { Spool } from "./spool.ts";
 export { type BackupStore, CLEANUP_MS, type StoredFile, StoreError } from "./store.ts";
-export { type Gunzip, unpacked } from "./unpack.ts";
+export { type Gunzip, unpackBackup } from "./unpack.ts";

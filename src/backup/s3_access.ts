@@ -51,7 +51,7 @@ export type Credentials = {
   readonly accessKeyId: string;
   readonly secretAccessKey: Secret;
   readonly sessionToken?: Secret;
-  /** Where they come from, for messages. */
+  /** Where the credentials come from, for messages. */
   readonly source: string;
 };
 
@@ -261,7 +261,7 @@ type File = {
   readonly path: string;
   /** The subject of an error. */
   readonly what: string;
-  /** Then it counts as empty if it is missing, or hidden as by `ProtectHome` of systemd. */
+  /** An optional file counts as empty if it is missing, or hidden as by `ProtectHome` of systemd. */
   readonly isOptional?: boolean;
 };
 

@@ -21,7 +21,7 @@ const DOMAINS: readonly (readonly [regions: string, domain: string])[] = [
 const HOST_LABELS = /^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/;
 const IP_ADDRESS = /^[\d.]+$|^\[/;
 
-/** Without a slash at its end. The bucket is in the path wherever it cannot be part of the host. */
+/** The URL has no slash at its end. The bucket is in the path wherever it cannot be part of the host. */
 export function bucketUrl(bucket: string, { endpoint, region, addressing }: BucketPlace): string {
   const domain = DOMAINS.find(([regions]) => region.startsWith(regions))?.[1] ?? "amazonaws.com";
   const { protocol, host, hostname, pathname } = new URL(

@@ -41,7 +41,7 @@ export type S3Request = {
   readonly expected?: readonly string[];
   /** The longest possible answer. Absent: that of a list. */
   readonly bytesMax?: number;
-  /** Then the signal ends it only after {@link CLEANUP_MS}. */
+  /** The signal ends a request for cleaning up only after {@link CLEANUP_MS}. */
   readonly isForCleanup?: boolean;
   /** Called after each failed attempt that the store may carry out nevertheless. */
   readonly onDoubt?: () => void;
@@ -64,13 +64,13 @@ const ERROR_BYTES_MAX = 64 * 1024;
 /** The status of a part of a file. */
 const PARTIAL = 206;
 
-/** For one task, such as an upload: its address stays, even if a profile is changed meanwhile. */
+/** A client serves one task, such as an upload. Its address stays, even if a profile is changed meanwhile. */
 export class S3Client {
   /** The address of the store, for messages. */
   readonly host: string;
   readonly #options: S3ClientOptions;
   readonly #access: S3Access;
-  /** Of the bucket, without a slash at its end. */
+  /** The URL of the bucket, without a slash at its end. */
   readonly #base: string;
   #credentials: Credentials;
   /** When the time for cleaning up ends. Known after the signal. */
@@ -120,7 +120,7 @@ export class S3Client {
         signal.throwIfAborted();
         const pauseMs = PAUSES_MS[attempt];
         if (pauseMs === undefined) throw error;
-        if (error.isPassing) await this.#pause(pauseMs, signal);
+        if (error.isTransient) await this.#pause(pauseMs, signal);
         else if (!error.isAboutCredentials || !await this.#renewCredentials(signal)) throw error;
       }
     }
@@ -132,7 +132,7 @@ export class S3Client {
     await unlessAborted(promise, signal).finally(() => timer.cancel());
   }
 
-  /** Whether there are other ones now. An upload may take longer than they are valid. */
+  /** Returns whether the credentials have changed. An upload may take longer than they are valid. */
   async #renewCredentials(signal: AbortSignal): Promise<boolean> {
     const before = this.#credentials;
     const { credentials: now } = await unlessAborted(this.#options.access(), signal);

@@ -5,22 +5,22 @@ import { StoreError } from "./store.ts";
 
 type Traits = {
   readonly code?: string;
-  readonly isPassing?: boolean;
+  readonly isTransient?: boolean;
   readonly isInDoubt?: boolean;
 };
 
 export class S3Failure extends StoreError {
-  /** Of the store. Empty if it has not given one. */
+  /** The error code of the store. Empty if it has not given one. */
   readonly code: string;
   /** The next attempt may succeed. */
-  readonly isPassing: boolean;
+  readonly isTransient: boolean;
   /** The store may have carried out the request, or may still do so. */
   readonly isInDoubt: boolean;
 
-  constructor(message: string, { code = "", isPassing = false, isInDoubt = false }: Traits = {}) {
+  constructor(message: string, { code = "", isTransient = false, isInDoubt = false }: Traits = {}) {
     super(message);
     this.code = code;
-    this.isPassing = isPassing;
+    this.isTransient = isTransient;
     this.isInDoubt = isInDoubt;
   }
 
@@ -49,7 +49,7 @@ export type Answer = {
   readonly status: number;
   readonly code: string;
   readonly message: string;
-  /** Of the bucket, if the store names it. */
+  /** The region of the bucket, if the store names it. */
   readonly region: string;
 };
 
@@ -57,7 +57,7 @@ export type Asked = {
   readonly host: string;
   readonly bucket: string;
   readonly region: string;
-  /** Where they come from. */
+  /** Where the credentials come from. */
   readonly credentials: string;
 };
 
@@ -66,7 +66,7 @@ export function answerFailure(answer: Answer, asked: Asked): S3Failure {
   const isRefusal = (status >= 300 && status < 500) || code === "SlowDown";
   return new S3Failure(explained(answer, asked), {
     code,
-    isPassing: RETRIED_STATUS.includes(status) || RETRIED_CODES.includes(code),
+    isTransient: RETRIED_STATUS.includes(status) || RETRIED_CODES.includes(code),
     isInDoubt: !isRefusal,
   });
 }
@@ -120,7 +120,7 @@ const CERTIFICATE_FAULTS: readonly (readonly [says: RegExp, means: string])[] = 
   [/UnsupportedCertVersion/, "is of version 1: make it again with a subjectAltName"],
 ];
 
-/** For what `fetch` throws. */
+/** Explains an error that `fetch` has thrown. */
 export function connectionFailure(host: string, error: unknown): S3Failure {
   const { message, cause } = error as { message?: string; cause?: { message?: string } };
   const said = cause?.message ?? message ?? String(error);
@@ -133,6 +133,6 @@ export function connectionFailure(host: string, error: unknown): S3Failure {
   if (/\(Connect\).*InvalidContentType/.test(reason)) {
     return new S3Failure(`${host} does not use TLS: check whether the endpoint needs http://`);
   }
-  const traits = { isPassing: true, isInDoubt: !reason.includes("(Connect)") };
+  const traits = { isTransient: true, isInDoubt: !reason.includes("(Connect)") };
   return new S3Failure(`${host} cannot be reached: ${reason}`, traits);
 }

@@ -1,6 +1,6 @@
 /** Profiles in the files `~/.aws/credentials` and `~/.aws/config`. */
 
-/** By name in lower case. A nested value is called like `s3.addressing_style`. */
+/** The values by their names in lower case. A nested value is called like `s3.addressing_style`. */
 export type Section = ReadonlyMap<string, string>;
 
 /** Lines before the first heading belong to every profile. */

@@ -9,7 +9,7 @@ import { S3Failure } from "./s3_failure.ts";
 import { documentOf, escaped, textOf } from "./s3_xml.ts";
 import { StoreError } from "./store.ts";
 
-/** The least that stores accept. Up to three copies of a part are in memory. */
+/** The smallest part that stores accept. Up to three copies of a part are in memory. */
 const PART_BYTES = 5 * 1024 * 1024;
 /** More parts are refused by the store. */
 const PARTS_MAX = 10_000;
@@ -17,9 +17,9 @@ const PARTS_MAX = 10_000;
 export class Upload {
   readonly #client: S3Client;
   readonly #key: string;
-  /** For messages. */
+  /** The name of the file in messages. */
   readonly #path: string;
-  /** Of an upload in parts that is not finished. */
+  /** The id of a multipart upload that is not finished. */
   #id: string | undefined;
   readonly #tags: string[] = [];
   /** The store may have begun an upload whose id has not arrived. */
@@ -27,7 +27,7 @@ export class Upload {
   #isStored = false;
   /** A request that makes the file has failed, but may take effect, also later. */
   #isFileInDoubt = false;
-  /** Of the file, in a bucket that keeps versions. */
+  /** The version id of the file, in a bucket that keeps versions. */
   #version: string | null = null;
 
   constructor(client: S3Client, { key, path }: { readonly key: string; readonly path: string }) {
@@ -111,7 +111,7 @@ export class Upload {
     return [...left, `the unfinished upload of ${this.#path} ${failure}: abort it in the store`];
   }
 
-  /** Returns what is left. */
+  /** Deletes the file, and returns clauses about what is left. */
   async #delete(): Promise<string[]> {
     if (!this.#isStored && !this.#isFileInDoubt) return [];
     const path = this.#path;

@@ -32,7 +32,7 @@ export class Spool implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** Once. Closes the file. */
+  /** Reads the stored chunks, which is possible only once, and closes the file. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void, void> {
     try {
       const buffer = new Uint8Array(READ_BYTES);

@@ -1,6 +1,6 @@
 /** Where backups are stored: a directory, or a bucket of an S3-compatible store. */
 
-/** Short enough for a node that stops, and for the 10 seconds that Docker waits. */
+/** The time for removing an unfinished file. It is short enough for a node that stops, and for the 10 seconds that Docker waits. */
 export const CLEANUP_MS = 3_000;
 
 /** Every method rejects with {@link StoreError} only. */
@@ -43,7 +43,7 @@ export interface NewFile {
   read(): AsyncIterable<Uint8Array>;
   /** Keeps the file under its name. */
   accept(): Promise<void>;
-  /** Also after `accept` has failed. The message of an error names what is left. */
+  /** Removes the file, also after `accept` has failed. The message of an error names what is left. */
   discard(): Promise<void>;
 }
 

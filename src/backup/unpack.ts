@@ -13,7 +13,7 @@ type Format = {
   /** The first bytes of a file, in hexadecimal. */
   readonly start: RegExp;
   readonly is: string;
-  /** Followed by the name of the file, it writes the content to standard output. */
+  /** With the name of the file appended, this command writes the content to standard output. */
   readonly command: string;
 };
 
@@ -39,11 +39,11 @@ const START_BYTES = 262;
 const BACKUP_START = "KEVA";
 
 /** Its chunks reject with {@link StoreError} if the file is in a format that Keva cannot read. */
-export function unpacked({ path, chunks }: BackupSource, gunzip: Gunzip): BackupSource {
+export function unpackBackup({ path, chunks }: BackupSource, gunzip: Gunzip): BackupSource {
   const name = printableText(path);
   const choose = (start: Uint8Array, all: Chunks): Chunks => {
     if (GZIP.test(start.toHex())) return decompressed(gunzip(all), name);
-    refuseForeign(start, { name, isInGzip: false });
+    rejectOtherFormats(start, { name, isInGzip: false });
     return all;
   };
   return { path, chunks: byStart(chunks, choose) };
@@ -55,7 +55,7 @@ async function* decompressed(
 ): AsyncGenerator<Uint8Array, void, void> {
   try {
     yield* byStart(content, (start, all) => {
-      refuseForeign(start, { name, isInGzip: true });
+      rejectOtherFormats(start, { name, isInGzip: true });
       return all;
     });
   } catch (error) {
@@ -66,7 +66,7 @@ async function* decompressed(
   }
 }
 
-function refuseForeign(
+function rejectOtherFormats(
   start: Uint8Array,
   { name, isInGzip }: { readonly name: string; readonly isInGzip: boolean },
 ): void {

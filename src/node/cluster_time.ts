@@ -96,7 +96,7 @@ export class ClusterTime {
     this.#jump = null;
   }
 
-  /** Until then, a leader appends no command. */
+  /** Whether this node knows the time. Until it does, it appends no command as leader. */
   get isKnown(): boolean {
     return this.#aheadMs !== null;
   }
@@ -232,7 +232,7 @@ export function agreedMs(times: readonly number[], voters: number): number | nul
   return close.length >= majority(voters) ? median : null;
 }
 
-/** Of two in the middle it is the earlier one, which lets nothing expire too soon. */
+/** With an even count, this takes the earlier of the two middle times, which lets nothing expire too soon. */
 function medianOf(times: readonly number[]): number {
   return times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)] ?? NaN;
 }

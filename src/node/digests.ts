@@ -9,7 +9,7 @@
  * knows which nodes are wrong. Then all keep their states, and those that differ from the leader serve
  * no clients, so that these get only one answer.
  *
- * A note in the data directory keeps a restart from ending this, because the node's own snapshot may
+ * A marker file in the data directory keeps a restart from ending this, because the node's own snapshot may
  * be wrong too.
  *
  * This finds entries that were applied differently. It does not find values that changed in memory.
@@ -19,13 +19,13 @@ import { type Disk, limits } from "../base/mod.ts";
 import type { KvState } from "../kv/mod.ts";
 import type { StateDigest } from "../peers/mod.ts";
 import { type Index, majority, memberIds, type NodeId } from "../raft/mod.ts";
-import { readNote, removeNote, writeNote } from "../storage/mod.ts";
+import { readMarkerFile, removeMarkerFile, writeMarkerFile } from "../storage/mod.ts";
 import type { Divergence } from "../wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 
 /** Older nodes do not know the messages about digests. */
 const LEVEL_MIN = 2;
-/** A node that was down gets so many digests of each other node, since it may have missed them. */
+/** How many digests are sent again to a node that connects, because it may have missed them. */
 const REPEATED = 8;
 /** How long the digests of a majority may take before a difference is reported as undecided. */
 const GRACE_MS = 10_000;
@@ -45,22 +45,22 @@ export class Digests {
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The digests of all nodes, for the latest indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
-  /** When the state was found to be wrong last, since the start. */
+  /** The last time since the start that the state was found to be wrong. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */
   #decidedAt: Index = 0;
   #dispute: Dispute | null = null;
   #requestAt = 0;
-  /** The note is needed until the log starts at this snapshot of the leader. */
-  #notedUntil: Index | null = null;
+  /** The marker file is needed until the log starts at this snapshot of the leader. */
+  #markerNeededUntil: Index | null = null;
 
   constructor(context: NodeContext) {
     this.#context = context;
     this.#place = { disk: context.node.ports.disk, path: context.node.directory };
-    const note = readNote(this.#place, "diverged");
-    if (note === undefined) return;
-    const index = Number.parseInt(note) || 0;
+    const marker = readMarkerFile(this.#place, "diverged");
+    if (marker === undefined) return;
+    const index = Number.parseInt(marker) || 0;
     this.#wrong = { index, at: context.clock.now(), isReplaced: false };
     context.log.warn("the data of this node was wrong before its start, and is replaced", {
       index,
@@ -126,7 +126,7 @@ export class Digests {
     this.#dispute = null;
     if (this.#wrong === null || this.#wrong.isReplaced) return outage.review();
     this.#wrong.isReplaced = true;
-    this.#notedUntil = index;
+    this.#markerNeededUntil = index;
     this.snapshotStored();
     log.info("data replaced by that of the leader", { index });
     outage.review();
@@ -141,9 +141,11 @@ export class Digests {
   /** The log starts at another snapshot now. */
   snapshotStored(): void {
     const { wal } = this.#context.directory;
-    if (this.#notedUntil === null || wal.status().mark.index < this.#notedUntil) return;
-    this.#notedUntil = null;
-    void removeNote(this.#place, "diverged");
+    if (this.#markerNeededUntil === null || wal.status().mark.index < this.#markerNeededUntil) {
+      return;
+    }
+    this.#markerNeededUntil = null;
+    void removeMarkerFile(this.#place, "diverged");
   }
 
   #add(from: NodeId, { index, digest }: StateDigest): void {
@@ -173,8 +175,8 @@ export class Digests {
     if (right === own) return outage.review();
     this.#wrong = { index, at: clock.now(), isReplaced: false };
     this.#times++;
-    this.#notedUntil = null;
-    void writeNote(this.#place, "diverged", `${index}: a majority had other data here`);
+    this.#markerNeededUntil = null;
+    void writeMarkerFile(this.#place, "diverged", `${index}: a majority had other data here`);
     log.error("the data of this node is wrong: a majority has other data", { index, own, right });
     outage.review();
   }

@@ -71,7 +71,7 @@ export class Drain {
     this.#set(false);
   }
 
-  /** Only to a node with all committed entries, because writes wait until the next leader has them. */
+  /** Hands leadership only to a node with all committed entries, because writes wait until the next leader has them. */
   handOver(): void {
     const { raft } = this.#context;
     const behind = [...raft.matched].filter(([, matched]) => matched < raft.commit);

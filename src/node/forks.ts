@@ -57,7 +57,7 @@ type Report = {
 
 export class Forks {
   readonly #context: Context;
-  /** By data directory, because a node of another cluster may have the name of a member. */
+  /** The reports are kept by data directory, because a node of another cluster may have the name of a member. */
   readonly #reports = new Map<string, Report>();
   /** The peers that have got what `#announced` describes. */
   readonly #told = new Set<NodeId>();
@@ -80,7 +80,7 @@ export class Forks {
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
-  /** For the no-op with which this node begins a term. */
+  /** The id for the no-op with which this node begins a term. */
   termId(): Uint8Array {
     return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
   }
@@ -119,7 +119,7 @@ export class Forks {
     return others.some((theirs) => !hasMajorityWithout(theirs, heard));
   }
 
-  /** Also of nodes that have stopped since, which cannot say so themselves. */
+  /** The nodes with another history, including those that have stopped since and cannot report it. */
   get status(): ForkStatus[] {
     return this.#rivals.map(({ history: { from, commit }, fork: { index } }) => (
       { id: from.id, index, commit }
@@ -312,7 +312,7 @@ export class Forks {
   }
 }
 
-/** For a node that may be the only one with some acknowledged writes. */
+/** The advice for a node that may be the only one with some acknowledged writes. */
 export function forkRemedy(node: NodeOptions): string {
   return `${node.self} keeps its data, which ${savingCommand(node)} saves while it is stopped; ` +
     `see ${RUNBOOK}`;

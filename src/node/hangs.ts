@@ -17,7 +17,7 @@ export class Hangs {
     this.#tickedAt = clock.now();
   }
 
-  /** True before the first tick after a hang too, because a request may be read sooner. */
+  /** Whether a hang has just ended. This is true even before the next tick, because a request may be read sooner. */
   get isRecent(): boolean {
     return this.#isOverdue || this.#clock.now() < this.#backlogUntil;
   }

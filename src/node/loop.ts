@@ -17,8 +17,8 @@ import {
   outcomeBytesMax,
 } from "../kv/mod.ts";
 import { isCloneRefusal } from "../peers/mod.ts";
-import type { Damage, Message } from "../raft/mod.ts";
-import { writeNote } from "../storage/mod.ts";
+import type { LogDamage, Message } from "../raft/mod.ts";
+import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./context.ts";
 import { forkRemedy, savingCommand } from "./forks.ts";
 import type { NodeOptions, Permanence } from "./options.ts";
@@ -40,7 +40,8 @@ export class Loop implements LoopControl {
   #turnScheduled = false;
   #stopping = false;
   #stopped = false;
-  #noted: Promise<void> | undefined;
+  /** The write of the marker file `halted`, for which closing waits. */
+  #haltMarking: Promise<void> | undefined;
 
   constructor(options: NodeOptions, started: Started) {
     this.#options = options;
@@ -226,7 +227,12 @@ export class Loop implements LoopControl {
     snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
-    await Promise.all([this.#noted, this.parts.scrubber.close(), book.close(), starts.close()]);
+    await Promise.all([
+      this.#haltMarking,
+      this.parts.scrubber.close(),
+      book.close(),
+      starts.close(),
+    ]);
     await backupsClosed;
     await directory.release();
   }
@@ -238,11 +244,11 @@ export class Loop implements LoopControl {
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
   }
 
-  #haltDamaged(damage: Damage | "clone", finding: string): void {
+  #haltDamaged(damage: LogDamage | "clone", finding: string): void {
     const { self } = this.#options;
     const remedies = {
       forked: forkRemedy(this.#options),
-      // Replacing the member would remove the original, which is sound.
+      // Replacing the member would remove the original, which is healthy.
       clone: "leave the original as it is, and do not start this copy again",
       // After all nodes were restored, this directory may be among the best that are left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
@@ -257,7 +263,7 @@ export class Loop implements LoopControl {
   haltForGood(reason: string): void {
     if (this.#stopped) return;
     const { ports: { disk, log }, directory: path } = this.#options;
-    this.#noted = writeNote({ disk, path }, "halted", reason).then((written) => {
+    this.#haltMarking = writeMarkerFile({ disk, path }, "halted", reason).then((written) => {
       if (written.ok) return;
       const fields = { reason: written.error.reason };
       log.error(

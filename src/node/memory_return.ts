@@ -10,7 +10,7 @@ import type { Index } from "../raft/mod.ts";
 /** Smaller changes are not worth a garbage collection. */
 const FREED_BYTES_MIN = 16 * 1024 * 1024;
 const FREED_SHARE_MIN = 1 / 4;
-/** Further deletes usually follow. */
+/** Memory is returned after this delay, because further deletes usually follow. */
 const DELAY_MS = 2_000;
 
 /**
@@ -42,7 +42,7 @@ export class MemoryReturn {
     this.#memoryBytes = memoryBytes;
   }
 
-  /** Without delay, because new data is about to take the place of these bytes. */
+  /** Returns memory without delay, because new data is about to take the place of these bytes. */
   dropped(bytes: number): void {
     if (bytes >= FREED_BYTES_MIN) this.#ports.process.returnMemory?.();
   }

@@ -3,7 +3,14 @@
  * results. It also measures the delay of the event loop and logs changes of role.
  */
 
-import { Histogram, isWildcard, limits, locationText, RecentHistogram } from "../base/mod.ts";
+import {
+  DiskError,
+  Histogram,
+  isWildcard,
+  limits,
+  locationText,
+  RecentHistogram,
+} from "../base/mod.ts";
 import type { NodeId, Role } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { Applier } from "./applier.ts";
@@ -16,13 +23,12 @@ import type { Forks } from "./forks.ts";
 import type { FullDisk } from "./full_disk.ts";
 import type { AddressBook } from "./members/address_book.ts";
 import type { Members } from "./members/members.ts";
-import { ownLocation } from "./options.ts";
+import { type NodeOptions, ownLocation } from "./options.ts";
 import type { Reads } from "./reads.ts";
-import { Resources } from "./resources.ts";
 import type { Scrubber } from "./scrubber.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
-import { failures } from "./writes/submission.ts";
 import type { ClientsStatus, Failure, NodeMetrics } from "./types.ts";
+import { failures } from "./writes/submission.ts";
 import type { Writes } from "./writes/writes.ts";
 
 type Context = NodeContext & {
@@ -46,7 +52,7 @@ type Context = NodeContext & {
 const PERIOD_MS = 60_000;
 /** The median of fewer syncs says little about a disk. */
 const SYNCS_MIN = 5;
-/** Every other outage is a problem of the node. */
+/** The outages that an operator has caused. Every other one is a problem of the node. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
 
 export class NodeMetricsCollector {
@@ -268,4 +274,55 @@ export class NodeMetricsCollector {
 
 function isPlanned(outage: Failure): boolean {
   return PLANNED.some(({ reason }) => reason === outage.reason);
+}
+
+type Measured = Pick<
+  NodeStatus,
+  "residentBytes" | "memoryLimitBytes" | "openFiles" | "diskSizeBytes"
+>;
+
+/** How long a measurement of the resources is kept. */
+const KEPT_MS = 5_000;
+
+/** What a node uses of its machine. Every open web page asks for it, so it is measured rarely. */
+class Resources {
+  readonly #node: NodeOptions;
+  #measured: Measured = {};
+  #measuredAt = -Infinity;
+  #freeBytes = 0;
+
+  constructor(node: NodeOptions) {
+    this.#node = node;
+  }
+
+  /** The last known figure if the disk does not tell. */
+  get diskFreeBytes(): number {
+    const { directory, ports: { disk } } = this.#node;
+    return this.#freeBytes = unlessDiskFails(() => disk.freeBytes(directory)) ?? this.#freeBytes;
+  }
+
+  get status(): Measured {
+    const { directory, storage, ports: { clock, process, disk } } = this.#node;
+    if (clock.now() < this.#measuredAt + KEPT_MS) return this.#measured;
+    this.#measuredAt = clock.now();
+    const { residentBytes, openFiles } = process.usage();
+    const memoryLimitBytes = storage.memoryBytes ?? process.memoryLimitBytes?.();
+    const diskSizeBytes = unlessDiskFails(() => disk.sizeBytes?.(directory));
+    return this.#measured = {
+      residentBytes,
+      ...memoryLimitBytes !== undefined && { memoryLimitBytes },
+      ...openFiles !== undefined && { openFiles },
+      ...diskSizeBytes !== undefined && { diskSizeBytes },
+    };
+  }
+}
+
+/** Storage reports what is wrong with a disk, and a status is wanted most of all then. */
+function unlessDiskFails<T>(measure: () => T): T | undefined {
+  try {
+    return measure();
+  } catch (error) {
+    if (error instanceof DiskError) return undefined;
+    throw error;
+  }
 }

@@ -76,7 +76,7 @@ export type NodeOptions = {
     /** The private key that is in use, in any form of text. */
     readonly privateKey: () => string;
     readonly authorised: Authorised;
-    /** For the 32 bytes of a private key. */
+    /** In these two functions, `secret` is the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
     readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
   };

@@ -121,8 +121,11 @@ export class Parts implements NodeContext {
         read: (from, terms, purpose) => {
           const read = directory.wal.read(from, terms, purpose);
           if (read.ok) return read;
-          this.snapshots.replaceLog(from, read.error);
-          this.scrubber.suspectLog();
+          // A follower can get a snapshot instead. Without an entry to apply, Raft halts.
+          if (purpose === "send") {
+            this.snapshots.replaceLog(from, read.error);
+            this.scrubber.suspectLog();
+          }
           return err(describeStorageError(read.error));
         },
       },

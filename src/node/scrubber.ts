@@ -1,6 +1,6 @@
 /**
  * Rereads the files of the node slowly in the background, and has damage repaired. Otherwise it would
- * be found only at the next start, when the sound data in memory is gone.
+ * be found only at the next start, when the intact data in memory is gone.
  */
 
 import type { Index } from "../raft/mod.ts";
@@ -24,14 +24,14 @@ const REVIEW_MS = 500;
 
 export class Scrubber {
   readonly #context: Context;
-  /** By path, so there is at most one for each file. */
+  /** Damage by the path of its file, so there is at most one for each file. */
   readonly #unrepaired = new Map<string, Damage>();
   #found = 0;
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
   #passAt: number;
   readonly #jobs = new Map<"pass" | "snapshots" | "repairs", Promise<void>>();
-  /** Each ends a pause early. */
+  /** Functions that end the present pauses early. */
   readonly #sleepers = new Set<() => void>();
   #isClosed = false;
 
@@ -60,12 +60,12 @@ export class Scrubber {
     if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
   }
 
-  /** A snapshot could not be sent, or has not arrived sound. */
+  /** A snapshot could not be sent, or its receiver has found it damaged. */
   suspectSnapshot(): void {
     const { scrub } = this.#context.directory;
     this.#run(
       "snapshots",
-      () => this.#note(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
+      () => this.#record(scrub.neededSnapshots(this.#pauses(BETWEEN_URGENT_PIECES))),
     );
   }
 
@@ -89,11 +89,11 @@ export class Scrubber {
   async #pass(): Promise<void> {
     const { clock, directory } = this.#context;
     const startedAt = clock.now();
-    await this.#note(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
+    await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
     this.#passAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
   }
 
-  async #note(findings: AsyncIterable<Damage>): Promise<void> {
+  async #record(findings: AsyncIterable<Damage>): Promise<void> {
     const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
       // If the whole directory is gone, the node stops and says that instead.

@@ -51,7 +51,7 @@ export type SelfIdentity = {
   readonly directory: Uint8Array;
   /** How often a node was started on this data directory. */
   readonly boot: number;
-  /** Random and not 0. Copies of a data directory count the same starts, but differ in this. */
+  /** A random id of this process, never 0. Copies of a data directory count the same starts, but differ in this. */
   readonly process?: number;
   /** The level of the cluster, which may rise, and the highest that this node supports. */
   readonly levels: Levels;

@@ -47,7 +47,7 @@ export type IncomingOptions = Predecessors & {
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
   /** Why a later start of a peer cannot take the place of the one that is connected, or null. */
-  readonly refuseRival: (greeting: Greeting) => Promise<string | null>;
+  readonly checkRival: (greeting: Greeting) => Promise<string | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   readonly onCall: (request: Called) => Promise<Uint8Array>;
   readonly onUp: (greeting: Greeting, key: PublicKeyBytes | null) => void;
@@ -136,7 +136,7 @@ export class IncomingLinks {
   /** Closes the links of peers whose key is no longer authorised. */
   reviewKeys(): void {
     for (const [peer, { key }] of [...this.#leaving, ...this.#live]) {
-      if (this.#options.transport.refuse(peer, key) !== null) this.disconnect(peer);
+      if (this.#options.transport.checkKey(peer, key) !== null) this.disconnect(peer);
     }
   }
 
@@ -182,7 +182,7 @@ export class IncomingLinks {
     const peer = greeting.from;
     // Level, membership or authorised keys may have changed during the handshake.
     const fits = checkGreeting(greeting, self).ok && identities.isMember(greeting);
-    if (!fits || transport.refuse(peer, key) !== null) return connection.close();
+    if (!fits || transport.checkKey(peer, key) !== null) return connection.close();
     const before = this.#goLive(greeting, link, purpose === "renewal");
     if (before !== undefined) await before.ended.promise;
     stream.raiseLimit(limits.peerFrameBytesMax);
@@ -229,7 +229,7 @@ export class IncomingLinks {
     const hello = decodeHello(frame.value);
     if (!hello.ok) return hello;
     if (isCall(frame.value)) return ok({ greeting: hello.value, purpose: "call" });
-    const refusal = await this.#refuse(hello.value, key);
+    const refusal = await this.#checkPeer(hello.value, key);
     if (refusal !== null) {
       await stream.write(encodeRefusal(ports.hash, refusal));
       return err(refusal);
@@ -240,12 +240,12 @@ export class IncomingLinks {
   }
 
   /** Why the peer is refused, or null. */
-  async #refuse(greeting: Greeting, key: PublicKeyBytes | null): Promise<string | null> {
-    const { self, isPeer, identities, transport, refuseRival } = this.#options;
+  async #checkPeer(greeting: Greeting, key: PublicKeyBytes | null): Promise<string | null> {
+    const { self, isPeer, identities, transport, checkRival } = this.#options;
     const fits = checkGreeting(greeting, self);
     if (!fits.ok) return fits.error;
     if (!isPeer(greeting.from)) return `${self.id} does not know a member ${shown(greeting.from)}`;
-    const reason = transport.refuse(greeting.from, key) ?? await refuseRival(greeting) ??
+    const reason = transport.checkKey(greeting.from, key) ?? await checkRival(greeting) ??
       identities.admit(greeting);
     if (reason !== null) {
       const fields = { peer: greeting.from, reason };

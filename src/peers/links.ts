@@ -19,8 +19,8 @@ import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
   cloneRefusal,
   isCopyRefusal,
+  type MemberCheck,
   PeerIdentities,
-  type Refuse,
   type Starts,
 } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
@@ -41,10 +41,10 @@ export type LinksOptions = Predecessors & {
   readonly listen: Address;
   readonly peers: Peers;
   /** Called in every handshake. */
-  readonly refuse: Refuse;
+  readonly checkMember: MemberCheck;
   /** Whether `peer` is a member of a running cluster that has never taken part in it. */
   readonly isUnbound?: (peer: NodeId) => boolean;
-  /** Absent: they are only kept in memory. */
+  /** Where the last start of each peer is stored. Absent: only in memory. */
   readonly starts?: Starts;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Returns the answer. Never rejects. */
@@ -96,9 +96,9 @@ export class Links {
   #isClosed = false;
 
   constructor(options: LinksOptions) {
-    const { ports, transport, self, peers, refuse, onDown, onMessage, onCall } = options;
+    const { ports, transport, self, peers, checkMember, onDown, onMessage, onCall } = options;
     this.#options = options;
-    const identities = this.#identities = new PeerIdentities(refuse, {
+    const identities = this.#identities = new PeerIdentities(checkMember, {
       starts: options.starts,
       mayChange: (peer) =>
         options.isUnbound?.(peer) === true && !this.isUp(peer) && !this.canReceiveFrom(peer),
@@ -110,7 +110,7 @@ export class Links {
       identities,
       isPeer: (id) => this.#outgoing.has(id),
       isPredecessor: options.isPredecessor,
-      refuseRival: (greeting) => this.#refuseRival(greeting),
+      checkRival: (greeting) => this.#checkRival(greeting),
       onMessage,
       onCall,
       // A peer that connects can also be reached, so dial it now instead of after the retry delay.
@@ -128,7 +128,7 @@ export class Links {
    * acknowledged since. The lock of a directory admits one process, so an answer of the connected one
    * to a question that is asked now proves that there are two directories.
    */
-  async #refuseRival(greeting: Greeting): Promise<string | null> {
+  async #checkRival(greeting: Greeting): Promise<string | null> {
     const { ports: { clock }, answers } = this.#options;
     const { from } = greeting;
     const giveUpAt = clock.now() + limits.handshakeTimeoutMs / 3;
@@ -195,7 +195,7 @@ export class Links {
 
   /** Whether the other side of a call has proven its name, as far as this cluster asks for that. */
   isAuthorised({ id, key }: Called): boolean {
-    return this.#options.transport.refuse(id, key) === null;
+    return this.#options.transport.checkKey(id, key) === null;
   }
 
   /** Listens, then dials every peer. Rejects with NetworkError when it cannot listen. */

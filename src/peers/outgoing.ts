@@ -199,7 +199,7 @@ export class OutgoingLink {
   reviewKeys(): void {
     const { transport, peer } = this.#options;
     if (!this.up) this.#dialNow();
-    else if (transport.refuse(peer, this.key) !== null) this.disconnect();
+    else if (transport.checkKey(peer, this.key) !== null) this.disconnect();
   }
 
   /** Closes the link. The peer is then dialed and checked again. */
@@ -301,7 +301,7 @@ export class OutgoingLink {
     const fits = checkGreeting(greeted.value, self);
     if (!fits.ok) return fits.error;
     if (!identities.isMember(greeted.value)) return `${peer} was removed`;
-    return transport.refuse(peer, key) === null ? null : "the key was revoked";
+    return transport.checkKey(peer, key) === null ? null : "the key was revoked";
   }
 
   /** Waits until the link ends, following it to new connections. Returns why it ended. */

@@ -4,7 +4,7 @@
  * on, so it is refused.
  *
  * Invariant P2: while this process runs, a peer keeps its data directory, and its boot counter
- * rises with each of its processes. After a restart the membership in the log, which `refuse` checks,
+ * rises with each of its processes. After a restart the membership in the log, which `checkMember` checks,
  * and the stored starts give the same protection.
  */
 
@@ -15,7 +15,7 @@ import type { Greeting } from "./handshake.ts";
 /**
  * Why `id` with the data directory `directory` (in hex) is not a member; null when it may be one.
  */
-export type Refuse = (id: NodeId, directory: string) => string | null;
+export type MemberCheck = (id: NodeId, directory: string) => string | null;
 
 export type Start = Pick<Greeting, "directory" | "boot" | "process">;
 
@@ -51,13 +51,16 @@ type Options = {
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
   readonly #starts: Starts;
-  readonly #refuse: Refuse;
+  readonly #checkMember: MemberCheck;
   readonly #mayChange: (peer: NodeId) => boolean;
 
-  constructor(refuse: Refuse, { starts = new Map(), mayChange = () => false }: Options = {}) {
+  constructor(
+    checkMember: MemberCheck,
+    { starts = new Map(), mayChange = () => false }: Options = {},
+  ) {
     this.#starts = starts;
     this.#mayChange = mayChange;
-    this.#refuse = refuse;
+    this.#checkMember = checkMember;
   }
 
   /** The data directory of `peer`, in hex; undefined before its first connection. */
@@ -74,7 +77,7 @@ export class PeerIdentities {
   /** Remembers the identity and returns null, or returns why the peer is refused. */
   admit(greeting: Greeting): string | null {
     const { from, directory, boot } = greeting;
-    const refused = this.#refuse(from, hex(directory));
+    const refused = this.#checkMember(from, hex(directory));
     if (refused !== null) return refused;
     const seen = this.#seen.get(from);
     const isBinding = seen !== undefined && !this.isOutdated(from) && !this.#mayChange(from);
@@ -98,7 +101,7 @@ export class PeerIdentities {
   }
 
   isMember({ from, directory }: Greeting): boolean {
-    return this.#refuse(from, hex(directory)) === null;
+    return this.#checkMember(from, hex(directory)) === null;
   }
 
   /** For a removed peer. A new member may take its name. */
@@ -109,7 +112,7 @@ export class PeerIdentities {
   /** Whether a connected peer would be refused now, because the membership has changed. */
   isOutdated(peer: NodeId): boolean {
     const directory = this.directoryOf(peer);
-    return directory !== undefined && this.#refuse(peer, directory) !== null;
+    return directory !== undefined && this.#checkMember(peer, directory) !== null;
   }
 }
 

@@ -152,7 +152,7 @@ function newQueue(): BoundedQueue<PeerMessage> {
   return new BoundedQueue<PeerMessage>(bounds, messageBytes);
 }
 
-/** An append without entries is not, because it refers to the appends before it. */
+/** Even an append without entries is not urgent, because it refers to the appends before it. */
 function isUrgent(message: PeerMessage): boolean {
   const { kind } = message;
   if (kind === "raft") return message.message.kind !== "append";

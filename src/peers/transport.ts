@@ -36,7 +36,7 @@ export interface Transport {
   /** Connects to `address`, where one of `peers` is expected. */
   dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed>;
   /** Why a peer with `key` cannot be `id`; null when it can. */
-  refuse(id: NodeId, key: PublicKeyBytes | null): string | null;
+  checkKey(id: NodeId, key: PublicKeyBytes | null): string | null;
   /** Undefined without keys. */
   readonly authorised: Authorised | undefined;
   /** Replaces the authorised keys. Holders of the keys in `guests` may only make calls. */
@@ -59,7 +59,7 @@ export class PlainTransport implements Transport {
     return { connection: await this.#network.dial(address, timeoutMs), key: null };
   }
 
-  refuse(): null {
+  checkKey(): null {
     return null;
   }
 
@@ -106,7 +106,7 @@ export class KeyedTransport implements Transport {
     throw wrong;
   }
 
-  refuse(id: NodeId, key: PublicKeyBytes | null): string | null {
+  checkKey(id: NodeId, key: PublicKeyBytes | null): string | null {
     const keys = this.#authorised.get(id) ?? [];
     if (key !== null && keys.some((one) => bytesEqual(one, key))) return null;
     return `the key is not authorised for ${id} at ${this.#self}`;

@@ -71,7 +71,7 @@ export type PeerMessage =
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
   | StateRequest
-  /** Only for nodes of level 4. */
+  /** This is sent only to nodes of level 4. */
   | { readonly kind: "history"; readonly history: History };
 
 /** The sender and the receiver of the messages on a link. */

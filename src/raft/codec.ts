@@ -8,7 +8,8 @@
  * membership  voters, learners: count u16, then for each member id and directory (u16 length)
  * term starts count u16, then for each a position and the id (24 bytes)
  * snapshot    position, membership; if it has term starts: position, 0xffff u16, term starts, membership
- * history     id and directory, origin, term u64, commit u64, term starts, voters
+ * history     id and directory, origin, term u64, commit u64, term starts, voters,
+ *             index of the last change of members u64
  * ```
  */
 
@@ -26,7 +27,7 @@ import type {
 } from "./types.ts";
 
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
-/** It stands where the levels before 4 have the number of voters. */
+/** This value stands where the levels before 4 have the number of voters. */
 const HAS_TERM_STARTS = 0xffff;
 
 export function writePosition(writer: ByteWriter, position: Position): void {

@@ -76,7 +76,7 @@ export type RaftOptions = {
  * Why a log cannot be trusted. `lost`: it lacks what this node has acknowledged. `forked`: it has
  * entries that contradict those of other nodes.
  */
-export type Damage = "lost" | "forked";
+export type LogDamage = "lost" | "forked";
 
 /** An election in which this node is a candidate. */
 export type Campaign = {
@@ -150,7 +150,7 @@ export class Core {
   /** Why this node has stopped for good. From then on it ignores all input. */
   halted: string | null = null;
   /** It has stopped because its log cannot be trusted, which a restart does not change. */
-  damage: Damage | null = null;
+  damage: LogDamage | null = null;
   /** Messages ignored because they were stale, misdirected or malformed. */
   ignored = 0;
   /**
@@ -373,7 +373,7 @@ export class Core {
     return false;
   }
 
-  haltDamaged(damage: Damage, reason: string): void {
+  haltDamaged(damage: LogDamage, reason: string): void {
     this.halt(reason);
     this.damage ??= damage;
   }

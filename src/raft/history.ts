@@ -20,7 +20,7 @@ export const HISTORY_LEVEL = 4;
 /** How many term starts a snapshot or a message has. It is part of the format: see `knownFrom`. */
 export const TERM_STARTS_MAX = 128;
 
-/** An id is random. */
+/** The length of the random id of a term. */
 export const TERM_ID_BYTES = 24;
 
 export function termStartOf({ kind, index, term, payload }: Entry): TermStart | undefined {

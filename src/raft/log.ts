@@ -81,7 +81,7 @@ export class Log {
     this.#entries.evict(Math.min(committed, this.#stable), keptBytes);
   }
 
-  /** Like `entryBytes`, also for a evicted entry. */
+  /** Like `entryBytes`, also for an evicted entry. */
   bytesAt(index: Index): number {
     return this.#entries.payloadBytes(index) + ENTRY_OVERHEAD_BYTES;
   }

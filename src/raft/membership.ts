@@ -90,7 +90,7 @@ export function memberIds(membership: Membership): NodeId[] {
 }
 
 /** Why `next` cannot replace `current`, or null when it can. */
-export function refuseChange(current: Membership, next: Membership): string | null {
+export function checkChange(current: Membership, next: Membership): string | null {
   if (next.voters.length === 0) return "a cluster needs at least one voter";
   const ids = memberIds(next);
   if (new Set(ids).size < ids.length) return "a member is listed twice";

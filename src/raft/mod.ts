@@ -8,7 +8,7 @@
  */
 
 export * from "./codec.ts";
-export type { Damage, RaftOptions } from "./core.ts";
+export type { LogDamage, RaftOptions } from "./core.ts";
 export {
   canBothServe,
   type Fork,

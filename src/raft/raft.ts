@@ -8,7 +8,7 @@
 
 import { assert, err, ok, type Result, unreachable } from "../base/mod.ts";
 import { encodeMembership } from "./codec.ts";
-import { Core, type Damage, type RaftOptions } from "./core.ts";
+import { Core, type LogDamage, type RaftOptions } from "./core.ts";
 import {
   isLeaderHeard,
   leaderLost,
@@ -19,7 +19,7 @@ import {
   voteStored,
 } from "./election.ts";
 import { latestStarts } from "./history.ts";
-import { isBootstrapping, refuseChange } from "./membership.ts";
+import { checkChange, isBootstrapping } from "./membership.ts";
 import type { ConfirmedReads, ReadTicket } from "./read_state.ts";
 import {
   advanceReads,
@@ -195,7 +195,7 @@ export class Raft {
     // Otherwise an uncommitted change of an earlier leader could be overlooked (§4.1, erratum).
     if (!core.committedInOwnTerm) return err("notReady");
     if (core.memberships.index > core.commit) return err("pending");
-    const refused = refuseChange(core.membership, membership);
+    const refused = checkChange(core.membership, membership);
     if (refused !== null) return err({ refused });
     const before = core.membership;
     const position = appendOwn(core, "membership", [encodeMembership(membership)]);
@@ -377,7 +377,7 @@ export class Raft {
     return { position: { index, term }, membership, ...termStarts.length > 0 && { termStarts } };
   }
 
-  /** Those of the log and its snapshot, oldest first. Each change makes a new list. */
+  /** The term starts of the log and its snapshot, oldest first. Each change makes a new list. */
   get termStarts(): readonly TermStart[] {
     return this.#core.termStarts;
   }
@@ -405,7 +405,7 @@ export class Raft {
   }
 
   /** Set if it has halted because its log cannot be trusted. The node must then never vote again. */
-  get damage(): Damage | null {
+  get damage(): LogDamage | null {
     return this.#core.damage;
   }
 

@@ -59,7 +59,7 @@ export type TermStart = Position & { readonly id: string };
 export type SnapshotRef = {
   readonly position: Position;
   readonly membership: Membership;
-  /** The latest ones up to that entry, oldest first. Absent: there are none. */
+  /** The latest term starts up to that entry, oldest first. Absent: there are none. */
   readonly termStarts?: readonly TermStart[];
 };
 

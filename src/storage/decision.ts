@@ -47,7 +47,7 @@ function matches<C extends Conditions>(row: Row<C, string>, conditions: C): bool
 // --- The directory as a whole -----------------------------------------------------------------
 
 export type DirectoryConditions = {
-  identity: "absent" | "sound" | "damaged" | "newer" | "otherCluster" | "otherNode";
+  identity: "absent" | "valid" | "damaged" | "newer" | "otherCluster" | "otherNode";
   /** `fresh`: only the first segment, without records, as after initialisation. */
   log: "none" | "fresh" | "used";
   snapshots: boolean;
@@ -59,7 +59,7 @@ export const DIRECTORY_TABLE: readonly Row<
 >[] = [
   {
     id: "D1",
-    when: { identity: ["sound"], log: ["fresh", "used"] },
+    when: { identity: ["valid"], log: ["fresh", "used"] },
     action: "open",
     reason: "identity and log are there",
   },
@@ -92,7 +92,7 @@ export const DIRECTORY_TABLE: readonly Row<
   },
   {
     id: "D6",
-    when: { identity: ["sound"], log: ["none"] },
+    when: { identity: ["valid"], log: ["none"] },
     action: "refuse",
     code: "missing",
     reason: "there is no log segment although the directory has been in use",
@@ -130,7 +130,7 @@ export const DIRECTORY_TABLE: readonly Row<
 // --- The head of one segment ------------------------------------------------------------------
 
 export type SegmentConditions = {
-  head: "sound" | "damaged" | "newer";
+  head: "valid" | "damaged" | "newer";
   owner: "same" | "otherCluster" | "otherNode" | "otherDirectory";
   /**
    * `oldest`: no segment before it. `gap`: sequences are missing before it. `contradicts`: its head
@@ -142,7 +142,7 @@ export type SegmentConditions = {
 export const SEGMENT_TABLE: readonly Row<SegmentConditions, "accept" | "refuse">[] = [
   {
     id: "S1",
-    when: { head: ["sound"], owner: ["same"], place: ["oldest", "follows"] },
+    when: { head: ["valid"], owner: ["same"], place: ["oldest", "follows"] },
     action: "accept",
     reason: "the segment continues the log",
   },
@@ -163,49 +163,49 @@ export const SEGMENT_TABLE: readonly Row<SegmentConditions, "accept" | "refuse">
   },
   {
     id: "S4",
-    when: { head: ["sound"], owner: ["otherCluster"] },
+    when: { head: ["valid"], owner: ["otherCluster"] },
     action: "refuse",
     code: "foreign",
     reason: "the segment belongs to another cluster",
   },
   {
     id: "S5",
-    when: { head: ["sound"], owner: ["otherNode"] },
+    when: { head: ["valid"], owner: ["otherNode"] },
     action: "refuse",
     code: "foreign",
     reason: "the segment belongs to another node",
   },
   {
     id: "S6",
-    when: { head: ["sound"], owner: ["otherDirectory"] },
+    when: { head: ["valid"], owner: ["otherDirectory"] },
     action: "refuse",
     code: "foreign",
     reason: "the segment belongs to another data directory of this node",
   },
   {
     id: "S7",
-    when: { head: ["sound"], owner: ["same"], place: ["gap"] },
+    when: { head: ["valid"], owner: ["same"], place: ["gap"] },
     action: "refuse",
     code: "missing",
     reason: "frames are missing before the segment",
   },
   {
     id: "S8",
-    when: { head: ["sound"], owner: ["same"], place: ["misnamed"] },
+    when: { head: ["valid"], owner: ["same"], place: ["misnamed"] },
     action: "refuse",
     code: "corrupt",
     reason: "the segment's name and its first sequence differ",
   },
   {
     id: "S9",
-    when: { head: ["sound"], owner: ["same"], place: ["unchained"] },
+    when: { head: ["valid"], owner: ["same"], place: ["unchained"] },
     action: "refuse",
     code: "corrupt",
     reason: "the chain is broken: the segment does not continue the frame before it",
   },
   {
     id: "S10",
-    when: { head: ["sound"], owner: ["same"], place: ["contradicts"] },
+    when: { head: ["valid"], owner: ["same"], place: ["contradicts"] },
     action: "refuse",
     code: "corrupt",
     reason: "the segment does not continue where the previous one ends",
@@ -216,18 +216,18 @@ export const SEGMENT_TABLE: readonly Row<SegmentConditions, "accept" | "refuse">
 
 export type FrameConditions = {
   /**
-   * `cut`: the file ends inside it. `unchained`: sound, but not the next frame of this log.
+   * `cut`: the file ends inside it. `unchained`: valid, but not the next frame of this log.
    * `blank`: zeros up to the end of the file.
    */
-  frame: "sound" | "unreadable" | "unchained" | "newer" | "damaged" | "cut" | "blank";
+  frame: "valid" | "unreadable" | "unchained" | "newer" | "damaged" | "cut" | "blank";
   /** More of its sectors read as zeros than its writer counted. */
   missingSector: boolean;
-  /** A sound frame of this directory with a greater sequence follows. */
+  /** A valid frame of this directory with a greater sequence follows. */
   followed: boolean;
 };
 
 export const FRAME_TABLE: readonly Row<FrameConditions, "accept" | "cut" | "refuse">[] = [
-  { id: "F1", when: { frame: ["sound"] }, action: "accept", reason: "the frame is sound" },
+  { id: "F1", when: { frame: ["valid"] }, action: "accept", reason: "the frame is sound" },
   {
     id: "F2",
     when: { frame: ["cut"], followed: [false] },
@@ -286,7 +286,7 @@ export const FRAME_TABLE: readonly Row<FrameConditions, "accept" | "cut" | "refu
 // --- The end of the log -----------------------------------------------------------------------
 
 export type EndConditions = {
-  /** The sound frames end before the one that the file `synced` names. */
+  /** The valid frames end before the one that the file `synced` names. */
   short: boolean;
 };
 
@@ -310,7 +310,7 @@ export const END_TABLE: readonly Row<EndConditions, "accept" | "refuse">[] = [
 
 export type SnapshotConditions = {
   /** The snapshot that the mark names. `none`: the mark is the origin, which needs no file. */
-  marked: "none" | "sound" | "missing" | "damaged";
+  marked: "none" | "valid" | "missing" | "damaged";
   /** No entry between the mark and the oldest one is missing. */
   logReaches: boolean;
   /**
@@ -322,7 +322,7 @@ export type SnapshotConditions = {
 export const SNAPSHOT_TABLE: readonly Row<SnapshotConditions, "start" | "fallBack" | "refuse">[] = [
   {
     id: "N1",
-    when: { marked: ["none", "sound"], logReaches: [true] },
+    when: { marked: ["none", "valid"], logReaches: [true] },
     action: "start",
     reason: "snapshot and log fit together",
   },

@@ -1,12 +1,21 @@
 /**
  * Opens the data directory: takes the lock, reads the identity and recovers the state. Nothing is
- * changed before all of it is found sound, so a refused start leaves every byte as it was.
+ * changed before all of it is found valid, so a refused start leaves every byte as it was.
  */
 
-import { assert, type DiskFile, err, hex, ok, type Result, u32At } from "../base/mod.ts";
+import {
+  assert,
+  type Disk,
+  type DiskFile,
+  type DiskLock,
+  err,
+  hex,
+  ok,
+  type Result,
+  u32At,
+} from "../base/mod.ts";
 import type { Index, Recovered } from "../raft/mod.ts";
 import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts";
-import { explainDisplaced } from "./displaced.ts";
 import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
 import { clusterOf, identityBytes, identityPath, readIdentity, renewIdentity } from "./identity.ts";
@@ -21,7 +30,7 @@ import {
 } from "./initialise.ts";
 import { joinedFile } from "./joining.ts";
 import { KeptFile } from "./kept_file.ts";
-import { checkNotHalted } from "./notes.ts";
+import { checkNotHalted, writeMarkerFile } from "./marker_files.ts";
 import {
   type Decision,
   type FoundLog,
@@ -31,12 +40,12 @@ import {
 } from "./recovery.ts";
 import { makeReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
-import { compareOwner, recordsSeed, segmentName, TEMPORARY } from "./segment.ts";
+import { compareOwner, recordsSeed, segmentName, TEMPORARY, writeDurably } from "./segment.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
 import { SyncedEndWriter } from "./synced_end.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
 import { SegmentedWal, type WalOptions } from "./wal.ts";
-import { explain } from "./walk.ts";
+import { withDetail } from "./walk.ts";
 
 /** Locks, checks and recovers the data directory at `path`. Creates it if it does not exist. */
 export async function openDataDirectory(
@@ -149,7 +158,7 @@ function judgeDirectory(options: OpenOptions): Result<Identity | undefined, Stor
   const identity = identityCondition(read, options);
   const row = decide(DIRECTORY_TABLE, { identity, ...found.value });
   if (row.action === "refuse") {
-    const reason = explain(row.reason, describeIdentity(read, options));
+    const reason = withDetail(row.reason, describeIdentity(read, options));
     return err(storageError(row.code ?? "corrupt", identityPath(path), reason));
   }
   return row.action === "initialise" || !read.ok ? ok(undefined) : read;
@@ -164,7 +173,7 @@ function identityCondition(
   const { directory, era } = read.value;
   const cluster = clusterOf({ ...options, era });
   const owner = compareOwner(read.value, { cluster, node: options.node, directory });
-  return owner === "otherCluster" || owner === "otherNode" ? owner : "sound";
+  return owner === "otherCluster" || owner === "otherNode" ? owner : "valid";
 }
 
 function describeIdentity(
@@ -320,4 +329,35 @@ function assemble(
       return wal.status().state === "failed" ? ok() : await snapshots.retire(through);
     },
   };
+}
+
+const HAPPENED = "was deleted, moved or replaced while the node ran";
+
+/**
+ * The open segment is no longer at its path. Writes to it would still succeed, but the next start would
+ * not find them. Returns why the node stops. Nothing is written into a directory that may be a copy.
+ */
+async function explainDisplaced(
+  { disk, path, lock }: { readonly disk: Disk; readonly path: string; readonly lock: DiskLock },
+  segment: DiskFile,
+): Promise<StorageError> {
+  if (lock.isAtPath?.() === false) {
+    return storageError("displaced", path, `the data directory ${HAPPENED}`);
+  }
+  const isAlone = attempt(() => disk.exists(`${path}/wal`) && !disk.exists(segment.path));
+  if (!isAlone.ok || !isAlone.value) {
+    return storageError("displaced", `${path}/wal`, `the log ${HAPPENED}`);
+  }
+  // The older segments look like a complete log, so the next start would lose writes unnoticed.
+  const saved = await attemptAsync(() => {
+    const bytes = new Uint8Array(segment.size());
+    return writeDurably(disk, segment.path, bytes.subarray(0, segment.readAt(0, bytes)));
+  });
+  const reason = "the newest segment of the log was deleted or moved while the node ran";
+  if (!saved.ok) {
+    await writeMarkerFile({ disk, path }, "halted", `${reason}, so it lacks acknowledged writes`);
+    return storageError("displaced", segment.path, reason);
+  }
+  const remedy = "The node has written it back. Find out what removed it, then start again.";
+  return { ...storageError("missing", segment.path, reason), remedy };
 }

@@ -114,7 +114,7 @@ export class EntryReader {
     for (let at = 0; at < buffer.length;) {
       const isHead = span.offset + at === 0;
       const parsed = parseFrame(bytes.value, at, { hash, seed: isHead ? HEAD_SEED : seed });
-      const isValid = parsed.state === "sound" &&
+      const isValid = parsed.state === "valid" &&
         (isHead || readRecords(parsed.frame.payload, (record) => {
           if (record.kind === "entry") entries.push(record.entry);
           return ok();

@@ -159,12 +159,12 @@ function joined(pieces: readonly Uint8Array[], from: number, to: number): Uint8A
 /**
  * - `cut`: the bytes end inside the header or the payload.
  * - `header`, `payload`: the check of this part does not match.
- * - `newer`: sound, but of an unknown version.
+ * - `newer`: valid, but of an unknown version.
  */
 export type Damage = "cut" | "header" | "payload" | "newer";
 
 export type ParsedFrame =
-  | { readonly state: "sound"; readonly frame: Frame }
+  | { readonly state: "valid"; readonly frame: Frame }
   | { readonly state: Damage; readonly header?: FrameHeader };
 
 /**
@@ -187,7 +187,7 @@ export function parseFrame(
   }
   if (header.version > LEVELS.max) return { state: "newer", header };
   const payload = bytes.subarray(start, start + header.lengthBytes);
-  return { state: "sound", frame: { header, payload, endOffset } };
+  return { state: "valid", frame: { header, payload, endOffset } };
 }
 
 /** The header at `offset`, or undefined if its check does not match. */

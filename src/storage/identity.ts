@@ -98,7 +98,7 @@ function parseIdentity(
     return err(storageError("version", path, reason, 0));
   }
   const damaged = err(storageError("corrupt", path, "it does not match its check", 0));
-  if (parsed.state !== "sound") return damaged;
+  if (parsed.state !== "valid") return damaged;
   const { header, payload, endOffset } = parsed.frame;
   const read = decode(payload, (reader) => {
     const owner = readOwner(reader);

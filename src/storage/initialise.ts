@@ -9,7 +9,7 @@ import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
 import { clusterOf, ERA_LEVEL, NO_ERA, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
-import { NOTES } from "./notes.ts";
+import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
 import { sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
@@ -64,7 +64,7 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
   const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
   makeFolders(disk, path);
   // These may be left from data that was deleted by hand.
-  for (const name of [...NOTES, "members", "peers", "authority", "synced"]) {
+  for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced"]) {
     disk.remove(`${path}/${name}`);
   }
   if (joined !== undefined) {

@@ -31,7 +31,7 @@ import {
 } from "./segment.ts";
 import { SnapshotDecoder, type SnapshotPart, snapshotPosition } from "./snapshot_file.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import { type ChainEnd, explain, soundFrameBehind, walkSegment } from "./walk.ts";
+import { type ChainEnd, validFrameBehind, walkSegment, withDetail } from "./walk.ts";
 
 export type InspectOptions = {
   readonly disk: Disk;
@@ -82,11 +82,11 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
     return walk.end;
   }
   const verdict = walk.row.action === "cut" ? "recovery cuts here" : "recovery refuses";
-  const reason = explain(walk.row.reason, walk.detail);
+  const reason = withDetail(walk.row.reason, walk.detail);
   print(`  at ${walk.offset}: stop, ${verdict} (${walk.row.id}): ${reason}`);
   if (seed === undefined || walk.end === undefined) return undefined;
   const damaged = { offset: walk.offset, end: walk.end, seed };
-  const behind = soundFrameBehind({ bytes: bytes.value, hash }, damaged);
+  const behind = validFrameBehind({ bytes: bytes.value, hash }, damaged);
   if (behind !== undefined) print(`  at ${behind}: the next sound frame`);
   return undefined;
 }

@@ -70,7 +70,7 @@ export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array)
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
-/** It stays without content if the node has not joined. */
+/** The file `joined`, for the scrub. It has no content if the node has not joined. */
 export function joinedFile({ disk, path }: Place): KeptFile {
   const found = attempt(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new KeptFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
@@ -81,7 +81,7 @@ export function mayHaveJoined({ disk, path }: Place): boolean {
   return [joiningPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
 }
 
-/** True also if that cannot be found out. */
+/** Whether the directory has an identity file, or that cannot be found out. */
 export function mayHaveIdentity({ disk, path }: Place): boolean {
   const exists = attempt(() => disk.exists(identityPath(path)));
   return !exists.ok || exists.value;

@@ -15,7 +15,7 @@ export class KeptFile {
   /** Calls run one after the other, so that an older content never replaces a newer one. */
   #queue: Promise<unknown> = Promise.resolve();
 
-  /** `found`: the sound content that the file has now, if it has any. */
+  /** `found`: the valid content that the file has now, if it has any. */
   constructor(disk: Disk, path: string, found?: Uint8Array) {
     this.#disk = disk;
     this.path = path;

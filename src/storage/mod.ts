@@ -54,7 +54,7 @@ export {
   restoreDataDirectory,
   type RestoredRole,
 } from "./restore.ts";
-export { readNote, removeNote, writeNote } from "./notes.ts";
+export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
 export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
 export { isDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";

@@ -33,7 +33,7 @@ import { SnapshotFiles } from "./snapshots.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
 import type { Loader, LoadStep, SnapshotStore } from "./types.ts";
 import type { Segment } from "./wal.ts";
-import { type ChainEnd, explain, type SegmentWalk, walkSegment } from "./walk.ts";
+import { type ChainEnd, type SegmentWalk, walkSegment, withDetail } from "./walk.ts";
 
 /** Where a data directory is, and what is needed to read it. */
 export type DirectoryPlace = {
@@ -79,8 +79,8 @@ export async function loadContent(
   if (!log.ok) return log;
   const { mark } = log.value.replay.shape;
   snapshots.startFrom(mark);
-  const isSound = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
-  const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isSound });
+  const isValid = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
+  const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isValid });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
@@ -161,7 +161,7 @@ function* readLog(
   const segments: Segment[] = [];
   let replay: Replay | undefined;
   let end: ChainEnd | undefined;
-  /** All segments pass through it. New memory would take longer to get than to fill. */
+  /** All segments pass through one buffer, because allocating takes longer than reading. */
   let spare: Uint8Array = EMPTY;
   for (const [position, named] of sequences.entries()) {
     const path = `${walPath}/${segmentName(named)}`;
@@ -246,7 +246,7 @@ export function readSegment(
 
 function refusalOf(path: string, walk: SegmentWalk): StorageError {
   const { code, reason } = walk.row;
-  return storageError(code ?? "corrupt", path, explain(reason, walk.detail), walk.offset);
+  return storageError(code ?? "corrupt", path, withDetail(reason, walk.detail), walk.offset);
 }
 
 function decisionOf(
@@ -255,7 +255,7 @@ function decisionOf(
   more: { offset?: number; detail?: string | undefined },
 ): Decision {
   const where = more.offset === undefined ? {} : { offset: more.offset };
-  return { row: row.id, path, ...where, reason: explain(row.reason, more.detail) };
+  return { row: row.id, path, ...where, reason: withDetail(row.reason, more.detail) };
 }
 
 // --- Snapshots --------------------------------------------------------------------------------
@@ -272,15 +272,15 @@ export type FoundState = {
 
 /**
  * Chooses the state to start from: the marked snapshot, or an older one if that cannot be read.
- * `isSound`: the caller has read all of the marked one.
+ * `isValid`: the caller has read all of the marked one.
  */
 export function recoverState(
   { replay }: Pick<FoundLog, "replay">,
   snapshots: SnapshotFiles,
-  { path: snapshotsPath, isSound = false }: { path: string; isSound?: boolean },
+  { path: snapshotsPath, isValid = false }: { path: string; isValid?: boolean },
 ): Result<FoundState, StorageError> {
   const { mark } = replay.shape;
-  const marked: Marked = isSound ? { state: "sound" } : checkMarked(mark, snapshots);
+  const marked: Marked = isValid ? { state: "valid" } : checkMarked(mark, snapshots);
   const logReaches = replay.reaches(mark.position.index);
   const unusable = marked.state === "missing" || marked.state === "damaged";
   const older = logReaches && unusable ? findFallback(replay, mark, snapshots) : undefined;
@@ -294,7 +294,7 @@ export function recoverState(
     const { error } = marked;
     // A snapshot that this process cannot read need not be damaged, and has another remedy.
     if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
-    const reason = explain(row.reason, error?.reason);
+    const reason = withDetail(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
   }
   if (row.action === "start" || older === undefined) {
@@ -313,7 +313,7 @@ type Marked = { state: SnapshotConditions["marked"]; error?: StorageError };
 function checkMarked(mark: SnapshotRef, snapshots: SnapshotFiles): Marked {
   if (mark.position.index === 0) return { state: "none" };
   const checked = checkSnapshot(mark.position, snapshots);
-  if (checked.ok) return { state: "sound" };
+  if (checked.ok) return { state: "valid" };
   return { state: checked.error.code === "missing" ? "missing" : "damaged", error: checked.error };
 }
 
@@ -328,7 +328,7 @@ export function checkSnapshot(
   return verified.ok ? ok(reader.value.ref) : verified;
 }
 
-/** The newest older snapshot that is sound and from which the log is complete up to the mark. */
+/** The newest older snapshot that is valid and from which the log is complete up to the mark. */
 function findFallback(
   replay: Replay,
   mark: SnapshotRef,

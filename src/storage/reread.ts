@@ -13,7 +13,7 @@ const PIECE_BYTES = 128 * 1024;
 export type Chain = {
   readonly firstSequence: number;
   readonly endOffset: number;
-  /** Of the frames after the first one, whose seed is 0. */
+  /** The seed of the frames after the first one, whose seed is 0. */
   readonly seed: number;
   readonly lastKind?: FrameHeader["kind"];
 };

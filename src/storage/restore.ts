@@ -26,12 +26,12 @@ type Place = Pick<NewDirectory, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
-  /** Of the image. */
+  /** The level of the image. */
   readonly level: number;
   readonly image: {
     /** The next block; undefined at the end. After an error, what was written is removed. */
     next(): Promise<Result<Uint8Array | undefined, E>>;
-    /** Read at the end. */
+    /** This is read only after the last block. */
     readonly digest: string;
   };
   /** Called after a failure with each file that could not be removed. */

@@ -1,10 +1,20 @@
 /**
- * Reads what is sound in a data directory that recovery refuses: the newest sound snapshot, and the
+ * Reads what is valid in a data directory that recovery refuses: the newest valid snapshot, and the
  * entries after it up to the first one that is lost. Later entries are left out, because their outcome
  * may depend on the lost one. Nothing is changed.
  */
 
-import { bytesEqual, err, LEVELS, ok, type Result } from "../base/mod.ts";
+import {
+  bytesEqual,
+  type Disk,
+  type DiskFile,
+  EMPTY,
+  err,
+  type Hash,
+  LEVELS,
+  ok,
+  type Result,
+} from "../base/mod.ts";
 import {
   type Entry,
   type Index,
@@ -15,7 +25,7 @@ import {
   type SnapshotRef,
 } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
-import type { Frame } from "./frame.ts";
+import { allZero, type Frame, frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
 import { identityPath, NO_ERA, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 import {
@@ -35,7 +45,6 @@ import {
   segmentName,
 } from "./segment.ts";
 import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from "./snapshot_file.ts";
-import { soundFrames } from "./sound_frames.ts";
 import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
@@ -53,7 +62,7 @@ export type Salvage = {
   readonly knownThrough: Index;
   /** The end of the log cannot be read, so there may have been entries after `knownThrough`. */
   readonly isEndLost: boolean;
-  /** If the snapshot of `recovered` is damaged itself: its level, and its sound blocks. */
+  /** If the snapshot of `recovered` is damaged itself: its level, and its valid blocks. */
   readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
 };
 
@@ -85,8 +94,8 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
   const snapshots = snapshotsOf(place, identity);
   const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
   const origin = heads.find(({ mark }) => mark.position.index === 0)?.mark ?? NO_START;
-  const sound = positions.values().map((one) => checkSnapshot(one, snapshots)).find(({ ok }) => ok);
-  let log = logAfter(sound?.ok ? sound.value : origin);
+  const valid = positions.values().map((one) => checkSnapshot(one, snapshots)).find(({ ok }) => ok);
+  let log = logAfter(valid?.ok ? valid.value : origin);
   let partial: Salvage["partial"];
   if (log.last.index === 0) {
     const head = positions.values().map((position) =>
@@ -95,7 +104,7 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
     ).find((one) => one !== undefined && bytesEqual(one.cluster, identity.cluster));
     if (head === undefined) return err(storageError("corrupt", path, NOTHING));
     log = logAfter(head.ref);
-    partial = { level: head.level, blocks: () => soundBlocks(place, fileOf(head.ref.position)) };
+    partial = { level: head.level, blocks: () => validBlocks(place, fileOf(head.ref.position)) };
   }
   const { start: snapshot, entries, isEndLost } = log;
   const knownThrough = Math.max(log.end, positions[0]?.index ?? 0);
@@ -116,7 +125,7 @@ const NOTHING = "neither a snapshot nor the beginning of the log can be read";
 const NO_START: SnapshotRef = { position: ORIGIN, membership: { voters: [], learners: [] } };
 
 function firstFrame(place: DirectoryPlace, path: string): Frame | undefined {
-  const [frame] = soundFrames(place, path);
+  const [frame] = validFrames(place, path);
   return frame ?? undefined;
 }
 
@@ -139,7 +148,7 @@ function lostHeadOf(
   known: { position: Position; cluster: Uint8Array; heads: readonly SegmentHead[] },
 ): SnapshotHead | undefined {
   const { position, cluster, heads } = known;
-  const block = soundFrames(place, path).find((frame) => frame?.header.kind === "block");
+  const block = validFrames(place, path).find((frame) => frame?.header.kind === "block");
   if (!block) return undefined;
   const { membership } = heads.at(-1)?.mark ?? NO_START;
   return { cluster, ref: { position, membership }, level: block.header.version };
@@ -151,9 +160,9 @@ function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefine
   return cluster && { cluster, node, directory, era: NO_ERA, boot: 0, formatVersion: LEVELS.min };
 }
 
-function* soundBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array> {
+function* validBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array> {
   let sequence = 0;
-  for (const frame of soundFrames(place, path)) {
+  for (const frame of validFrames(place, path)) {
     if (frame?.header.kind !== "block" || frame.header.sequence <= sequence) continue;
     sequence = frame.header.sequence;
     yield frame.payload;
@@ -163,11 +172,11 @@ function* soundBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array
 function readLog(
   place: DirectoryPlace,
   { segments, owner, start }: { segments: readonly string[]; owner: Owner; start: SnapshotRef },
-): SoundLog {
-  const log = new SoundLog(start);
+): ValidLog {
+  const log = new ValidLog(start);
   let before: Frame["header"] | undefined;
   for (const path of segments) {
-    for (const frame of soundFrames(place, path, recordsSeed(place.hash, owner.directory))) {
+    for (const frame of validFrames(place, path, recordsSeed(place.hash, owner.directory))) {
       const head = segmentHeadOf(frame ?? undefined);
       if (frame === null || (head !== undefined && compareOwner(head, owner) !== "same")) {
         log.gap();
@@ -190,7 +199,7 @@ function readLog(
 }
 
 /** The entries that continue `start` without a gap. */
-class SoundLog {
+class ValidLog {
   readonly entries: Entry[] = [];
   /** The last index of the whole log, by the records that can be read. */
   end: Index = 0;
@@ -253,4 +262,59 @@ class SoundLog {
     this.#isAfterGap = false;
     this.entries.push(entry);
   }
+}
+
+const READ_BYTES = 1024 * 1024;
+/** A device fails to read whole pages of this size. */
+const PAGE_BYTES = 4096;
+const ALIGNMENT = 8;
+
+/**
+ * Finds the valid frames of a damaged file, and yields null in place of what cannot be read. No buffer
+ * is reused. `seed` is for the frames after the first one, whose seed is 0.
+ */
+function* validFrames(
+  { disk, hash }: { readonly disk: Disk; readonly hash: Hash },
+  path: string,
+  seed = 0,
+): Generator<Frame | null, void, undefined> {
+  const opened = attempt(() => disk.open(path, "read"));
+  if (!opened.ok) return yield null;
+  const file = opened.value;
+  try {
+    const size = attempt(() => file.size());
+    if (!size.ok || size.value === 0) return yield null;
+    let [start, bytes] = [0, EMPTY];
+    const read = (offset: number, lengthBytes: number): Uint8Array => {
+      if (Math.min(offset + lengthBytes, size.value) > start + bytes.length) {
+        const length = Math.min(Math.max(lengthBytes, READ_BYTES), size.value - offset);
+        [start, bytes] = [offset, readAround(file, offset, length)];
+      }
+      return bytes.subarray(offset - start, offset - start + lengthBytes);
+    };
+    for (let offset = 0; offset < size.value;) {
+      const checks = { hash, seed: offset === 0 ? 0 : seed };
+      const beginning = read(offset, HEADER_BYTES);
+      const header = parseHeader(beginning, 0, checks);
+      const lengthBytes = header === undefined ? ALIGNMENT : frameBytes(header.lengthBytes);
+      const parsed = header && parseFrame(read(offset, lengthBytes), 0, checks);
+      if (parsed?.state === "valid") yield parsed.frame;
+      else if (!allZero(beginning, 0, beginning.length)) yield null;
+      offset += lengthBytes;
+    }
+  } finally {
+    attempt(() => file.close());
+  }
+}
+
+/** Pages that the device cannot read are filled with ones, because zeros would look like unused room. */
+function readAround(file: DiskFile, offset: number, lengthBytes: number): Uint8Array {
+  const bytes = new Uint8Array(lengthBytes);
+  if (attempt(() => file.readAt(offset, bytes)).ok) return bytes;
+  for (let at = 0; at < lengthBytes;) {
+    const page = bytes.subarray(at, at + PAGE_BYTES - (offset + at) % PAGE_BYTES);
+    if (!attempt(() => file.readAt(offset + at, page)).ok) page.fill(0xff);
+    at += page.length;
+  }
+  return bytes;
 }

@@ -1,6 +1,6 @@
 /**
  * Finds damage in the files of a running node, and repairs it from the node's memory. Small files are
- * written again. A segment or a snapshot is deleted once a sound snapshot has made it needless.
+ * written again. A segment or a snapshot is deleted once a valid snapshot has made it needless.
  */
 
 import { type Disk, type DiskFile, type Hash, limits } from "../base/mod.ts";
@@ -20,7 +20,7 @@ export type ScrubOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly path: string;
-  /** Of the frames of the log. */
+  /** The seed for the checks of the log's frames. */
   readonly seed: number;
   readonly wal: SegmentedWal;
   readonly snapshots: SnapshotFiles;
@@ -156,7 +156,7 @@ export class DirectoryScrub implements Scrub {
       return opened.ok ? void opened.value.close() : opened.error;
     });
     if (fault?.code === "missing" && !this.#isNeeded(position)) return undefined;
-    if (fault) snapshots.noteDamaged(position);
+    if (fault) snapshots.markDamaged(position);
     return fault;
   }
 
@@ -181,10 +181,10 @@ export class DirectoryScrub implements Scrub {
   }
 }
 
-/** Null: the file is sound. Undefined: that could not be found out. */
+/** Null: the file is valid. Undefined: that could not be found out. */
 type Finding = StorageError | null | undefined;
 
-/** Without a free descriptor no file can be opened, although all may be sound. */
+/** Without a free descriptor no file can be opened, although all may be valid. */
 function isConclusive({ code, reason }: StorageError): boolean {
   return code !== "io" || !reason.startsWith("open failed");
 }

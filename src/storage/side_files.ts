@@ -29,8 +29,8 @@ export function readSideFile(
   const read = attempt(() => disk.read(file, FILE_BYTES_MAX));
   if (!read.ok) return read.error.code === "missing" ? ok(undefined) : read;
   const content = read.value.subarray(CHECK_BYTES);
-  const isSound = content.length > 0 && hash.crc32(content) === u32At(read.value, 0);
-  return isSound ? ok(content) : err(storageError("corrupt", file, "it does not match its check"));
+  const isValid = content.length > 0 && hash.crc32(content) === u32At(read.value, 0);
+  return isValid ? ok(content) : err(storageError("corrupt", file, "it does not match its check"));
 }
 
 /** A side file for its only writer. A running node replaces it if it is damaged. */

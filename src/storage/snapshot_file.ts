@@ -140,7 +140,7 @@ export class SnapshotStream {
   }
 }
 
-/** All of a {@link SnapshotStream}. */
+/** A whole snapshot file, as the chunks of a {@link SnapshotStream}. */
 export function* snapshotFrames(
   hash: Hash,
   head: SnapshotHead,
@@ -220,7 +220,7 @@ export class SnapshotDecoder {
     if (!filled.ok) return filled;
     if (filled.value < rest.length) return this.#corrupt("the file ends early");
     const parsed = parseFrame(bytes, 0, options);
-    if (parsed.state === "sound") return ok(parsed.frame);
+    if (parsed.state === "valid") return ok(parsed.frame);
     if (parsed.state === "newer") return this.#refuse("version", "it has a newer format version");
     return this.#corrupt("a payload does not match its check");
   }
@@ -290,7 +290,7 @@ export const TRAILER_BYTES: number = frameBytes(2 * 8 + 2 + 16);
 /** The digest in the trailer of a snapshot file with these last bytes; undefined without one. */
 export function digestAtEnd(end: Uint8Array, hash: Hash): string | undefined {
   const parsed = parseFrame(end, 0, { hash, seed: SEED });
-  if (parsed.state !== "sound" || parsed.frame.header.kind !== "trailer") return undefined;
+  if (parsed.state !== "valid" || parsed.frame.header.kind !== "trailer") return undefined;
   const trailer = decodeTrailer(parsed.frame.payload);
   return trailer.ok ? trailer.value.digest : undefined;
 }

@@ -38,8 +38,8 @@ export class SnapshotFiles implements SnapshotStore {
     return this.#damaged.has(snapshotName(position));
   }
 
-  /** Holds until the file is written again or removed. */
-  noteDamaged(position: Position): void {
+  /** The file counts as damaged until it is written again or removed. */
+  markDamaged(position: Position): void {
     this.#damaged.add(snapshotName(position));
   }
 

@@ -4,7 +4,7 @@ import { err, ok, type Result } from "../base/mod.ts";
 import type { Recovered } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
-import { readNote } from "./notes.ts";
+import { readMarkerFile } from "./marker_files.ts";
 import { type DirectoryPlace, recoverContent } from "./recovery.ts";
 import { type Salvage, salvageDirectory } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
@@ -17,9 +17,9 @@ export type StoppedDirectory = {
   readonly halted: string | undefined;
   /** Its state differed from that of a majority, and was not replaced yet. */
   readonly isDiverged: boolean;
-  /** Only if the directory is damaged. */
+  /** Set only if the directory is damaged. */
   readonly salvage?: Salvage & { readonly fault: StorageError };
-  /** Until then, no node can start on the directory. */
+  /** Releases the lock. Until then, no node can start on the directory. */
   release(): void;
 };
 
@@ -28,7 +28,7 @@ export function isDamage({ code }: StorageError): boolean {
   return ["corrupt", "missing", "foreign", "io"].includes(code);
 }
 
-/** `maySalvage`: a damaged directory is read as far as it is sound. */
+/** `maySalvage`: a damaged directory is read as far as it is valid. */
 export function openStoppedDirectory(
   place: DirectoryPlace,
   maySalvage = false,
@@ -51,8 +51,8 @@ export function openStoppedDirectory(
     release();
     return read;
   }
-  const isDiverged = readNote(place, "diverged") !== undefined;
-  return ok({ ...read.value, halted: readNote(place, "halted"), isDiverged, release });
+  const isDiverged = readMarkerFile(place, "diverged") !== undefined;
+  return ok({ ...read.value, halted: readMarkerFile(place, "halted"), isDiverged, release });
 }
 
 function readStopped(

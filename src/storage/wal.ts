@@ -110,7 +110,7 @@ export class SegmentedWal implements Wal {
   readonly #count = { frames: 0, bytes: 0, syncs: 0 };
   readonly meters = { syncMs: Histogram.ofLatency(), frameEntries: Histogram.ofBatches() };
   #isProbeDue = false;
-  /** Covers the syncs of new segments and of the reserve too. */
+  /** Since when the log waits for the disk, also for the sync of a new segment or of the reserve. */
   #waitingSince: number | undefined;
   #syncedAt: number;
 
@@ -202,7 +202,7 @@ export class SegmentedWal implements Wal {
     return { sequence: this.#end.sequence, lastIndex: this.#shapeStored.lastIndex };
   }
 
-  /** Oldest first. */
+  /** The segments, oldest first. */
   get segments(): readonly Segment[] {
     return this.#segments;
   }

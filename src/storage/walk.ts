@@ -1,5 +1,5 @@
 /**
- * Reads one segment from its head up to the first frame that is not sound, and looks that up in the
+ * Reads one segment from its head up to the first frame that is not valid, and looks that up in the
  * decision table. Recovery and `keva inspect` share this code, so they report the same.
  */
 
@@ -33,7 +33,7 @@ import {
   type SegmentHead,
 } from "./segment.ts";
 
-/** The last sound frame, which the next one must continue. */
+/** The last valid frame, which the next one must continue. */
 export type ChainEnd = { readonly sequence: number; readonly check: number };
 
 export type SegmentInput = {
@@ -57,11 +57,11 @@ export type SegmentVisitor = {
 /** The result. `row.action` is `accept` only if the end of the log was reached. */
 export type SegmentWalk = {
   readonly row: Verdict<"accept" | "cut" | "refuse">;
-  /** The end of the last sound frame, and the start of the one that is not sound. */
+  /** The end of the last valid frame, and the start of the one that is not valid. */
   readonly offset: number;
   /** Details on the reason, if there are any. */
   readonly detail: string | undefined;
-  /** The last sound frame. Undefined if the head is not sound. */
+  /** The last valid frame. Undefined if the head is not valid. */
   readonly end: ChainEnd | undefined;
   readonly lastFrameOffset: number;
 };
@@ -69,7 +69,7 @@ export type SegmentWalk = {
 export function walkSegment(input: SegmentInput, visitor: SegmentVisitor): SegmentWalk {
   const { bytes, hash } = input;
   const parsed = parseFrame(bytes, 0, { hash, seed: HEAD_SEED });
-  if (parsed.state !== "sound") {
+  if (parsed.state !== "valid") {
     const state = parsed.state === "newer" ? "newer" : "damaged";
     return headless(decide(SEGMENT_TABLE, { head: state, ...NO_HEAD }), undefined);
   }
@@ -81,11 +81,11 @@ export function walkSegment(input: SegmentInput, visitor: SegmentVisitor): Segme
   }
   const place = placeOf(frame, input);
   const owner = input.owner === undefined ? "same" : compareOwner(head.value, input.owner);
-  const row = decide(SEGMENT_TABLE, { head: "sound", owner, place });
+  const row = decide(SEGMENT_TABLE, { head: "valid", owner, place });
   if (row.action === "refuse") return headless(row, describePlace(frame, input, place));
   const taken = visitor.head(head.value, frame);
   if (!taken.ok) {
-    const conditions: SegmentConditions = { head: "sound", owner, place: "contradicts" };
+    const conditions: SegmentConditions = { head: "valid", owner, place: "contradicts" };
     return headless(decide(SEGMENT_TABLE, conditions), taken.error);
   }
   return walkFrames(input, visitor, { frame, seed: recordsSeed(hash, head.value.directory) });
@@ -125,11 +125,11 @@ function walkFrames(
   for (;;) {
     const end = { sequence: frame.header.sequence, check: frame.header.check };
     const walk = { offset, end, lastFrameOffset };
-    if (offset === bytes.length) return { ...walk, row: SOUND, detail: undefined };
+    if (offset === bytes.length) return { ...walk, row: VALID, detail: undefined };
     if (allZero(bytes, offset, bytes.length)) return { ...walk, row: BLANK, detail: undefined };
     const parsed = parseFrame(bytes, offset, { hash, seed });
     const judged = judgeFrame(input, parsed, { offset, end, seed });
-    if (judged.action !== "accept" || parsed.state !== "sound") {
+    if (judged.action !== "accept" || parsed.state !== "valid") {
       return { ...walk, row: judged, detail: describeDamage(parsed, end) };
     }
     const taken = visitor.records(parsed.frame, offset);
@@ -141,7 +141,7 @@ function walkFrames(
 }
 
 const UNHARMED = { missingSector: false, followed: false } as const;
-const SOUND = decide(FRAME_TABLE, { frame: "sound", ...UNHARMED });
+const VALID = decide(FRAME_TABLE, { frame: "valid", ...UNHARMED });
 const BLANK = decide(FRAME_TABLE, { frame: "blank", ...UNHARMED });
 const UNREADABLE = decide(FRAME_TABLE, { frame: "unreadable", ...UNHARMED });
 
@@ -152,12 +152,12 @@ function judgeFrame(
 ): Verdict<"accept" | "cut" | "refuse"> {
   const { offset, end } = place;
   const frame = frameCondition(parsed, end);
-  if (frame === "sound") return SOUND;
+  if (frame === "valid") return VALID;
   const harmed = frame === "damaged" || frame === "cut";
   return decide(FRAME_TABLE, {
     frame,
     missingSector: harmed && sectorMissing(input.bytes, offset, parsed),
-    followed: harmed && (input.newerSegments || soundFrameBehind(input, place) !== undefined),
+    followed: harmed && (input.newerSegments || validFrameBehind(input, place) !== undefined),
   });
 }
 
@@ -170,10 +170,10 @@ function frameCondition(parsed: ParsedFrame, end: ChainEnd): FrameConditions["fr
     case "header":
     case "payload":
       return "damaged";
-    case "sound": {
+    case "valid": {
       const { kind, sequence, previous } = parsed.frame.header;
       const chained = sequence === end.sequence + 1 && previous === end.check;
-      return chained && kind === "records" ? "sound" : "unchained";
+      return chained && kind === "records" ? "valid" : "unchained";
     }
   }
 }
@@ -186,8 +186,8 @@ function sectorMissing(bytes: Uint8Array, offset: number, parsed: ParsedFrame): 
   return zeroSectors([frame], offset) > zeros;
 }
 
-/** The offset of a sound records frame after `offset` with a greater sequence than expected. */
-export function soundFrameBehind(
+/** The offset of a valid records frame after `offset` with a greater sequence than expected. */
+export function validFrameBehind(
   input: { bytes: Uint8Array; hash: Hash },
   place: { offset: number; end: ChainEnd; seed: number },
 ): number | undefined {
@@ -197,7 +197,7 @@ export function soundFrameBehind(
     if (bytes[at + 4] !== FRAME_KINDS.records) continue; // spares most positions the check
     const header = parseHeader(bytes, at, options);
     if (header === undefined || header.sequence <= place.end.sequence + 1) continue;
-    if (parseFrame(bytes, at, options).state === "sound") return at;
+    if (parseFrame(bytes, at, options).state === "valid") return at;
   }
   return undefined;
 }
@@ -213,12 +213,12 @@ function describeDamage(parsed: ParsedFrame, end: ChainEnd): string | undefined 
       return `the payload of ${expected} does not match its check`;
     case "newer":
       return `${expected} has version ${parsed.header?.version}`;
-    case "sound":
+    case "valid":
       return `${expected} was expected, frame ${parsed.frame.header.sequence} found`;
   }
 }
 
 /** A row's reason, with details in brackets. */
-export function explain(reason: string, detail: string | undefined): string {
+export function withDetail(reason: string, detail: string | undefined): string {
   return detail === undefined ? reason : `${reason} (${detail})`;
 }

@@ -308,7 +308,7 @@ function spied(world: World, writes: number[]): Links {
     listen: addressOf("n1"),
     peers: new Map([["n2", [addressOf("n2")]]]),
     onCall: ({ body }) => Promise.resolve(body),
-    refuse: () => null,
+    checkMember: () => null,
     onMessage: () => {},
     answers: () => Promise.resolve(false),
     onUp: () => {},

@@ -75,7 +75,7 @@ export class World {
     peers: readonly string[],
     over: Partial<SelfIdentity> = {},
     host = id,
-    refuse: LinksOptions["refuse"] = () => null,
+    checkMember: LinksOptions["checkMember"] = () => null,
     transport: Transport = new PlainTransport(this.net.on(host)),
   ): Talker {
     const log = new MemoryLog();
@@ -89,7 +89,7 @@ export class World {
       listen: addressOf(host),
       peers: new Map(peers.map((peer) => [peer, [addressOf(peer)]])),
       onCall: ({ body }) => Promise.resolve(body),
-      refuse,
+      checkMember,
       onMessage: (from, message) => void heard.push({ from, message }),
       answers: () => Promise.resolve(false),
       onUp: (peer) => void events.push(`up ${peer}`),

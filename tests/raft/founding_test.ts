@@ -11,7 +11,7 @@ import {
   Raft,
   type SnapshotRef,
 } from "../../src/raft/mod.ts";
-import { isVoter, refuseChange } from "../../src/raft/membership.ts";
+import { checkChange, isVoter } from "../../src/raft/membership.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 
 /** Raft cores with immediate disks, and links that are up while both nodes run. */
@@ -179,7 +179,7 @@ Deno.test("R5 binding is no change of voters, on its own or beside one; unbindin
     [BOUND, membershipOf({ n1: "n1-dir", n2: "n2-dir", n3: "n3-dir", n4: "n4-dir" }), true],
   ];
   for (const [current, next, allowed] of table) {
-    const refused = refuseChange(current, next);
+    const refused = checkChange(current, next);
     assert.equal(refused === null, allowed, `${JSON.stringify(next)}: ${refused}`);
   }
 });

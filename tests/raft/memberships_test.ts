@@ -1,10 +1,5 @@
 import assert from "node:assert/strict";
-import {
-  isBootstrapping,
-  memberIds,
-  Memberships,
-  refuseChange,
-} from "../../src/raft/membership.ts";
+import { checkChange, isBootstrapping, memberIds, Memberships } from "../../src/raft/membership.ts";
 import { majority } from "../../src/raft/quorum.ts";
 import type { Index, Membership } from "../../src/raft/mod.ts";
 import { fc } from "../support/property.ts";
@@ -62,7 +57,7 @@ Deno.test("R4 Memberships refuse to go back", () => {
   assert.throws(() => stack.at(2), /R4/);
 });
 
-Deno.test("R5 refuseChange() allows what differs by one voter at most", () => {
+Deno.test("R5 checkChange() allows what differs by one voter at most", () => {
   const property = fc.property(
     crowdedMembershipArbitrary,
     crowdedMembershipArbitrary,
@@ -76,7 +71,7 @@ Deno.test("R5 refuseChange() allows what differs by one voter at most", () => {
       const isFoundedAgain = !isBootstrapping(current) && isBootstrapping(next); // R12
       const isLegal = young.length > 0 && new Set(ids).size === ids.length && changed <= 1 &&
         !isFoundedAgain;
-      assert.equal(refuseChange(current, next) === null, isLegal);
+      assert.equal(checkChange(current, next) === null, isLegal);
     },
   );
   fc.assert(property, { numRuns: 500 });
@@ -87,7 +82,7 @@ Deno.test("R5 the majorities of memberships that may follow each other intersect
   let pairs = 0;
   for (const old of all) {
     for (const young of all) {
-      if (refuseChange(membershipOf(old), membershipOf(young)) !== null) continue;
+      if (checkChange(membershipOf(old), membershipOf(young)) !== null) continue;
       pairs++;
       for (const one of majorities(old)) {
         for (const other of majorities(young)) {

@@ -71,7 +71,7 @@ Deno.test("parseFrame() reads only what FrameWriter has written, at any offset",
       const { bytes, check } = writer.seal({ ...place, kind: place.kind as "records" });
       assert.equal(bytes.length, frameBytes(payload.length));
       const parsed = parseFrame(bytes, 0, { hash, seed: place.seed });
-      assert.ok(parsed.state === "sound");
+      assert.ok(parsed.state === "valid");
       const { header } = parsed.frame;
       assert.deepEqual(parsed.frame.payload, payload);
       assert.deepEqual(
@@ -79,10 +79,10 @@ Deno.test("parseFrame() reads only what FrameWriter has written, at any offset",
         [place.kind, place.sequence, place.previous, check],
       );
       assert.equal(header.zeros, zeroSectors([bytes], place.offset));
-      assert.notEqual(parseFrame(bytes, 0, { hash, seed: (place.seed ^ 1) >>> 0 }).state, "sound");
+      assert.notEqual(parseFrame(bytes, 0, { hash, seed: (place.seed ^ 1) >>> 0 }).state, "valid");
       const damaged = bytes.slice();
       damaged[at % bytes.length]! ^= 1 << (at % 8);
-      assert.notEqual(parseFrame(damaged, 0, { hash, seed: place.seed }).state, "sound");
+      assert.notEqual(parseFrame(damaged, 0, { hash, seed: place.seed }).state, "valid");
       const cut = bytes.subarray(0, at % bytes.length);
       assert.equal(parseFrame(cut, 0, { hash, seed: place.seed }).state, "cut");
     },
@@ -91,7 +91,7 @@ Deno.test("parseFrame() reads only what FrameWriter has written, at any offset",
 
 Deno.test("parseFrame() never throws, whatever the bytes", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(250), (bytes, offset) => {
-    assert.notEqual(parseFrame(bytes, offset, { hash, seed: 0 }).state, "sound");
+    assert.notEqual(parseFrame(bytes, offset, { hash, seed: 0 }).state, "valid");
   }));
 });
 

@@ -17,22 +17,22 @@ type AnyRow = Row<Record<string, string | boolean>, string>;
 const BOTH = [false, true];
 const TABLES: [name: string, table: readonly AnyRow[], values: Values][] = [
   ["DIRECTORY_TABLE", DIRECTORY_TABLE as unknown as AnyRow[], {
-    identity: ["absent", "sound", "damaged", "newer", "otherCluster", "otherNode"],
+    identity: ["absent", "valid", "damaged", "newer", "otherCluster", "otherNode"],
     log: ["none", "fresh", "used"],
     snapshots: BOTH,
   }],
   ["SEGMENT_TABLE", SEGMENT_TABLE as unknown as AnyRow[], {
-    head: ["sound", "damaged", "newer"],
+    head: ["valid", "damaged", "newer"],
     owner: ["same", "otherCluster", "otherNode", "otherDirectory"],
     place: ["oldest", "follows", "gap", "misnamed", "unchained", "contradicts"],
   }],
   ["FRAME_TABLE", FRAME_TABLE as unknown as AnyRow[], {
-    frame: ["sound", "unreadable", "unchained", "newer", "damaged", "cut", "blank"],
+    frame: ["valid", "unreadable", "unchained", "newer", "damaged", "cut", "blank"],
     missingSector: BOTH,
     followed: BOTH,
   }],
   ["SNAPSHOT_TABLE", SNAPSHOT_TABLE as unknown as AnyRow[], {
-    marked: ["none", "sound", "missing", "damaged"],
+    marked: ["none", "valid", "missing", "damaged"],
     logReaches: BOTH,
     fallback: BOTH,
   }],
@@ -78,7 +78,7 @@ Deno.test("decide() fails when no row or two rows match", () => {
   assert.equal(decide(table, { x: false }).id, "b");
 });
 
-Deno.test("FRAME_TABLE never cuts off a complete frame, or one before a sound frame", () => {
+Deno.test("FRAME_TABLE never cuts off a complete frame, or one before a valid frame", () => {
   for (const conditions of combinations(TABLES[2]![2])) {
     const { action } = decide(TABLES[2]![1], conditions);
     if (action !== "cut") continue;

@@ -28,7 +28,7 @@ import {
 
 const SEGMENT = `data/wal/${segmentName(1)}`;
 
-/** A log of one frame, to which sound frames with any content can be added. */
+/** A log of one frame, to which valid frames with any content can be added. */
 async function prepared(): Promise<{
   disk: SimDisk;
   head: SegmentHead;
@@ -42,13 +42,13 @@ async function prepared(): Promise<{
   await directory.release();
   const bytes = disk.read(SEGMENT, 1e9);
   const first = parseFrame(bytes, 0, { hash, seed: HEAD_SEED });
-  assert.ok(first.state === "sound");
+  assert.ok(first.state === "valid");
   const parsed = readSegmentHead(first.frame.payload);
   assert.ok(parsed.ok);
   const head = parsed.value;
   const seed = recordsSeed(hash, head.directory);
   const second = parseFrame(bytes, first.frame.endOffset, { hash, seed });
-  assert.ok(second.state === "sound");
+  assert.ok(second.state === "valid");
   let { sequence, check } = second.frame.header;
   const frame = new FrameWriter(hash);
   return {
@@ -104,7 +104,7 @@ const IMPOSSIBLE: [string, LogRecord, RegExp][] = [
 ];
 
 for (const [what, record, reason] of IMPOSSIBLE) {
-  Deno.test(`openDataDirectory() refuses a sound frame with ${what}`, async () => {
+  Deno.test(`openDataDirectory() refuses a valid frame with ${what}`, async () => {
     const { disk, add } = await prepared();
     const offset = add((writer) => writeRecord(writer, record));
     const error = await refusalOn(disk);
@@ -113,7 +113,7 @@ for (const [what, record, reason] of IMPOSSIBLE) {
   });
 }
 
-Deno.test("openDataDirectory() refuses a sound frame of garbage, and of another kind", async () => {
+Deno.test("openDataDirectory() refuses a valid frame of garbage, and of another kind", async () => {
   const garbage = await prepared();
   garbage.add((writer) => writer.u8(77));
   assert.match((await refusalOn(garbage.disk)).reason, /unknown record kind 77/);

@@ -5,19 +5,19 @@ import {
   type BackupStore,
   checkBackup,
   type CheckedBackup,
-  endOf,
   listFiles,
   loadBackup,
   type LoadedBackup,
   openStore,
   pathIn,
+  readBackupEnd,
   type RestorableBackup,
   saveBackup,
   splitLocation,
   Spool,
   type StoredFile,
   SUFFIX,
-  unpacked,
+  unpackBackup,
 } from "../../backup/mod.ts";
 import {
   type BackupLocation,
@@ -120,7 +120,7 @@ export async function loadBackupFrom(
   context: Context,
   stored: BackupArgument,
 ): Promise<LoadedBackup> {
-  const source = unpacked(await open(context, stored), context.gunzip);
+  const source = unpackBackup(await open(context, stored), context.gunzip);
   return valueOf(
     await withCounter(context, stored.signal, (options) => loadBackup(source, options)),
   );
@@ -136,7 +136,7 @@ export async function openRestorable(
 ): Promise<RestorableBackup> {
   const { ports, gunzip } = context;
   const { path, chunks } = await open(context, stored);
-  const { digest, mayBePipe } = valueOf(await endOf(chunks, ports.hash));
+  const { digest, mayBePipe } = valueOf(await readBackupEnd(chunks, ports.hash));
   if (digest !== undefined) return { path, chunks, digest };
   // The digest is needed first, so the data is read twice. If the end is damaged, the first pass
   // finds where the damage begins.
@@ -144,12 +144,12 @@ export async function openRestorable(
   if (!unused.ok) throw new CommandError(describeStorageError(unused.error));
   const spool = mayBePipe ? new Spool(ports, stored.directory) : undefined;
   try {
-    const first = unpacked({ path, chunks: spool?.filledBy(chunks) ?? chunks }, gunzip);
+    const first = unpackBackup({ path, chunks: spool?.filledBy(chunks) ?? chunks }, gunzip);
     const checked = valueOf(
       await withCounter(context, stored.signal, (options) => checkBackup(first, options)),
     );
     const again = spool ?? (await open(context, stored)).chunks;
-    return { ...unpacked({ path, chunks: again }, gunzip), digest: checked.digest };
+    return { ...unpackBackup({ path, chunks: again }, gunzip), digest: checked.digest };
   } catch (error) {
     spool?.close();
     throw error;

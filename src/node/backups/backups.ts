@@ -35,11 +35,11 @@ type Context = MakerContext & {
 const LOOK_INTERVAL_MS = 5_000;
 /** A chosen node that has not begun by then is not chosen again at first. */
 const BEGIN_MS_MAX = 30_000;
-/** After a failure. It doubles up to the interval of the schedule. */
+/** The pause after a failure. It doubles up to the interval of the schedule. */
 const RETRY_MS_MIN = 30_000;
 /** A follower that lacks more entries than this is still catching up. */
 const LAG_MAX = 1_000;
-/** A little more than the store gets, so that the log can say what is left there. */
+/** Closing waits a little longer than the cleanup of the store, so that the log can say what is left there. */
 const CLOSE_TIMEOUT_MS = CLEANUP_MS + 250;
 
 type Task = { readonly id: string; readonly by: NodeId; readonly since: number };
@@ -59,7 +59,7 @@ export class Backups {
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
-  /** Known from other nodes or from the place of the backups. The record may be newer. */
+  /** The last backup as known from other nodes or from the place of the backups. The record may be newer. */
   #learned: LastBackup | undefined;
   /** As the chosen node: the present or last backup. */
   #job: Job | undefined;

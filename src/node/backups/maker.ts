@@ -13,7 +13,7 @@ export type MakerContext = NodeContext & { readonly snapshots: Snapshots };
 
 type BackupMakerOptions = {
   readonly keeper: Keeper;
-  /** In cluster time. */
+  /** Returns cluster time. */
   readonly nowMs: () => number;
   readonly pause: () => Promise<void>;
 };
@@ -39,7 +39,7 @@ export class BackupMaker {
     return saved;
   }
 
-  /** Also after a failure, because a full disk may be the reason. */
+  /** Deletes old backups. This is also done after a failure, because a full disk may be the reason. */
   async prune(doubtfulSince: (atMs: number) => number): Promise<void> {
     const { log } = this.#context;
     const { keeper, nowMs } = this.#options;

@@ -19,10 +19,10 @@ import {
   locationText,
   ok,
   peerAddressOf,
+  pollUntil,
   type Result,
   Secret,
   shellWord,
-  sleep,
 } from "../../base/mod.ts";
 import {
   admissionHash,
@@ -410,8 +410,8 @@ export class MemberChanges implements MemberOperations {
   }
 
   async #until(deadlineAt: number, holds: () => boolean): Promise<boolean> {
-    const { node: { ports: { clock } }, isStopped } = this.#parts;
-    while (!holds() && clock.now() < deadlineAt && !isStopped()) await sleep(clock, POLL_MS);
+    const { clock, isStopped } = this.#parts;
+    await pollUntil(clock, () => holds() || isStopped(), { pollMs: POLL_MS, deadlineAt });
     return holds();
   }
 }

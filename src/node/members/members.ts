@@ -20,7 +20,7 @@ import {
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { isVoter, memberOf, type Membership, type Message, type NodeId } from "../../raft/mod.ts";
-import { writeNote } from "../../storage/mod.ts";
+import { writeMarkerFile } from "../../storage/mod.ts";
 import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
 import { twoClustersRemedy } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
@@ -269,7 +269,7 @@ export class Members {
   #giveWay(): void {
     if (this.#isInSecondCluster) return;
     const { ports: { disk }, directory: path, self } = this.#parts.node;
-    void writeNote({ disk, path }, "halted", secondClusterText(self));
+    void writeMarkerFile({ disk, path }, "halted", secondClusterText(self));
     this.#isInSecondCluster = true;
     this.changes.notify(++this.#version);
   }

@@ -5,6 +5,7 @@ import {
   isSameLocation,
   isWildcard,
   limits,
+  pollUntil,
   type PublicKeyBytes,
   sleep,
 } from "../../base/mod.ts";
@@ -40,7 +41,7 @@ export class OwnEntry {
     this.#oldKeyUntil = Infinity;
     if (book.entries.some(({ isFounder }) => !isFounder)) {
       log.info("the old key stays in use until the cluster has stored the new one");
-      while (this.#corrected() !== null && !isStopped()) await sleep(clock, POLL_MS);
+      await pollUntil(clock, () => this.#corrected() === null || isStopped(), { pollMs: POLL_MS });
       await sleep(clock, limits.recordChangeWaitMs); // for the other nodes to apply it
     }
     if (this.#keys === keys) this.#oldKeyUntil = clock.now() + OLD_KEY_MS;

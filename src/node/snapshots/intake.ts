@@ -15,7 +15,7 @@ type Transfer = {
   readonly from: NodeId;
   readonly attempt: number;
   readonly receiver: SnapshotReceiver;
-  /** For the state machine only, because there is no space to store it. */
+  /** The snapshot is received only for the state machine, because there is no space to store it. */
   readonly inMemory: boolean;
   finishing: boolean;
 };

@@ -146,8 +146,8 @@ export class Snapshots {
   }
 
   /**
-   * Not while entries are applied but not stored (full disk), because the log must contain the
-   * snapshot's position.
+   * No snapshot is taken while entries are applied but not stored (full disk), because the log must
+   * contain the snapshot's position.
    */
   #mayTake(): boolean {
     return this.#snapshotter.idle && this.#hasPlace();

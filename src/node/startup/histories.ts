@@ -24,9 +24,9 @@ export type LogOutline = {
   readonly base: Index;
   /** The last known entry of each term. */
   readonly termEnds: readonly Position[];
-  /** Of the snapshot and each entry after it. */
+  /** The term of the snapshot and of each entry after it. */
   readonly terms: Float64Array;
-  /** Of the payload of each entry after the snapshot. */
+  /** The checksum of the payload of each entry after the snapshot. */
   readonly checks: Uint32Array;
   /** The committed memberships in hexadecimal, beginning with that of the snapshot. */
   readonly memberships: readonly { readonly index: Index; readonly members: string }[];

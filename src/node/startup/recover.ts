@@ -33,15 +33,15 @@ export type RecoveryOptions = {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash">;
   /** The data directories that are left. */
   readonly paths: readonly string[];
-  /** Damaged directories are read as far as they are sound. Otherwise they are refused. */
+  /** Damaged directories are read as far as they are valid. Otherwise they are refused. */
   readonly maySalvage?: boolean | undefined;
 };
 
 export type RecoveredState = {
   readonly state: KvState;
-  /** Of a backup with this state. */
+  /** The head that a backup of this state has. */
   readonly head: BackupReader["head"];
-  /** Only if it was made from the sound parts of a damaged snapshot. */
+  /** Set only if the state was made from the valid parts of a damaged snapshot. */
   readonly itemsLost?: number;
   /** That snapshot has lost the settings, and probably the tokens and the policy with them. */
   readonly areRecordsLost?: boolean;
@@ -58,7 +58,7 @@ export type FoundNode = {
   readonly isDiverged: boolean;
   /** Another node has seen a later start of this directory. */
   readonly isOldCopy: boolean;
-  /** Only if the directory is damaged. `last` is then the end of the sound part. */
+  /** Set only if the directory is damaged. `last` is then the end of the valid part. */
   readonly damage?: {
     readonly fault: string;
     /** The last index of which there is a trace. */
@@ -90,7 +90,7 @@ export type Recovery = {
   readonly voterIds: readonly NodeId[];
   /** The voters whose data directory is not among those found. */
   readonly absent: readonly NodeId[];
-  /** These, and the voters whose data directory is doubtful. */
+  /** The absent voters, and those whose data directory is doubtful. */
   readonly missing: readonly NodeId[];
   /**
    * Every acknowledged write is in a majority of the logs, so it is in one of those found. Exactly
@@ -140,7 +140,7 @@ function openWithout(
   const seen = paths.flatMap((path) => decodeStarts(readSideFile({ ...ports, path }, "peers")))
     .map(([, start]) => start);
   // No other logs are kept, because each may be large.
-  let [best, bestSound]: (Candidate | undefined)[] = [];
+  let [best, bestTrusted]: (Candidate | undefined)[] = [];
   for (const path of new Set(paths)) {
     const one = openStoppedDirectory({ ...ports, path }, maySalvage);
     if (!one.ok) {
@@ -157,23 +157,23 @@ function openWithout(
     if (passedOver.includes(path)) continue;
     const candidate = { node: next.node, directory: one.value };
     if (isBetter(candidate, best)) best = candidate;
-    if (!next.node.isDoubtful && isBetter(candidate, bestSound)) bestSound = candidate;
+    if (!next.node.isDoubtful && isBetter(candidate, bestTrusted)) bestTrusted = candidate;
   }
   if (best === undefined) return refuse(`${unusable.join("; ")}; restore a backup`);
   if (best.node.last.index === 0) return refuse(`${paths.join(" and ")} has no data`);
-  const sound = opened.filter(({ node }) => !node.isDoubtful);
-  // A sound majority has every acknowledged write, so a doubtful log could only add wrong ones.
+  const trusted = opened.filter(({ node }) => !node.isDoubtful);
+  // A majority without doubts has every acknowledged write, so a doubtful log could only add wrong ones.
   const hasMajority = ({ directory }: Candidate) =>
-    2 * missingIn(sound, directory).length < latestMembership(directory).voters.length;
+    2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
   // That does not hold for old copies, which show by lacking entries that another log has committed.
   const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
     contradictionOf(logOf(one), logOf(other)) === undefined;
-  const { node: used, directory } =
-    bestSound && hasMajority(bestSound) && (best.node.isDiverged || !isBehind(bestSound, best))
-      ? bestSound
-      : best;
+  const { node: used, directory } = bestTrusted && hasMajority(bestTrusted) &&
+      (best.node.isDiverged || !isBehind(bestTrusted, best))
+    ? bestTrusted
+    : best;
   const outdated = opened.filter((one) => opened.some((other) => isOutdated(one, other)))
     .map(({ node }) => node.path);
   const hasChoice = opened.some(({ node }) => node.last.index > 0 && !outdated.includes(node.path));
@@ -193,11 +193,11 @@ function openWithout(
     voters: voters.length,
     voterIds: voters,
     absent: missingIn(opened, directory),
-    missing: missingIn(sound, directory),
+    missing: missingIn(trusted, directory),
     isComplete: (state) => {
       if (used.isDoubtful || rivals.length > 0) return false;
       if (opened.some(({ log }) => log.commit > used.last.index)) return false;
-      const lacking = missingIn(sound, directory).length;
+      const lacking = missingIn(trusted, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
       const book = storedBook(state, hex(cluster));
       return voters.length > 0 && (book === null || !hasChangedMembers(book));

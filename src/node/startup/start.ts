@@ -26,7 +26,7 @@ import {
   type DataDirectory,
   describeStorageError,
   openDataDirectory,
-  writeNote,
+  writeMarkerFile,
 } from "../../storage/mod.ts";
 import { ClusterLevel, levelMismatch } from "../cluster_level.ts";
 import { AddressBook } from "../members/address_book.ts";
@@ -90,7 +90,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     listen: options.listen ?? peerAddressOf(ownLocation(options)),
     peers: book.peers,
     starts,
-    refuse: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
+    checkMember: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
     isUnbound: (id) => {
       const membership = node?.membership ?? recovered;
       return !isBootstrapping(membership) && isVoter(membership, id, "");
@@ -149,7 +149,7 @@ async function initialState(
     : null;
   if (reason === null) return ok({ kv: kv.value, level, book });
   // Otherwise a later start, while the old cluster is down for a moment, would replace it.
-  await writeNote({ disk: options.ports.disk, path: options.directory }, "halted", reason);
+  await writeMarkerFile({ disk: options.ports.disk, path: options.directory }, "halted", reason);
   return err({ reason, isPermanent: true });
 }
 

@@ -10,11 +10,10 @@ import type { Forward, ForwardReply } from "../../peers/mod.ts";
 import type { Entry, Index, NodeId } from "../../raft/mod.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import type { NodeContext } from "../context.ts";
-import { forwardedWrites } from "./forwarded_writes.ts";
 import type { FullDisk } from "../full_disk.ts";
 import { PendingWrites } from "./pending_writes.ts";
 import { Proposals } from "./proposals.ts";
-import type { Reply } from "./reply.ts";
+import { encodeReplies, type Reply } from "./reply.ts";
 import { failures, type Submission } from "./submission.ts";
 import type { Failure } from "../types.ts";
 
@@ -188,4 +187,46 @@ export class Writes {
   get #leader(): NodeId | null {
     return this.#context.raft.leader;
   }
+}
+
+type ForwardOptions = {
+  readonly nowMs: number;
+  /** The highest level that this node supports. */
+  readonly levelMax: number;
+  /** Called once, with the replies to all commands, when the last of them is settled. */
+  readonly send: (replies: Uint8Array[]) => void;
+};
+
+/** The commands of a frame that another node has forwarded to this one. */
+function forwardedWrites(
+  { commands, deadlineMs }: Forward,
+  { nowMs, levelMax, send }: ForwardOptions,
+): Submission[] {
+  const replies: Reply[] = new Array(commands.length);
+  let open = commands.length;
+  const submissions = commands.map((command, position): Submission => ({
+    command,
+    deadlineAt: nowMs + deadlineMs,
+    settle(reply) {
+      replies[position] = reply;
+      if (--open === 0) send(encodeReplies(replies));
+    },
+  }));
+  return submissions.filter((submission) => isReadable(submission, levelMax));
+}
+
+/** All nodes must be able to apply an entry, so an unreadable command must not reach the log. */
+function isReadable({ command, settle }: Submission, levelMax: number): boolean {
+  const problem = checkCommand(command, levelMax);
+  if (problem !== null) settle(unreadable(problem));
+  return problem === null;
+}
+
+function unreadable(reason: string): Result<Outcome, Failure> {
+  return err({
+    code: "leaderChanged",
+    effect: "none",
+    reason: `the leader cannot read the forwarded command: ${reason}`,
+    leader: null,
+  });
 }

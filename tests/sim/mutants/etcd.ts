@@ -114,7 +114,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     story: "The leader looks for expired leases by the time of the last command.",
     ...of("node/expirer.ts"),
     find: "leases.due(time.nowMs())",
-    replace: "leases.due(this.#options.applier.kv.timeMs)",
+    replace: "leases.due(state().timeMs)",
   },
   {
     name: "etcd-lease-at-level-1",

@@ -1,5 +1,5 @@
 /**
- * Notes that a node leaves in its data directory for its next start. Only the name of such a file
+ * Marker files that a node leaves in its data directory for its next start. Only the name of such a file
  * counts, so that it also works on a full disk. Its text is for the operator.
  */
 
@@ -10,34 +10,34 @@ import type { OpenOptions } from "./types.ts";
 type Place = Pick<OpenOptions, "disk" | "path">;
 
 /** `halted`: the node must not run again. `diverged`: its state differs from that of a majority. */
-export const NOTES = ["halted", "diverged"] as const;
-export type Note = typeof NOTES[number];
+export const MARKER_FILES = ["halted", "diverged"] as const;
+export type MarkerFile = typeof MARKER_FILES[number];
 
-const NOTE_BYTES_MAX = 4096;
+const TEXT_BYTES_MAX = 4096;
 
-/** Undefined if there is no such note; empty if it has no text. */
-export function readNote({ disk, path }: Place, note: Note): string | undefined {
-  const read = attempt(() => disk.read(`${path}/${note}`, NOTE_BYTES_MAX));
+/** Undefined if there is no such file; empty if it has no text. */
+export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): string | undefined {
+  const read = attempt(() => disk.read(`${path}/${marker}`, TEXT_BYTES_MAX));
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
-  const exists = attempt(() => disk.exists(`${path}/${note}`));
+  const exists = attempt(() => disk.exists(`${path}/${marker}`));
   return exists.ok && exists.value ? "" : undefined;
 }
 
 /** The file exists when this returns, so that the end of the process cannot prevent it. */
-export function writeNote(
+export function writeMarkerFile(
   { disk, path }: Place,
-  note: Note,
+  marker: MarkerFile,
   text: string,
 ): Promise<Result<void, StorageError>> {
   return attemptAsync(async () => {
-    const name = `${path}/${note}`;
+    const name = `${path}/${marker}`;
     if (disk.exists(name)) return;
     const file = attempt(() => disk.open(name, "create"));
     if (file.ok) {
       attempt(() => file.value.writeAt(0, utf8(`${text}\n`)));
       await attemptAsync(() => file.value.sync());
       file.value.close();
-    } else if (note === "halted") {
+    } else if (marker === "halted") {
       // Without space or a free descriptor, a file can still be renamed. No start needs this one.
       disk.rename(`${path}/LOCK`, name);
     } else return;
@@ -45,10 +45,10 @@ export function writeNote(
   });
 }
 
-/** If this fails, the note only makes the next start more careful than necessary. */
-export async function removeNote({ disk, path }: Place, note: Note): Promise<void> {
+/** If this fails, the file only makes the next start more careful than necessary. */
+export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
   await attemptAsync(() => {
-    disk.remove(`${path}/${note}`);
+    disk.remove(`${path}/${marker}`);
     return disk.syncDirectory(path);
   });
 }
@@ -58,7 +58,7 @@ export function checkNotHalted(place: Place): Result<void, StorageError> {
   const exists = attempt(() => place.disk.exists(`${place.path}/halted`));
   if (!exists.ok) return exists;
   if (!exists.value) return ok();
-  const text = readNote(place, "halted") ?? "";
+  const text = readMarkerFile(place, "halted") ?? "";
   const reason = `this node has stopped for good${text === "" ? "" : `: ${text}`}`;
   return err(storageError("halted", `${place.path}/halted`, reason));
 }
