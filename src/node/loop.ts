@@ -224,7 +224,7 @@ export class Loop implements LoopControl {
     writes.close();
     reads.failAll(failures.stopping(raft.leader));
     cluster.close();
-    snapshots.close();
+    const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
     await Promise.all([
@@ -233,6 +233,7 @@ export class Loop implements LoopControl {
       book.close(),
       starts.close(),
     ]);
+    await snapshotsClosed;
     await backupsClosed;
     await directory.release();
   }

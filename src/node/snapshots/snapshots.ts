@@ -177,10 +177,11 @@ export class Snapshots {
 
   /** A snapshot with everything that is applied now. Its reader must be closed. */
   async upToDate(): Promise<Result<SnapshotReader, string>> {
-    const { applier, directory: { snapshots }, clock } = this.#context;
+    const { applier, directory: { snapshots }, clock, isStopped } = this.#context;
     const { applied } = applier;
     const giveUpAt = clock.now() + UP_TO_DATE_MS_MAX;
     while (clock.now() < giveUpAt) {
+      if (isStopped()) return err("the node has stopped");
       if (applier.isDiverged) return err("the data of this node is wrong");
       const latest = snapshots.latest();
       if (latest && latest.position.index >= applied && !snapshots.isDamaged(latest.position)) {
@@ -287,9 +288,10 @@ export class Snapshots {
     this.#sender.tick(reading);
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.#sender.cancelAll();
     this.#intake.suspend();
+    return this.#snapshotter.close();
   }
 
   /** Returns whether the snapshot is durable. */

@@ -29,7 +29,8 @@ export class Snapshotter {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #store: SnapshotStore;
-  #busy = false;
+  #writing: Promise<unknown> | undefined;
+  #isClosed = false;
   #failedAt = Number.NEGATIVE_INFINITY;
   readonly #durationMs = Histogram.ofLatency();
   #failed = 0;
@@ -43,7 +44,8 @@ export class Snapshotter {
 
   /** Whether a snapshot may start now: only one at a time, and not immediately after a failure. */
   get idle(): boolean {
-    return !this.#busy && this.#clock.now() - this.#failedAt >= RETRY_MS;
+    return this.#writing === undefined && !this.#isClosed &&
+      this.#clock.now() - this.#failedAt >= RETRY_MS;
   }
 
   get metrics(): Omit<SnapshotMetrics, "received"> {
@@ -57,11 +59,12 @@ export class Snapshotter {
    * succeed.
    */
   async take(ref: SnapshotRef, image: Image): Promise<boolean> {
-    this.#busy = true;
     const startedAt = this.#clock.now();
-    const written = await this.#write(ref, image);
+    const writing = this.#writing = this.#write(ref, image);
+    const written = await writing;
     image.close();
-    this.#busy = false;
+    this.#writing = undefined;
+    if (written === null) return false;
     const { index } = ref.position;
     if (!written.ok) {
       this.#failedAt = this.#clock.now();
@@ -76,11 +79,18 @@ export class Snapshotter {
     return true;
   }
 
-  async #write(ref: SnapshotRef, image: Image): Promise<Result<number, StorageError>> {
+  /** Gives up the snapshot that is being written, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#writing;
+  }
+
+  /** Returns the size of the snapshot, or null if it was given up. */
+  async #write(ref: SnapshotRef, image: Image): Promise<Result<number, StorageError> | null> {
     const created = this.#store.create(ref, image.level);
     if (!created.ok) return created;
     const bytes = await this.#writeBlocks(created.value, image);
-    if (!bytes.ok) {
+    if (!bytes?.ok) {
       created.value.abort();
       return bytes;
     }
@@ -88,10 +98,14 @@ export class Snapshotter {
     return finished.ok ? bytes : err(finished.error);
   }
 
-  async #writeBlocks(writer: SnapshotWriter, image: Image): Promise<Result<number, StorageError>> {
+  async #writeBlocks(
+    writer: SnapshotWriter,
+    image: Image,
+  ): Promise<Result<number, StorageError> | null> {
     let bytes = 0;
     const pace = new Pace(this.#clock);
     for (const block of image.blocks()) {
+      if (this.#isClosed) return null;
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
