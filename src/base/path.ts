@@ -18,7 +18,7 @@ export function pathFault(path: string): string | null {
 }
 
 /**
- * Why a valid path may not be what the user means, in the same form; or null. `~/data` is taken
+ * Why a valid path may not be what the user means, or null. `~/data` is taken
  * literally, so the data would not be where the user looks for it.
  */
 export function pathDoubt(path: string): string | null {

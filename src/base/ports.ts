@@ -76,7 +76,7 @@ export type ProcessUsage = {
   readonly cpuSeconds: number;
   readonly residentBytes: number;
   readonly heapBytes: number;
-  /** Of all byte arrays, including those that wait for the garbage collector. */
+  /** The size of all byte arrays, including those that wait for the garbage collector. */
   readonly bufferBytes: number;
   /** Undefined where the system does not provide it. */
   readonly openFiles: number | undefined;
@@ -251,14 +251,14 @@ export class NetworkError extends Error {
 export interface Connection {
   /** Where the other side is, for logs and per-address limits. */
   readonly remote: Address;
-  /** Where this side is. Only of connections that were dialed, and not on every network. */
+  /** The address of this side. Only dialed connections have it, and not on every network. */
   readonly local?: Address | undefined;
   /**
    * The common name of the client's verified certificate; empty when the certificate has none or
    * several. Absent when the client sent no certificate.
    */
   readonly certified?: string | undefined;
-  /** Of that certificate, if it is among `TlsCredentials.issued`. */
+  /** The fingerprint of that certificate, if it is among `TlsCredentials.issued`. */
   readonly fingerprint?: string | undefined;
   /** For a client with TLS: the protocol that the handshake has chosen, or empty. */
   readonly alpn?: string | undefined;

@@ -31,14 +31,14 @@ type Place = { readonly disk: Disk; readonly hash: Hash; readonly path: string }
 const PEM_BYTES_MAX = 1024 * 1024;
 
 export class AuthorityFiles {
-  /** False until the first attempt to write them has ended. */
+  /** False until the first attempt to write the files has ended. */
   wereTried = false;
   readonly file: SideFile;
   readonly #place: Place;
   readonly #log: Log;
   #written: Stored<Trust> | undefined;
   #writing: Promise<void> | undefined;
-  #trouble: string | null = null;
+  #problem: string | null = null;
 
   constructor(place: Place, log: Log) {
     this.file = new SideFile(place, "authority");
@@ -59,15 +59,15 @@ export class AuthorityFiles {
     return ok(copy?.ok ? copy.value : undefined);
   }
 
-  /** Does nothing while a write is under way, and logs failures. So call it again and again. */
+  /** Does nothing while a write is under way, and logs failures. Call it regularly. */
   keep(trust: Stored<Trust>): void {
     if (trust === this.#written || this.#writing !== undefined) return;
-    this.#writing = this.#write(trust).then((trouble) => {
-      if (trouble === null) this.#written = trust;
-      else if (trouble !== this.#trouble) {
-        this.#log.warn("authority not stored", { reason: trouble });
+    this.#writing = this.#write(trust).then((problem) => {
+      if (problem === null) this.#written = trust;
+      else if (problem !== this.#problem) {
+        this.#log.warn("authority not stored", { reason: problem });
       }
-      this.#trouble = trouble;
+      this.#problem = problem;
       this.wereTried = true;
       this.#writing = undefined;
     });

@@ -10,18 +10,20 @@ import {
 } from "../api/mod.ts";
 import {
   assert,
+  DiskError,
   err,
   FileCopies,
   NetworkError,
   ok,
+  renewFile,
   type Result,
   type TlsCredentials,
+  utf8,
 } from "../base/mod.ts";
 import { clientHosts, type Config, isAuthenticated, listenHost } from "../config/mod.ts";
 import { ClusterTls, type ClusterTlsOptions, credentialsWhileLoading } from "./cluster_tls.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import type { Node, StartError } from "../node/mod.ts";
-import { writeOperatorToken } from "./operator_token.ts";
 import { certificateSigner } from "../platform/mod.ts";
 import {
   Authentication,
@@ -141,7 +143,7 @@ function httpOptions(
   };
 }
 
-/** `issued`: by the authority of the cluster, if the node uses it. */
+/** `issued` has the credentials from the cluster's authority, if the node uses that. */
 function portTls(
   { config, tls }: KevaNodeOptions,
   issued: TlsCredentials | undefined,
@@ -241,12 +243,23 @@ function complete(files: TlsFiles): TlsCredentials {
   return files;
 }
 
-/** If clients need not authenticate, removes the token file of an earlier start. */
+/**
+ * Writes the file `operator.token`, with which a user who can read the files of a node can administer
+ * it. If clients need not authenticate, removes the token file of an earlier start.
+ */
 async function operatorToken(
   config: Config,
   ports: KevaNodeOptions["ports"],
 ): Promise<Result<OperatorToken | undefined, StartError>> {
   const token = isAuthenticated(config) ? makeOperatorToken(ports) : undefined;
-  const written = await writeOperatorToken(ports.disk, config.workingDirectory, token?.text);
-  return written.ok ? ok(token) : err({ reason: written.error });
+  const path = `${config.workingDirectory}/operator.token`;
+  const temporary = `${path}.new`;
+  try {
+    if (token === undefined) [temporary, path].forEach((one) => ports.disk.remove(one));
+    else await renewFile(ports.disk, { path, temporary }, utf8(`${token.text.reveal()}\n`));
+    return ok(token);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return err({ reason: `cannot write ${path}: ${error.reason}` });
+  }
 }

@@ -45,12 +45,12 @@ export type ClusterTlsOptions = {
   readonly lifetimeMs: number;
   readonly replica: Replica;
   readonly log: Log;
-  /** A certificate among them is shown instead of one from the authority. */
+  /** If these have a certificate, clients get it instead of one from the authority. */
   readonly files: TlsFiles;
 };
 
 export type TlsPort = {
-  readonly listener: { use(credentials: TlsCredentials): void | Promise<void> };
+  readonly listener: { use(credentials: TlsCredentials): void };
   readonly counters: TlsCounters;
 };
 
@@ -61,8 +61,8 @@ type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
   readonly expiresMs: number;
 };
 
-/** The wall clock may jump, so it is looked at regularly instead of setting a timer for the renewal. */
-const LOOK_INTERVAL_MS = 1_000;
+/** The wall clock may jump, so it is checked regularly. A timer for the renewal could be late. */
+const CHECK_INTERVAL_MS = 1_000;
 /** A new cluster raises its level within this time. */
 const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
@@ -126,7 +126,7 @@ export class ClusterTls implements AuthorityInUse {
   start(port: TlsPort | undefined): void {
     const { replica, ports: { clock } } = this.#options;
     this.#port = port;
-    const timer = clock.every(LOOK_INTERVAL_MS, () => this.#review());
+    const timer = clock.every(CHECK_INTERVAL_MS, () => this.#review());
     const unlisten = replica.advances.listen(() => {
       if (replica.state.recordsVersion !== this.#recordsVersion) this.#review();
     });
@@ -134,14 +134,14 @@ export class ClusterTls implements AuthorityInUse {
       timer.cancel();
       unlisten();
     };
-    void this.#publish();
+    this.#publish();
     this.#review();
   }
 
   /** Takes the content of files that have changed. */
-  use(files: TlsFiles): Promise<void> {
+  use(files: TlsFiles): void {
     this.#files = files;
-    return this.#publish();
+    this.#publish();
   }
 
   async stop(): Promise<void> {
@@ -152,8 +152,8 @@ export class ClusterTls implements AuthorityInUse {
 
   #review(): void {
     if (this.#unfollow === undefined) return;
-    // At once, so that a revocation is in force when this node confirms that it has applied it.
-    if (this.#follow()) void this.#publish();
+    // This is not deferred, so that a revocation is in force when this node confirms that it has applied it.
+    if (this.#follow()) this.#publish();
     if (this.#isOfCluster) this.#store.keep(this.#trust);
     else if (!this.#isCreating) void this.#create();
     if (!this.#isSigning && this.#isDue) void this.#renew().then(() => this.#publish());
@@ -199,7 +199,7 @@ export class ClusterTls implements AuthorityInUse {
     }
     const { ports: { clock }, lifetimeMs } = this.#options;
     const nowMs = clock.wallTime();
-    return own.expiresMs - nowMs < lifetimeMs / 3 || nowMs < own.madeAtMs - LOOK_INTERVAL_MS;
+    return own.expiresMs - nowMs < lifetimeMs / 3 || nowMs < own.madeAtMs - CHECK_INTERVAL_MS;
   }
 
   async #renew(): Promise<void> {
@@ -226,19 +226,19 @@ export class ClusterTls implements AuthorityInUse {
     return hostsOf(config, parseAddress(listed ?? "")?.host ?? self.address);
   }
 
-  async #publish(): Promise<void> {
+  #publish(): void {
     const isComplete = this.#isOfCluster &&
       (this.#own === undefined || this.#own.authority === this.#trust.authority.id);
     const port = this.#port;
     if (port && this.#own && this.isRenewing) {
       port.counters.certificateEndsAtMs = this.#own.expiresMs;
     }
-    await port?.listener.use(this.credentials);
+    port?.listener.use(this.credentials);
     this.#hasServed ||= isComplete;
   }
 }
 
-/** For a node that has no state yet: by the authority that it knew when it last ran. */
+/** A loading node has no state yet, so it uses the authority that it knew when it last ran. */
 export async function credentialsWhileLoading(
   options: Omit<ClusterTlsOptions, "replica">,
 ): Promise<Result<TlsCredentials, string>> {

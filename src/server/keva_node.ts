@@ -2,6 +2,7 @@
 
 import manifest from "../../deno.json" with { type: "json" };
 import type { InProcessFetch } from "../api/mod.ts";
+import { type BackupPlan, openStore } from "../backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
   bootstrapOf,
@@ -14,8 +15,7 @@ import {
 } from "../config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
-import { ed25519 } from "../platform/mod.ts";
-import { backupPlan } from "./backup_plan.ts";
+import { ed25519, outside } from "../platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
 import { Loading } from "./loading.ts";
@@ -249,6 +249,15 @@ function affordable(wanted: number, reserved: number, process: Process, log: Log
   const cure = "fewer clients than limits.connections_max: raise the limit on open files";
   log.warn(cure, { connections, wanted });
   return { connectionsMax: connections, openFilesMax: spare + (process.usage().openFiles ?? 0) };
+}
+
+/** Undefined: there are no scheduled backups. */
+function backupPlan(options: KevaNodeOptions): BackupPlan | undefined {
+  const { config: { backup }, ports } = options;
+  if (backup?.to === undefined) return undefined;
+  const { everyMs, keep, store: settings } = backup;
+  const reached = { ports, settings, outside: options.outside ?? outside() };
+  return { store: openStore(backup.to, reached), everyMs, keep };
 }
 
 function member({ identity, address, peerPort, userPort }: NodeConfig): NodeMember {

@@ -11,7 +11,7 @@ import type { LoadStep } from "../storage/mod.ts";
 /** With less data, a start is slow only because the machine is busy. */
 const LARGE_BYTES = 32 * 1024 * 1024;
 const INTERVAL_MS = 2_000;
-/** For requests that are on their way. Their clients would not know that they had no effect. */
+/** Requests on their way get this time to be refused, so that their clients know that they had no effect. */
 const DRAIN_TIMEOUT_MS = 500;
 
 type Port = Result<Pick<HttpServer, "drain">, string>;
@@ -45,7 +45,7 @@ export class Loading {
     this.#timer ??= this.#options.clock.every(INTERVAL_MS, () => this.#show());
   }
 
-  /** The files are read. Reports until `node` has applied what its log knows to be committed. */
+  /** Call it when the files are read. Reports until `node` has applied what its log knows to be committed. */
   follow(node: Pick<Node, "status" | "replayed">): void {
     if (this.#timer === undefined) return;
     const { applied, commit } = node.status();
@@ -63,7 +63,7 @@ export class Loading {
     if (port?.ok) await port.value.drain(DRAIN_TIMEOUT_MS);
   }
 
-  /** The start has failed. */
+  /** Call it when the start has failed. */
   abort(): Promise<void> {
     this.#timer?.cancel();
     return this.freePort();

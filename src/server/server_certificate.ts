@@ -36,7 +36,7 @@ export type ServerCertificateOptions = {
   readonly hosts: CertificateUse["hosts"];
   readonly counters: TlsCounters;
   /** It uses `tls.credentials` at first. */
-  readonly listener: { use(credentials: TlsFiles): void | Promise<void> };
+  readonly listener: { use(credentials: TlsFiles): void };
 };
 
 export class ServerCertificate {
@@ -66,8 +66,7 @@ export class ServerCertificate {
     }
     if (JSON.stringify(read.value) === JSON.stringify(this.#inUse)) return;
     this.#inUse = read.value;
-    const changing = listener.use(read.value);
-    if (changing !== undefined) await changing;
+    listener.use(read.value);
     await this.#report(read.value);
   }
 

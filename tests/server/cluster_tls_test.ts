@@ -172,7 +172,7 @@ Deno.test("with a certificate in files, a node shows that one and accepts the au
   const { tls, now } = await start(await newCluster(), { files });
   const issued = { authorities: pem(), fingerprints: [] };
   assert.deepEqual(now(), { ...files, issued });
-  await tls.use({ ...files, certificate: "renewed" });
+  tls.use({ ...files, certificate: "renewed" });
   assert.deepEqual(now(), { ...files, certificate: "renewed", issued });
 });
 

@@ -14,7 +14,7 @@ import {
   type Secret,
   sleep,
 } from "../../base/mod.ts";
-import { type CallError, GrpcClient, GrpcCode, type Method } from "../grpc/client.ts";
+import { GrpcClient, GrpcCode, type GrpcFailure, type Method } from "../grpc/client.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import * as messages from "./messages.ts";
 
@@ -67,7 +67,7 @@ export class EtcdClient {
   readonly #options: EtcdClientOptions;
   /** The index of the endpoint in use. */
   #at = 0;
-  #session: Promise<Result<Session, CallError>> | undefined;
+  #session: Promise<Result<Session, GrpcFailure>> | undefined;
   #grpc: GrpcClient | undefined;
   /** The cluster id in the first answer. */
   #clusterId: bigint | undefined;
@@ -135,7 +135,7 @@ export class EtcdClient {
     return err({ kind: "other", reason });
   }
 
-  async #open(endpoint: EtcdEndpoint): Promise<Result<Session, CallError>> {
+  async #open(endpoint: EtcdEndpoint): Promise<Result<Session, GrpcFailure>> {
     const { clock, timeoutMs, user } = this.#options;
     let grpc: GrpcClient;
     try {
@@ -163,7 +163,7 @@ function methodOf<Request, Response>(
   return { path: `/etcdserverpb.${name}`, request, response };
 }
 
-function kindOf({ code, message }: CallError): EtcdFailure["kind"] {
+function kindOf({ code, message }: GrpcFailure): EtcdFailure["kind"] {
   const isSilent = code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded;
   if (isSilent || code === GrpcCode.unknown || TRANSIENT.test(message)) return "unreachable";
   if (/has been compacted/.test(message)) return "compacted";

@@ -2,7 +2,7 @@
 
 import { err, ok } from "../../base/mod.ts";
 import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
-import type { Answering } from "../grpc/method.ts";
+import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { isOfGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
@@ -26,7 +26,7 @@ export function authorization(request: Request): string | null {
  * Patroni asks before it logs in. So a caller without credentials gets the address that it has used as
  * the only member, which tells it nothing.
  */
-export const memberList: Answering<Nothing, typeof messages.MEMBERS_RESPONSE> = (
+export const memberList: UnaryHandler<Nothing, typeof messages.MEMBERS_RESPONSE> = (
   _request,
   { service, request },
 ) => {
@@ -56,7 +56,7 @@ export const memberList: Answering<Nothing, typeof messages.MEMBERS_RESPONSE> = 
   return ok({ header: headerOf(service), members });
 };
 
-export const status: Answering<Nothing, typeof messages.STATUS_RESPONSE> = (
+export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
   _request,
   { service, caller },
 ) => {
@@ -81,7 +81,7 @@ export const status: Answering<Nothing, typeof messages.STATUS_RESPONSE> = (
 const ACTIVATE = 1;
 
 /** There are no alarms: a full disk or quota stops writes only while it is full. */
-export const alarm: Answering<typeof messages.ALARM_REQUEST, typeof messages.HEADED> = (
+export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.HEADED> = (
   { action },
   { service },
 ) =>
@@ -90,11 +90,11 @@ export const alarm: Answering<typeof messages.ALARM_REQUEST, typeof messages.HEA
     : ok({ header: headerOf(service) });
 
 /** There is nothing to do, because snapshots replace the log. */
-export const defragment: Answering<Nothing, typeof messages.HEADED> = (_request, { service }) =>
+export const defragment: UnaryHandler<Nothing, typeof messages.HEADED> = (_request, { service }) =>
   ok({ header: headerOf(service) });
 
 /** The password is a token of Keva, which says who its holder is. It is also the token of the session. */
-export const authenticate: Answering<
+export const authenticate: UnaryHandler<
   typeof messages.AUTHENTICATE_REQUEST,
   typeof messages.AUTHENTICATE_RESPONSE
 > = ({ password }, { service, request }) => {

@@ -1,7 +1,13 @@
 /** etcd's v3 API: each method for gRPC and for the JSON gateway. */
 
 import { err } from "../../base/mod.ts";
-import { type Answering, type Conversing, duplex, unary, unimplemented } from "../grpc/method.ts";
+import {
+  duplex,
+  type StreamHandler,
+  unary,
+  type UnaryHandler,
+  unimplemented,
+} from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { jsonResponse } from "../http/response.ts";
 import { type Endpoint, textParameter } from "../http/route.ts";
@@ -36,7 +42,7 @@ export const etcdGateway: readonly Endpoint[] = gateway;
 
 function add<In extends Schema, Out extends Schema>(
   { paths: [name, ...paths], ...method }: Method<In, Out>,
-  run: NoInfer<Answering<In, Out>>,
+  run: NoInfer<UnaryHandler<In, Out>>,
 ): void {
   methods.push(unary({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, run));
   for (const path of paths.flatMap(withPrefixes)) {
@@ -46,7 +52,7 @@ function add<In extends Schema, Out extends Schema>(
 
 function addStream<In extends Schema, Out extends Schema>(
   { paths: [name, ...paths], ...method }: Method<In, Out>,
-  open: NoInfer<Conversing<In, Out>>,
+  open: NoInfer<StreamHandler<In, Out>>,
 ): void {
   methods.push(duplex({ ...COMMON, ...method, path: `/etcdserverpb.${name}` }, open));
   for (const path of paths.flatMap(withPrefixes)) {

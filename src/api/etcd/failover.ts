@@ -4,7 +4,7 @@
  */
 
 import { err } from "../../base/mod.ts";
-import type { Answering, Call, Reply } from "../grpc/method.ts";
+import type { Call, Reply, UnaryHandler } from "../grpc/method.ts";
 import { isOfGoClient } from "../http/go_client.ts";
 import type { Decoded } from "../protobuf/schema.ts";
 import { needsLeader } from "./errors.ts";
@@ -16,9 +16,9 @@ const READ_MS_MIN = 500;
 
 /** A write that may have been sent cannot be repeated, so it keeps all of its time. */
 export function writing<In, Out>(
-  run: Answering<In, Out>,
+  run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
-): Answering<In, Out> {
+): UnaryHandler<In, Out> {
   return (input, call) =>
     // A caller that needs a leader has asked for the error "no leader".
     isOfGoClient(call.request) && !isStale?.(input) && !needsLeader(call.request)
@@ -28,9 +28,9 @@ export function writing<In, Out>(
 
 /** A read gets half of its time, so that another node can be tried if this one is behind. */
 export function reading<In, Out>(
-  run: Answering<In, Out>,
+  run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
-): Answering<In, Out> {
+): UnaryHandler<In, Out> {
   return (input, call) => {
     if (!isOfGoClient(call.request) || isStale?.(input)) return run(input, call);
     const { timeoutMs = 0 } = call.options;

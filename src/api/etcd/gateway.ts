@@ -4,13 +4,13 @@ import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.t
 import type { Service } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import {
-  type Answering,
   type Call,
   type CallError,
-  type Conversing,
   interrupted,
   type MessageStream,
   type Reply,
+  type StreamHandler,
+  type UnaryHandler,
 } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { jsonBody } from "../http/json_body.ts";
@@ -57,7 +57,7 @@ const READ_HEADERS = [
 
 export function jsonUnary<In extends Schema, Out extends Schema>(
   route: Route<In, Out>,
-  run: Answering<In, Out>,
+  run: UnaryHandler<In, Out>,
 ): Endpoint {
   return endpointOf(route, async (call) => {
     const input = await messageIn(route.input, call.request.body, call.service);
@@ -71,7 +71,7 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
 /** The body has the requests, one on each line. Each response is a line too. */
 export function jsonStream<In extends Schema, Out extends Schema>(
   route: Route<In, Out>,
-  open: Conversing<In, Out>,
+  open: StreamHandler<In, Out>,
 ): Endpoint {
   return endpointOf(route, async (call) => {
     const input = await messagesIn(route.input, call.request.body, call.service);

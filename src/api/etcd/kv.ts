@@ -8,7 +8,7 @@ import type {
   ReadResult,
   Service,
 } from "../../service/mod.ts";
-import type { Answering, Call, Reply } from "../grpc/method.ts";
+import type { Call, Reply, UnaryHandler } from "../grpc/method.ts";
 import type { Decoded, Encodable, LongList } from "../protobuf/schema.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
@@ -37,22 +37,22 @@ type Answered = {
   readonly service: Service;
 };
 
-export const range: Answering<typeof messages.RANGE_REQUEST, typeof messages.RANGE_RESPONSE> = (
+export const range: UnaryHandler<typeof messages.RANGE_REQUEST, typeof messages.RANGE_RESPONSE> = (
   request,
   call,
 ) => run(rangeOperation(request), { call, isStale: request.serializable }, rangeResponse);
 
-export const put: Answering<typeof messages.PUT_REQUEST, typeof messages.PUT_RESPONSE> = (
+export const put: UnaryHandler<typeof messages.PUT_REQUEST, typeof messages.PUT_RESPONSE> = (
   request,
   call,
 ) => run(putOperation(request), { call }, putResponse);
 
-export const deleteRange: Answering<
+export const deleteRange: UnaryHandler<
   typeof messages.DELETE_REQUEST,
   typeof messages.DELETE_RESPONSE
 > = (request, call) => run(deleteOperation(request), { call }, deleteResponse);
 
-export const txn: Answering<typeof messages.TXN_REQUEST, typeof messages.TXN_RESPONSE> = (
+export const txn: UnaryHandler<typeof messages.TXN_REQUEST, typeof messages.TXN_RESPONSE> = (
   request,
   call,
 ) => run(txnOperation(request), { call, isStale: isStale(request) }, txnResponse);
@@ -64,7 +64,7 @@ export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUES
     operations.every(({ request_range }) => request_range?.serializable);
 }
 
-export const compact: Answering<typeof messages.COMPACTION_REQUEST, typeof messages.HEADED> =
+export const compact: UnaryHandler<typeof messages.COMPACTION_REQUEST, typeof messages.HEADED> =
   async (
     { revision },
     { service, caller, options },

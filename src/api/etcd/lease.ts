@@ -2,7 +2,7 @@
 
 import { err, limits, ok } from "../../base/mod.ts";
 import type { RequestOptions } from "../../service/mod.ts";
-import type { Answering, Conversing } from "../grpc/method.ts";
+import type { StreamHandler, UnaryHandler } from "../grpc/method.ts";
 import { isOfGoClient } from "../http/go_client.ts";
 import { errors } from "./errors.ts";
 import { withLeader } from "./failover.ts";
@@ -15,7 +15,7 @@ const MISSING = -1;
 /** A busy cluster may need so long for a renewal, however short its lease is. */
 const RENEWAL_MS_MIN = 1_000;
 
-export const grant: Answering<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
+export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
   async (
     { ID: id, TTL },
     { service, caller, options },
@@ -28,7 +28,7 @@ export const grant: Answering<typeof messages.GRANT_REQUEST, typeof messages.LEA
     return ok({ header: headerOf(service, revision), ID: lease.id, TTL: ttlMs / 1000 });
   };
 
-export const revoke: Answering<typeof messages.LEASE_ID, typeof messages.HEADED> = async (
+export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.HEADED> = async (
   { ID },
   { service, caller, options },
 ) => {
@@ -37,7 +37,7 @@ export const revoke: Answering<typeof messages.LEASE_ID, typeof messages.HEADED>
 };
 
 /** All renewals that have arrived go into one command. A lease that has ended gets no `TTL`. */
-export const keepAlive: Conversing<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
+export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
   input,
   { service, caller, request },
 ) => {
@@ -65,7 +65,7 @@ function inTimeFor(leases: readonly { ttlMs: number }[], options: RequestOptions
   return timeoutMs < (options.timeoutMs ?? limits.requestTimeoutMs) ? { timeoutMs } : options;
 }
 
-export const timeToLive: Answering<
+export const timeToLive: UnaryHandler<
   typeof messages.TIME_TO_LIVE_REQUEST,
   typeof messages.TIME_TO_LIVE_RESPONSE
 > = async ({ ID, keys: withKeys }, { service, caller, options }) => {
@@ -78,7 +78,7 @@ export const timeToLive: Answering<
   return ok({ header, ID, TTL, grantedTTL: seconds(lease.ttlMs), keys: lease.keys });
 };
 
-export const list: Answering<Record<never, never>, typeof messages.LEASES_RESPONSE> = async (
+export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RESPONSE> = async (
   _request,
   { service, caller, options },
 ) => {

@@ -8,7 +8,7 @@ import type {
   StreamEvent,
   WatchStream,
 } from "../../service/mod.ts";
-import type { Conversing, MessageStream, Reply } from "../grpc/method.ts";
+import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
 import { isOfGoClient } from "../http/go_client.ts";
 import { preEncoded } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
@@ -40,7 +40,7 @@ const BUSY_RESPONSES = 128;
 /** What an event takes besides keys and values. */
 const EVENT_BYTES = 96;
 
-export const watch: Conversing<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = async (
+export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = async (
   input,
   { service, caller, request },
 ) => {

@@ -42,7 +42,7 @@ export const GrpcCode = {
 } as const;
 
 /** A failed connection has the code `unavailable`, and a response that is too long `resourceExhausted`. */
-export type CallError = { readonly code: number; readonly message: string };
+export type GrpcFailure = { readonly code: number; readonly message: string };
 
 export type GrpcClientOptions = {
   readonly clock: Clock;
@@ -67,10 +67,10 @@ type Call = {
   unsent: Uint8Array;
   /** Bytes that were sent, less those that the server has added to the window. */
   usedBytes: number;
-  /** Has the length of the message once that is known. */
+  /** The buffer grows to the message's length when its head has arrived. */
   response: Uint8Array;
   receivedBytes: number;
-  readonly end: (response: Result<Uint8Array, CallError>) => void;
+  readonly end: (response: Result<Uint8Array, GrpcFailure>) => void;
 };
 
 export class GrpcClient {
@@ -78,18 +78,18 @@ export class GrpcClient {
   readonly #options: GrpcClientOptions;
   readonly #writer = new FrameWriter();
   readonly #hpack = new HpackDecoder();
-  /** Calls without a stream yet. */
+  /** The calls that wait for a stream. */
   readonly #waiting: Call[] = [];
   readonly #streams = new Map<number, Call>();
   #nextStream = 1;
   #streamsMax = Infinity;
   #streamWindow = WINDOW_DEFAULT;
   #window = WINDOW_DEFAULT;
-  /** Received since the last update of the connection's window. */
+  /** The bytes received since the last update of the connection's window. */
   #receivedBytes = 0;
   #isWriting = false;
   #timer: Timer | undefined;
-  #failure: CallError | undefined;
+  #failure: GrpcFailure | undefined;
 
   constructor(connection: Connection, options: GrpcClientOptions) {
     this.#connection = connection;
@@ -104,7 +104,7 @@ export class GrpcClient {
     { path, request, response }: Method<Request, Response>,
     message: Encodable<Request>,
     metadata: Metadata = {},
-  ): Promise<Result<Decoded<Response>, CallError>> {
+  ): Promise<Result<Decoded<Response>, GrpcFailure>> {
     if (this.#failure !== undefined) return err(this.#failure);
     const { scheme, authority } = this.#options;
     const target = { ":method": "POST", ":scheme": scheme, ":path": path, ":authority": authority };
@@ -112,7 +112,7 @@ export class GrpcClient {
     const head = (): Uint8Array => new Uint8Array(MESSAGE_HEAD_BYTES);
     const unsent = concat([head(), ...encodeMessage(request, message)]);
     new DataView(unsent.buffer, unsent.byteOffset).setUint32(1, unsent.length - MESSAGE_HEAD_BYTES);
-    const answer = await new Promise<Result<Uint8Array, CallError>>((end) => {
+    const answer = await new Promise<Result<Uint8Array, GrpcFailure>>((end) => {
       this.#waiting.push({
         headers,
         unsent,
@@ -264,7 +264,7 @@ export class GrpcClient {
   }
 
   #receiveHeaders(stream: number, flags: number, block: Uint8Array): void {
-    // Also for a call that was cancelled, because the table of fields changes.
+    // The block is decoded for a cancelled call too, because it changes the table of HPACK.
     const decoded = this.#hpack.decode(block);
     if (!decoded.ok) throw new ConnectionError(Code.compression, decoded.error);
     const fields = new Map(decoded.value);
@@ -284,18 +284,18 @@ export class GrpcClient {
     } else this.#end(stream, ok(response.subarray(MESSAGE_HEAD_BYTES)));
   }
 
-  #cancel(stream: number, error: CallError): void {
+  #cancel(stream: number, error: GrpcFailure): void {
     this.#writer.reset(stream, Code.cancel);
     this.#end(stream, err(error));
   }
 
-  #end(stream: number, response: Result<Uint8Array, CallError>): void {
+  #end(stream: number, response: Result<Uint8Array, GrpcFailure>): void {
     this.#streams.get(stream)?.end(response);
     this.#streams.delete(stream);
   }
 }
 
-function unknown(message: string): CallError {
+function unknown(message: string): GrpcFailure {
   return { code: GrpcCode.unknown, message };
 }
 

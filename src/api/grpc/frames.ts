@@ -4,15 +4,15 @@ import { concat, EMPTY, err, limits, ok, pooledBytes, type Result } from "../../
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { RequestStream } from "../http/request.ts";
 import { bigU32At } from "../http2/frames.ts";
-import { decodeMessage, Encoding } from "../protobuf/codec.ts";
+import { decodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 
 export const MESSAGE_HEAD_BYTES = 5;
 /** Clients count the length of a message in 31 bits. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
-/** Of a message in a stream of requests: two keys and some numbers. */
+/** The limit for a message in a stream of requests, which has two keys and some numbers. */
 const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
-/** So many renewals fit into one command. */
+/** So many renewals of leases fit into one command. */
 const MESSAGES_PER_TURN_MAX = limits.leasesPerCommandMax;
 
 /** `length` is that of all `pieces`, which are made as they are read. */
@@ -76,35 +76,35 @@ export function messagesIn<S extends Schema>(
   };
 }
 
-/** All messages in one buffer, or their encodings if they are too long for that. */
+/** Returns all messages in one buffer, or their encoders if they are too long for that. */
 export function framed<S extends Schema>(
   schema: S,
   messages: readonly Encodable<S>[],
-): Uint8Array | Encoding<S>[] {
-  const encodings = messages.map((message) => new Encoding(schema, message));
-  const length = encodings.reduce((sum, { length }) => sum + MESSAGE_HEAD_BYTES + length, 0);
-  if (length > 2 * limits.turnBytesMax || encodings.some((one) => one.hasLongLists)) {
-    return encodings;
+): Uint8Array | MessageEncoder<S>[] {
+  const encoders = messages.map((message) => new MessageEncoder(schema, message));
+  const length = encoders.reduce((sum, { length }) => sum + MESSAGE_HEAD_BYTES + length, 0);
+  if (length > 2 * limits.turnBytesMax || encoders.some((one) => one.hasLongLists)) {
+    return encoders;
   }
   const bytes = pooledBytes(length);
   let at = 0;
-  for (const encoding of encodings) at = encoding.writeTo(bytes, writeHead(bytes, at, encoding));
+  for (const encoder of encoders) at = encoder.writeTo(bytes, writeHead(bytes, at, encoder));
   return bytes;
 }
 
-/** Rejects if a long list of the message does. */
+/** Rejects if a long list of the message cannot be read. */
 export async function longMessage<S extends Schema>(
-  encoding: Encoding<S>,
+  encoder: MessageEncoder<S>,
 ): Promise<Result<LongMessage, HttpError>> {
-  await encoding.measure();
-  const { length } = encoding;
+  await encoder.measure();
+  const { length } = encoder;
   if (length > MESSAGE_BYTES_MAX) {
     const detail = `The response would have ${length} bytes, more than gRPC allows; set a limit.`;
     return err(refusal("parameterInvalid", detail));
   }
   const head = new Uint8Array(MESSAGE_HEAD_BYTES);
-  writeHead(head, 0, encoding);
-  return ok({ length: MESSAGE_HEAD_BYTES + length, pieces: encoding.pieces(head) });
+  writeHead(head, 0, encoder);
+  return ok({ length: MESSAGE_HEAD_BYTES + length, pieces: encoder.pieces(head) });
 }
 
 function writeHead(bytes: Uint8Array, at: number, { length }: { readonly length: number }): number {

@@ -34,7 +34,7 @@ export interface MessageStream<T> {
 type Method<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
   readonly output: Out;
-  /** For a protocol with errors of its own. It gets all of them, also those of the transport. */
+  /** Lets a protocol replace every error by one of its own, also those of the transport. */
   readonly translator?: (request: Request) => Translate;
 };
 
@@ -42,12 +42,12 @@ export type Translate = (error: CallError) => CallError;
 
 type Batch<Out> = Reply<readonly Encodable<Out>[] | null>;
 
-export type Answering<In, Out> = (
+export type UnaryHandler<In, Out> = (
   input: Decoded<In>,
   call: Call,
 ) => Reply<Encodable<Out>> | Promise<Reply<Encodable<Out>>>;
 
-export type Conversing<In, Out> = (
+export type StreamHandler<In, Out> = (
   input: MessageStream<Decoded<In>>,
   call: Call,
 ) => Reply<MessageStream<Encodable<Out>>> | Promise<Reply<MessageStream<Encodable<Out>>>>;
@@ -73,7 +73,7 @@ const STOPPED = refusal("stopping", "The stream is not complete; call another no
 
 export function unary<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
-  run: Answering<In, Out>,
+  run: UnaryHandler<In, Out>,
 ): Endpoint {
   return endpointOf(method, async (call) => {
     const { request } = call;
@@ -87,7 +87,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
     const long = await longMessage(body[0] as typeof body[number]).catch(interrupted);
     if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
-    // Without long lists it refers to all of its values.
+    // A message without long lists keeps all of its values in memory until it is sent.
     const heldBytes = Math.min(
       length,
       body[0]?.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX,
@@ -97,7 +97,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
   });
 }
 
-/** One request, and many responses. */
+/** A method with one request and many responses. */
 export function streaming<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   open: (input: Decoded<In>, call: Call) => MessageStream<Encodable<Out>>,
@@ -113,10 +113,10 @@ export function streaming<const In extends Schema, const Out extends Schema>(
   });
 }
 
-/** Requests and responses at any time. */
+/** A method whose requests and responses may come at any time. */
 export function duplex<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
-  open: Conversing<In, Out>,
+  open: StreamHandler<In, Out>,
 ): Endpoint {
   const endpoint = endpointOf(method, async (call) => {
     const { request, request: { input }, service } = call;
@@ -161,8 +161,8 @@ function streamOf<Out extends Schema>(
     const bytes = framed(output, reply.value);
     if (bytes instanceof Uint8Array) return bytes;
     long = (async function* () {
-      for (const encoding of bytes) {
-        const message = await longMessage(encoding);
+      for (const encoder of bytes) {
+        const message = await longMessage(encoder);
         if (!message.ok) throw new NetworkError("reset", message.error.detail);
         yield* message.value.pieces;
       }

@@ -13,7 +13,8 @@ import type { DateHeader } from "./date_header.ts";
 /** Answers requests: the `Router` of a node, or that of a loading node or of `keva ui`. */
 export interface Routing {
   readonly counter: AnswerCounter;
-  refuse(request: Request): Response | null;
+  /** Returns the response to a request that is refused before its body is read, or null. */
+  checkHead(request: Request): Response | null;
   problem(request: Request, error: HttpError): Response;
   handle(request: Request): Response | Promise<Response>;
 }

@@ -47,7 +47,7 @@ export type RequestLimits = HeadLimits & {
   readonly paths?: SpecialPaths | undefined;
 };
 
-/** Besides a value in base64, for keys and the rest of a message. */
+/** The room for keys and other fields in a message that also has a value in base64. */
 const WRAPPING_BYTES = 64 * 1024;
 
 export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLimits): number {

@@ -10,13 +10,13 @@ export interface Request {
   readonly target: Uint8Array;
   /** Valid until the response has been sent. */
   readonly body: Uint8Array;
-  /** In place of `body`, on a route that answers while the request arrives. Only over HTTP/2. */
+  /** Replaces `body` on a route that answers while the request arrives. It needs HTTP/2. */
   readonly input?: RequestStream | undefined;
   /** So many bytes before `body` in its buffer are unused, and may be overwritten. */
   readonly bodyRoomBytes?: number | undefined;
   /** The common name of the verified client certificate, if there is one. */
   readonly certified?: string | undefined;
-  /** Of that certificate, if the cluster has issued it. */
+  /** The fingerprint of that certificate, if the cluster has issued it. */
   readonly fingerprint?: string | undefined;
   /** Whether it came over TLS. */
   readonly isSecure?: boolean;

@@ -10,7 +10,6 @@ import { AssertionError, type Log, ok, type Result } from "../../base/mod.ts";
 import { type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import { refuseForeignPage } from "./foreign_pages.ts";
 import type { Request } from "./request.ts";
 import { closing, problemResponse, type Response } from "./response.ts";
 import type { Endpoint } from "./route.ts";
@@ -20,6 +19,7 @@ import { isKeyTarget, KEY_PATH, quote, REST, splitTarget, targetParser } from ".
 const REFUSED_METHODS = ["CONNECT", "TRACE"];
 const NOBODY = ok(nobody);
 const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
+const FORM_TYPES = /^$|text\/plain|multipart\/form-data|application\/x-www-form-urlencoded/i;
 
 export type RouterOptions = {
   readonly routes: readonly Endpoint[];
@@ -75,7 +75,7 @@ export class Router {
   }
 
   /** The response to a request that is refused before its body is read, or null. */
-  refuse(request: Request): Response | null {
+  checkHead(request: Request): Response | null {
     const found = this.#find(request);
     if ("status" in found) return found;
     const { route } = found;
@@ -96,7 +96,7 @@ export class Router {
     const { service, counters } = this.#options;
     const caller = this.#callerOf(request, route);
     if (!caller.ok) return problemOf(route, request, caller.error);
-    const foreign = refuseForeignPage(request);
+    const foreign = checkForeignPage(request);
     if (foreign !== null) return problemOf(route, request, foreign);
     const target = found.target ?? found.parseTarget(request.target);
     if (!target.ok) return problemOf(route, request, target.error);
@@ -173,6 +173,25 @@ function countersOf(route: Endpoint, counters: HttpCounters): Entry["counterOf"]
 function mayChange({ method, permission, isChange }: Endpoint): boolean {
   return isChange === true || permission === "write" ||
     (permission === "admin" && method !== "GET");
+}
+
+/**
+ * Refuses writes by web pages of other sites. Before most requests to another site, a browser asks for
+ * permission (CORS), which a node never gives. But it sends a POST that looks like a form without asking.
+ */
+function checkForeignPage(request: Request): HttpError | null {
+  const origin = request.method === "POST" ? request.header("origin") : null;
+  if (origin === null) return null;
+  const isOwn = request.header("sec-fetch-site") === "same-origin" ||
+    origin.replace(/^https?:\/\//, "") === request.header("host");
+  // Then a proxy in front of the node has given the permission.
+  const hasAsked = request.header("authorization") !== null ||
+    !FORM_TYPES.test(request.header("content-type") ?? "");
+  if (isOwn || hasAsked) return null;
+  const detail = `A page of ${
+    quote(origin)
+  } must post a type that no form has, such as application/json.`;
+  return refusal("contentTypeInvalid", detail);
 }
 
 function problemOf(route: Endpoint, request: Request, error: HttpError): Response {

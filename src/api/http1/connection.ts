@@ -145,7 +145,7 @@ export class ServerConnection {
           else if (!await this.#fill()) return;
           break;
         case "head": {
-          const refused = this.#context.router.refuse(this.#reader);
+          const refused = this.#context.router.checkHead(this.#reader);
           if (refused === null && !this.#reader.awaitsContinue) this.#reader.acceptBody();
           else await this.#decide(refused);
           break;

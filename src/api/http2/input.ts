@@ -8,7 +8,7 @@ import { WINDOW_DEFAULT } from "./frames.ts";
 
 export class Input implements RequestStream {
   readonly #buffer: BodyBuffer;
-  /** The client may send more. */
+  /** Lets the client send more. */
   readonly #onTaken: () => void;
   #isEmpty = true;
   #hasEnded = false;
@@ -28,7 +28,7 @@ export class Input implements RequestStream {
     return this.#isEmpty ? null : this.#take();
   }
 
-  /** Returns the refusal if there is no memory for them. */
+  /** Returns the refusal if there is no memory for the bytes. */
   add(bytes: Uint8Array): HttpError | null {
     const error = bytes.length === 0 ? null : this.#buffer.append(bytes, 0, bytes.length);
     this.#isEmpty &&= bytes.length === 0 || error !== null;

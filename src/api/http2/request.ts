@@ -37,7 +37,7 @@ export class Http2Request implements Request {
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
   input: RequestStream | undefined;
-  /** Both follow from its path. */
+  /** This and `bodyBytesMax` follow from the path. */
   isDuplex = false;
   bodyBytesMax: number;
   /** From Content-Length. */
@@ -53,10 +53,10 @@ export class Http2Request implements Request {
     this.fingerprint = connection.fingerprint;
     this.isSecure = connection.alpn !== undefined;
     this.bodyBytesMax = limits.bodyBytesMax;
-    this.error = refuseFields(fields, limits, PSEUDO_HEADERS);
+    this.error = checkFields(fields, limits, PSEUDO_HEADERS);
     if (this.error !== null) return;
     this.#fields = fields;
-    this.error = this.#readTarget(limits) ?? this.#refuseHost(limits) ?? this.#readLength();
+    this.error = this.#readTarget(limits) ?? this.#checkHost(limits) ?? this.#readLength();
   }
 
   get bodyRoomBytes(): number {
@@ -96,7 +96,7 @@ export class Http2Request implements Request {
     return null;
   }
 
-  #refuseHost({ hosts }: RequestLimits): HttpError | null {
+  #checkHost({ hosts }: RequestLimits): HttpError | null {
     const name = this.header("host");
     // gRPC clients with a resolver of their own may name no host, or something else. The check protects
     // against browsers, which always name a host, and send Origin with every POST.
@@ -124,12 +124,12 @@ export class Http2Request implements Request {
   }
 }
 
-export function refuseTrailers(fields: readonly Field[], limits: RequestLimits): HttpError | null {
-  return refuseFields(fields, limits, []);
+export function checkTrailers(fields: readonly Field[], limits: RequestLimits): HttpError | null {
+  return checkFields(fields, limits, []);
 }
 
 /** Checks lengths before contents, because a short block can repeat a long field many times. */
-function refuseFields(
+function checkFields(
   fields: readonly Field[],
   limits: RequestLimits,
   pseudoHeaders: readonly string[],

@@ -23,7 +23,7 @@ import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
 import type { Field } from "./hpack_tables.ts";
 import { Input } from "./input.ts";
-import { type Http2Request, malformed, refuseTrailers } from "./request.ts";
+import { checkTrailers, type Http2Request, malformed } from "./request.ts";
 import type { Sender, Source } from "./sender.ts";
 import type { Turns } from "./turns.ts";
 import type { Uploads } from "./uploads.ts";
@@ -47,7 +47,7 @@ const LONG_BYTES = 64 * 1024;
 const WRONG_LENGTH = malformed("The body differs from Content-Length.");
 const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
 
-/** For etcd's Go client, which repeats a write neither after 503 nor after a second REFUSED_STREAM. */
+/** The refusal for etcd's Go client, which repeats a write neither after 503 nor after a second REFUSED_STREAM. */
 export const NOT_HANDLED: Response = {
   status: 200,
   headers: {
@@ -80,15 +80,15 @@ export class Stream implements Source {
   #isMalformed = false;
   #receiveWindow = WINDOW_DEFAULT;
   #receivedBytes = 0;
+  /** Since when nothing of the body has arrived, and how many bytes it had then. */
   #silentSince = Infinity;
-  /** The received bytes at that time. */
   #silentBytes = 0;
   #body: BodyBuffer | null = null;
-  /** Of a duplex stream, in place of a body. */
+  /** A duplex stream has this in place of a body. */
   #input: Input | null = null;
   #response: Response | null = null;
+  /** Since when the stream waits for the client, and how many bytes were received or unsent then. */
   #waitingSince = Infinity;
-  /** The bytes at that time: received of the request, or unsent of the response. */
   #waitingBytes = 0;
 
   constructor(id: number, request: Http2Request, owner: StreamOwner) {
@@ -128,7 +128,7 @@ export class Stream implements Source {
   /** Refuses the request before its body has arrived, or asks for the body. */
   #awaitBody(): void {
     const { context: { router, clock }, sender } = this.#owner;
-    const refused = router.refuse(this.#request);
+    const refused = router.checkHead(this.#request);
     if (refused !== null) {
       router.counter.answered(refused.countedStatus ?? refused.status, 0);
       return this.#respond(refused);
@@ -164,10 +164,10 @@ export class Stream implements Source {
     else if (this.#receiveWindow < WINDOW_DEFAULT / 2) uploads.enter(this);
   }
 
-  /** Their fields are checked, but have no meaning. */
+  /** The fields of trailers are checked, but have no meaning. */
   receiveTrailers(fields: readonly Field[], isLast: boolean): void {
     if (!this.#takesMore(isLast)) return;
-    const error = isLast ? refuseTrailers(fields, this.#owner.context.requests) : ENDLESS_TRAILERS;
+    const error = isLast ? checkTrailers(fields, this.#owner.context.requests) : ENDLESS_TRAILERS;
     if (this.#input !== null) return error === null ? this.#input.end() : this.reset(Code.protocol);
     if (error === null) this.#complete();
     else this.#refuse(error);

@@ -43,7 +43,7 @@ export class Uploads {
     return this.#waiting.has(one);
   }
 
-  /** The memory of its body is free. */
+  /** Call it when the memory of the body is free. */
   leave(one: Upload): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
     this.#budget.longBodies--;
@@ -59,7 +59,7 @@ export class Uploads {
     this.#admit();
   }
 
-  /** Those that wait get no window. */
+  /** The streams that still wait will get no window. */
   close(): void {
     this.#waiting.clear();
   }

@@ -14,18 +14,18 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import {
-  type Column,
   type Decoded,
   defaultsOf,
   type Encodable,
+  type FieldInfo,
+  type FieldTable,
+  type FieldValues,
   isPresent,
   type LongList,
   RECURSIONS_MAX,
   type Schema,
-  type Table,
   tableOf,
   tooMany,
-  type Values,
 } from "./schema.ts";
 
 const VARINT = 0;
@@ -46,48 +46,48 @@ export function decodeMessage<S extends Schema>(
 ): Result<Decoded<S>, string> {
   try {
     const reader = new MessageReader(bytes, 0, bytes.length);
-    return ok(new Decoding().fields(reader, tableOf(schema)) as Decoded<S>);
+    return ok(new MessageDecoder().fields(reader, tableOf(schema)) as Decoded<S>);
   } catch (error) {
     if (error instanceof DecodeError) return err(error.message);
     throw error;
   }
 }
 
-class Decoding {
+class MessageDecoder {
   #recursions = 0;
 
   /** A message that occurs again is merged into the earlier `values`. */
-  fields(reader: MessageReader, table: Table, values = defaultsOf(table)): Values {
+  fields(reader: MessageReader, table: FieldTable, values = defaultsOf(table)): FieldValues {
     while (reader.next()) {
-      const column = table.byNumber[reader.number];
-      if (column === undefined) continue;
-      const { name, countMax } = column;
-      const isPacked = countMax > 0 && column.isVarint && reader.wireType === DELIMITED;
-      if (!isPacked && reader.wireType !== (column.isVarint ? VARINT : DELIMITED)) {
+      const field = table.byNumber[reader.number];
+      if (field === undefined) continue;
+      const { name, countMax } = field;
+      const isPacked = countMax > 0 && field.isVarint && reader.wireType === DELIMITED;
+      if (!isPacked && reader.wireType !== (field.isVarint ? VARINT : DELIMITED)) {
         throw new DecodeError(`the field ${name} has another type`);
       }
       if (countMax === 0) {
         const earlier = values[name];
-        if (column.isOneof) {
-          for (const other of table.columns) if (other.isOneof) values[other.name] = undefined;
+        if (field.isOneof) {
+          for (const other of table.fields) if (other.isOneof) values[other.name] = undefined;
         }
-        values[name] = this.#value(reader, column, earlier);
+        values[name] = this.#value(reader, field, earlier);
         continue;
       }
       const list = values[name] as unknown[];
       if (isPacked) {
         const packed = reader.inner();
         while (list.length <= countMax && packed.nextPacked()) {
-          list.push(this.#value(packed, column));
+          list.push(this.#value(packed, field));
         }
-      } else list.push(this.#value(reader, column));
+      } else list.push(this.#value(reader, field));
       if (list.length > countMax) throw new DecodeError(tooMany(countMax, name));
     }
     return values;
   }
 
-  #value(reader: MessageReader, column: Column, earlier?: unknown): unknown {
-    switch (column.type) {
+  #value(reader: MessageReader, field: FieldInfo, earlier?: unknown): unknown {
+    switch (field.type) {
       case "int":
         return reader.value;
       case "bigint":
@@ -95,13 +95,13 @@ class Decoding {
       case "bool":
         return reader.value !== 0;
       case "message":
-        if (column.isRecursive && ++this.#recursions > RECURSIONS_MAX) {
+        if (field.isRecursive && ++this.#recursions > RECURSIONS_MAX) {
           throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
         }
-        return this.fields(reader.inner(), column.table(), earlier as Values | undefined);
+        return this.fields(reader.inner(), field.table(), earlier as FieldValues | undefined);
     }
     const bytes = reader.bytes.subarray(reader.start, reader.end);
-    if (column.type === "bytes") return bytes;
+    if (field.type === "bytes") return bytes;
     const text = fromUtf8(bytes);
     if (!text.ok) throw new DecodeError("a string is not UTF-8");
     return text.value;
@@ -134,7 +134,7 @@ export class MessageReader {
     return BigInt(this.#high) << 32n | BigInt(this.#low >>> 0);
   }
 
-  /** False at the end. */
+  /** Advances to the next field. Returns false at the end. */
   next(): boolean {
     if (this.#at === this.#until) return false;
     const tag = this.#varint();
@@ -149,7 +149,7 @@ export class MessageReader {
     return true;
   }
 
-  /** The same for the numbers of a packed field. */
+  /** Advances to the next number of a packed field. Returns false at the end. */
   nextPacked(): boolean {
     if (this.#at === this.#until) return false;
     this.value = this.#varint();
@@ -173,7 +173,7 @@ export class MessageReader {
     this.end = this.#at += length;
   }
 
-  /** In two halves, because shifts are limited to 32 bits. */
+  /** Reads the number in two halves, because shifts are limited to 32 bits. */
   #varint(): number {
     let low = 0, high = 0;
     for (let shift = 0; shift < 7 * VARINT_BYTES_MAX; shift += 7) {
@@ -193,10 +193,10 @@ export class MessageReader {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** A message without long lists in pieces, of which the long ones are views of its fields. */
+/** Encodes a message that has no long lists. Long pieces are views of its fields. */
 export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>): Uint8Array[] {
   const parts = new Parts();
-  parts.addFields(tableOf(schema), message as Values);
+  parts.addFields(tableOf(schema), message as FieldValues);
   const writer = new ByteWriter(undefined, UNCOPIED_BYTES_MIN);
   for (const part of parts.all as readonly (number | Uint8Array)[]) {
     if (typeof part === "number") {
@@ -208,27 +208,27 @@ export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>
 
 const ENCODED = Symbol("encoded");
 
-/** The same message for use inside of many others, which then only copy its bytes. */
+/** Attaches its bytes to a message that is part of many others, so that it is encoded only once. */
 export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): Encodable<S> {
-  const encoding = new Encoding(schema, message);
-  const bytes = pooledBytes(encoding.length);
-  encoding.writeTo(bytes, 0);
-  return { ...message as Values, [ENCODED]: bytes } as Encodable<S>;
+  const encoder = new MessageEncoder(schema, message);
+  const bytes = pooledBytes(encoder.length);
+  encoder.writeTo(bytes, 0);
+  return { ...message as FieldValues, [ENCODED]: bytes } as Encodable<S>;
 }
 
 /** A varint, bytes, or a long list. Parts are collected first, because a length comes before its content. */
-type Part = number | Uint8Array | { readonly column: Column; readonly list: LongList };
+type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: LongList };
 
-export class Encoding<S extends Schema> {
-  /** If it has long lists, it is right only after `measure`. */
+export class MessageEncoder<S extends Schema> {
+  /** With long lists, the length is right only after `measure`. */
   length: number;
-  readonly #table: Table;
-  readonly #message: Values;
+  readonly #table: FieldTable;
+  readonly #message: FieldValues;
   #parts = new Parts();
 
   constructor(schema: S, message: Encodable<S>) {
     this.#table = tableOf(schema);
-    this.#message = message as Values;
+    this.#message = message as FieldValues;
     this.length = this.#parts.addFields(this.#table, this.#message);
   }
 
@@ -236,7 +236,7 @@ export class Encoding<S extends Schema> {
     return this.#parts.listBytes !== undefined;
   }
 
-  /** Only if it has no long lists. Returns the position after it. */
+  /** Writes a message that has no long lists, and returns the position after it. */
   writeTo(bytes: Uint8Array, start: number): number {
     let at = start;
     for (const part of this.#parts.all) {
@@ -257,14 +257,14 @@ export class Encoding<S extends Schema> {
     for (const part of this.#parts.all) {
       if (typeof part === "number" || part instanceof Uint8Array) continue;
       let length = 0;
-      for await (const values of part.list()) length += new Parts().addEach(part.column, values);
+      for await (const values of part.list()) length += new Parts().addEach(part.field, values);
       listBytes.set(part.list, length);
     }
     this.length = measured.addFields(this.#table, this.#message);
     this.#parts = measured;
   }
 
-  /** The message after `head`, made as it is read. Call `measure` first. */
+  /** Yields `head` and the message, which is encoded as it is read. Call `measure` first. */
   async *pieces(head: Uint8Array): AsyncGenerator<Uint8Array, void> {
     const output = new Pieces();
     yield* output.add([head]);
@@ -276,7 +276,7 @@ export class Encoding<S extends Schema> {
       from = at + 1;
       for await (const values of part.list()) {
         const parts = new Parts();
-        parts.addEach(part.column, values);
+        parts.addEach(part.field, values);
         yield* output.add(parts.all);
       }
     }
@@ -291,31 +291,31 @@ class Parts {
   /** The lengths of the long lists, as far as they are known. Undefined: there are none. */
   listBytes: Map<LongList, number> | undefined;
 
-  addFields({ columns }: Table, values: Values): number {
+  addFields({ fields }: FieldTable, values: FieldValues): number {
     let length = 0;
-    for (const column of columns) {
-      const value = values[column.name];
+    for (const field of fields) {
+      const value = values[field.name];
       if (value === undefined) continue;
-      if (column.countMax === 0) length += isPresent(column, value) ? this.#add(column, value) : 0;
-      else if (Array.isArray(value)) length += this.addEach(column, value);
+      if (field.countMax === 0) length += isPresent(field, value) ? this.#add(field, value) : 0;
+      else if (Array.isArray(value)) length += this.addEach(field, value);
       else {
-        this.all.push({ column, list: value as LongList });
+        this.all.push({ field, list: value as LongList });
         length += (this.listBytes ??= new Map()).get(value as LongList) ?? 0;
       }
     }
     return length;
   }
 
-  addEach(column: Column, values: readonly unknown[]): number {
+  addEach(field: FieldInfo, values: readonly unknown[]): number {
     let length = 0;
-    for (const value of values) length += this.#add(column, value);
+    for (const value of values) length += this.#add(field, value);
     return length;
   }
 
-  #add(column: Column, value: unknown): number {
+  #add(field: FieldInfo, value: unknown): number {
     const { all } = this;
-    const tag = 8 * column.number + (column.isVarint ? VARINT : DELIMITED);
-    if (column.isVarint) {
+    const tag = 8 * field.number + (field.isVarint ? VARINT : DELIMITED);
+    if (field.isVarint) {
       const number = Number(value);
       const part = typeof value === "bigint" && !Number.isSafeInteger(number)
         ? longVarint(value)
@@ -325,10 +325,10 @@ class Parts {
     }
     const lengthAt = all.push(tag, 0) - 1;
     let length: number;
-    const content = column.type === "message"
+    const content = field.type === "message"
       ? (value as { [ENCODED]?: Uint8Array })[ENCODED]
       : value;
-    if (content === undefined) length = this.addFields(column.table(), value as Values);
+    if (content === undefined) length = this.addFields(field.table(), value as FieldValues);
     else {
       const bytes = typeof content === "string" ? utf8(content) : content as Uint8Array;
       all.push(bytes);

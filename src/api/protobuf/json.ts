@@ -5,18 +5,18 @@
 
 import { DecodeError, err, ok, type Result, utf8 } from "../../base/mod.ts";
 import {
-  type Column,
   type Decoded,
   defaultsOf,
   type Encodable,
+  type FieldInfo,
+  type FieldTable,
+  type FieldValues,
   isPresent,
   type LongList,
   RECURSIONS_MAX,
   type Schema,
-  type Table,
   tableOf,
   tooMany,
-  type Values,
 } from "./schema.ts";
 
 const NUMBER = /^(-?(?:0|[1-9]\d{0,39}))(?:\.(\d{1,40}))?(?:[eE]([+-]?\d{1,2}))?$/;
@@ -44,37 +44,37 @@ export function messageFromJson<S extends Schema>(
 
 type Counter = { recursions: number };
 
-function fieldsFrom(table: Table, json: unknown, counter: Counter): Values {
+function fieldsFrom(table: FieldTable, json: unknown, counter: Counter): FieldValues {
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new DecodeError("a message is not an object");
   }
   const values = defaultsOf(table);
   let oneof: string | undefined;
-  for (const column of table.columns) {
-    const { name, countMax } = column;
-    const [snake, camel] = [(json as Values)[name], (json as Values)[camelCase(name)]];
+  for (const field of table.fields) {
+    const { name, countMax } = field;
+    const [snake, camel] = [(json as FieldValues)[name], (json as FieldValues)[camelCase(name)]];
     const given = snake ?? camel ?? null;
     if (given === null) continue;
     if (given !== (camel ?? given)) throw new DecodeError(`it has the field ${name} twice`);
-    if (column.isOneof) {
+    if (field.isOneof) {
       if (oneof !== undefined) throw new DecodeError(`it has both ${oneof} and ${name}`);
       oneof = name;
     }
-    if (countMax === 0) values[name] = valueFrom(column, given, counter);
+    if (countMax === 0) values[name] = valueFrom(field, given, counter);
     else if (!Array.isArray(given)) throw new DecodeError(`the field ${name} is not a list`);
     else if (given.length > countMax) throw new DecodeError(tooMany(countMax, name));
-    else values[name] = given.map((one) => valueFrom(column, one, counter));
+    else values[name] = given.map((one) => valueFrom(field, one, counter));
   }
   return values;
 }
 
-function valueFrom(column: Column, given: unknown, counter: Counter): unknown {
-  const { name, type, names } = column;
+function valueFrom(field: FieldInfo, given: unknown, counter: Counter): unknown {
+  const { name, type, names } = field;
   if (type === "message") {
-    if (column.isRecursive && ++counter.recursions > RECURSIONS_MAX) {
+    if (field.isRecursive && ++counter.recursions > RECURSIONS_MAX) {
       throw new DecodeError(tooMany(RECURSIONS_MAX, "nested messages"));
     }
-    return fieldsFrom(column.table(), given, counter);
+    return fieldsFrom(field.table(), given, counter);
   }
   if (type === "bool" && typeof given === "boolean") return given;
   if (type === "string" && typeof given === "string") return given;
@@ -113,7 +113,7 @@ function camelCase(name: string): string {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** Each message between `before` and `after`, made as it is read. */
+/** Yields each message between `before` and `after`, and encodes it as it is read. */
 export async function* jsonPieces<S extends Schema>(
   schema: S,
   messages: readonly Encodable<S>[],
@@ -122,7 +122,7 @@ export async function* jsonPieces<S extends Schema>(
   let text = "";
   for (const message of messages) {
     const parts = new Texts(before);
-    parts.addFields(tableOf(schema), message as Values);
+    parts.addFields(tableOf(schema), message as FieldValues);
     for (const part of parts.end(after)) {
       for await (const more of typeof part === "string" ? [part] : part) {
         text += more;
@@ -148,37 +148,40 @@ class Texts {
     return [...this.#parts, this.#text + text];
   }
 
-  addFields({ columns }: Table, values: Values): void {
+  addFields({ fields }: FieldTable, values: FieldValues): void {
     let separator = "{";
-    for (const column of columns) {
-      const value = values[column.name];
-      if (typeof value !== "function" && !isPresent(column, value)) continue;
-      this.#text += `${separator}"${column.name}":`;
+    for (const field of fields) {
+      const value = values[field.name];
+      if (typeof value !== "function" && !isPresent(field, value)) continue;
+      this.#text += `${separator}"${field.name}":`;
       separator = ",";
-      if (column.countMax === 0) this.#add(column, value);
+      if (field.countMax === 0) this.#add(field, value);
       else {
-        this.#parts.push(this.#text, Texts.#list(column, value as readonly unknown[] | LongList));
+        this.#parts.push(this.#text, Texts.#list(field, value as readonly unknown[] | LongList));
         this.#text = "";
       }
     }
     this.#text += separator === "{" ? "{}" : "}";
   }
 
-  #add({ type, names, table }: Column, value: unknown): void {
-    if (type === "message") this.addFields(table(), value as Values);
+  #add({ type, names, table }: FieldInfo, value: unknown): void {
+    if (type === "message") this.addFields(table(), value as FieldValues);
     else if (type === "bytes") this.#text += `"${(value as Uint8Array).toBase64()}"`;
     else if (type === "bool" || type === "string") this.#text += JSON.stringify(value);
     else this.#text += `"${names?.[value as number] ?? value}"`;
   }
 
-  static async *#list(column: Column, list: readonly unknown[] | LongList): AsyncGenerator<string> {
+  static async *#list(
+    field: FieldInfo,
+    list: readonly unknown[] | LongList,
+  ): AsyncGenerator<string> {
     let texts = new Texts("[");
     let separator = "";
     for await (const values of typeof list === "function" ? list() : [list]) {
       for (const value of values) {
         texts.#text += separator;
         separator = ",";
-        texts.#add(column, value);
+        texts.#add(field, value);
         if (texts.#parts.length === 0 && texts.#text.length < PIECE_LENGTH) continue;
         for (const part of texts.end()) yield* typeof part === "string" ? [part] : part;
         texts = new Texts("");

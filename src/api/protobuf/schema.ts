@@ -12,7 +12,7 @@ type Scalars = {
 
 /** The names of an enumeration from 0 on. Its values are numbers, which may be beyond these. */
 type Enumeration = readonly string[];
-/** For a message that contains itself. Its values have no type. */
+/** The type of a field in a message that contains itself. Its values are `unknown`. */
 type Recursion = () => Schema;
 
 /**
@@ -51,61 +51,61 @@ export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
 /** The values of a repeated field, some at a time. Each call must give the same ones. */
 export type LongList<T = unknown> = () => AsyncIterable<readonly T[]>;
 
-export type Values = Record<string, unknown>;
+export type FieldValues = Record<string, unknown>;
 
 /** A field in the form that the codecs use. */
-export type Column = {
+export type FieldInfo = {
   readonly name: string;
   readonly number: number;
   readonly type: keyof Scalars | "message";
   readonly isVarint: boolean;
-  /** Of an enumeration, whose type is `int`. */
+  /** The names of the values, if the field is an enumeration. Its type is `int` then. */
   readonly names: Enumeration | undefined;
-  /** Of a message. */
-  readonly table: () => Table;
+  /** Returns the table of the inner message, if the field is one. */
+  readonly table: () => FieldTable;
   readonly isRecursive: boolean;
-  /** 0: it is not repeated. */
+  /** 0 if the field is not repeated. */
   readonly countMax: number;
   readonly isOneof: boolean;
 };
 
-export type Table = {
-  readonly columns: readonly Column[];
-  readonly byNumber: readonly (Column | undefined)[];
-  /** A message without fields, but with nothing in place of its lists and inner messages. */
-  readonly defaults: Values;
-  /** The columns of these. */
-  readonly containers: readonly Column[];
+export type FieldTable = {
+  readonly fields: readonly FieldInfo[];
+  readonly byNumber: readonly (FieldInfo | undefined)[];
+  /** The default of each field. `defaultsOf` adds new lists and inner messages to a copy. */
+  readonly defaults: FieldValues;
+  /** The fields that are lists or inner messages. */
+  readonly containers: readonly FieldInfo[];
 };
 
-/** Messages of recursive fields in one message, at any depth. This bounds the stack and the work. */
+/** How many values of recursive fields a message may have in all. This bounds stack and work. */
 export const RECURSIONS_MAX = 128;
 
 const DEFAULTS: Scalars = { int: 0, bigint: 0n, bool: false, bytes: new Uint8Array(), string: "" };
-const tables = new WeakMap<Schema, Table>();
+const tables = new WeakMap<Schema, FieldTable>();
 
-export function tableOf(schema: Schema): Table {
+export function tableOf(schema: Schema): FieldTable {
   const known = tables.get(schema);
   if (known !== undefined) return known;
-  const columns = Object.entries(schema).map(([name, field]) => columnOf(name, field));
-  const byNumber: Column[] = [];
-  for (const column of columns) byNumber[column.number] = column;
+  const fields = Object.entries(schema).map(([name, field]) => fieldInfoOf(name, field));
+  const byNumber: FieldInfo[] = [];
+  for (const field of fields) byNumber[field.number] = field;
   const defaults = Object.fromEntries(
-    columns.map((
+    fields.map((
       { name, type, isOneof },
     ) => [name, isOneof || type === "message" ? undefined : DEFAULTS[type]]),
   );
-  const containers = columns.filter(({ type, countMax, isOneof }) =>
+  const containers = fields.filter(({ type, countMax, isOneof }) =>
     countMax > 0 || (type === "message" && !isOneof)
   );
-  const table = { columns, byNumber, defaults, containers };
+  const table = { fields, byNumber, defaults, containers };
   tables.set(schema, table);
   return table;
 }
 
-function columnOf(name: string, [number, type, countMax]: Field): Column {
+function fieldInfoOf(name: string, [number, type, countMax]: Field): FieldInfo {
   const names = Array.isArray(type) ? type as Enumeration : undefined;
-  let table: Table | undefined;
+  let table: FieldTable | undefined;
   return {
     name,
     number,
@@ -119,7 +119,7 @@ function columnOf(name: string, [number, type, countMax]: Field): Column {
   };
 }
 
-export function defaultsOf({ defaults, containers }: Table): Values {
+export function defaultsOf({ defaults, containers }: FieldTable): FieldValues {
   const values = { ...defaults };
   for (const { name, table, countMax } of containers) {
     values[name] = countMax > 0 ? [] : defaultsOf(table());
@@ -128,7 +128,7 @@ export function defaultsOf({ defaults, containers }: Table): Values {
 }
 
 /** Whether a field that is not repeated is sent. */
-export function isPresent({ isOneof }: Column, value: unknown): boolean {
+export function isPresent({ isOneof }: FieldInfo, value: unknown): boolean {
   return isOneof ? value !== undefined : !!value && (value as Uint8Array).length !== 0;
 }
 

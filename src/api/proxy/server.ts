@@ -82,9 +82,9 @@ class ProxyRouter implements Routing {
     this.#upstream = upstream;
   }
 
-  refuse(request: Request): Response | null {
+  checkHead(request: Request): Response | null {
     const isOpen = splitTarget(request.target).path === SESSION_PATH;
-    return isOpen ? null : this.#refuseStranger(request);
+    return isOpen ? null : this.#checkSession(request);
   }
 
   problem(_request: Request, error: HttpError): Response {
@@ -104,7 +104,7 @@ class ProxyRouter implements Routing {
     if (!path.startsWith("/v1/")) {
       return problemResponse(refusal("routeUnknown", `keva ui has nothing at ${quote(path)}.`));
     }
-    return this.#refuseStranger(request) ?? this.#upstream.forward(request, latin1Text(target));
+    return this.#checkSession(request) ?? this.#upstream.forward(request, latin1Text(target));
   }
 
   #redeem({ body }: Request): Response {
@@ -113,7 +113,7 @@ class ProxyRouter implements Routing {
     return problemResponse(refusal("loginRefused", `The link is used or too old; ${NEW_LINK}`));
   }
 
-  #refuseStranger(request: Request): Response | null {
+  #checkSession(request: Request): Response | null {
     if (this.#sessions.accepts(request.header("authorization"))) return null;
     const error = refusal("unauthenticated", `This tab is not logged in; ${NEW_LINK}`);
     // The realm tells the page not to ask for a token of the cluster, which is of no use here.

@@ -8,7 +8,7 @@ type Ports = { readonly clock: Clock; readonly hash: Hash; readonly random: Rand
 
 export class Sessions {
   readonly #ports: Ports;
-  /** When each expires. Both are kept as hashes, so that the time of a lookup tells nothing. */
+  /** When each code expires. Codes and tokens are hashed, so that timing reveals nothing. */
   readonly #codes = new Map<string, number>();
   readonly #tokens = new Set<string>();
 
@@ -26,7 +26,7 @@ export class Sessions {
   /** A new token, or null if the code is unknown, used or expired. */
   redeem(code: string): string | null {
     const hashed = this.#hashOf(code);
-    // The time of day, because the other clock stands still while a laptop sleeps.
+    // This uses the wall clock, because the monotonic one stands still while a laptop sleeps.
     const isValid = this.#ports.clock.wallTime() < (this.#codes.get(hashed) ?? -Infinity);
     this.#codes.delete(hashed);
     if (!isValid) return null;

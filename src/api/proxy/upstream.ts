@@ -20,7 +20,7 @@ import type { InProcessFetch as Fetch } from "../server/in_process.ts";
 
 export type UpstreamOptions = {
   readonly clock: Clock;
-  /** As URLs. */
+  /** The URLs of the nodes. */
   readonly endpoints: readonly string[];
   /** It has the trusted authorities and the client certificate. */
   readonly fetch: Fetch;
@@ -112,7 +112,7 @@ export class Upstream {
     const answer = await this.#options.fetch(endpoint + target, {
       method,
       headers,
-      // As a stream, because `fetch` sends any other body again if a kept connection breaks.
+      // The body is a stream, because `fetch` sends any other body again if a kept connection breaks.
       body: body && new Blob([body]).stream().pipeThrough(new TransformStream()),
       redirect: "error",
       signal: call.signal,
@@ -159,7 +159,7 @@ export class Upstream {
   }
 }
 
-/** If the node breaks off, the browser's connection is broken too, so that it takes no part for all. */
+/** If the node breaks off, the browser's connection is broken too, so that the response looks incomplete. */
 function streamOf(body: ReadableStream<Uint8Array>, end: () => void): ResponseStream {
   const reader = body.getReader();
   let isEnded = false;

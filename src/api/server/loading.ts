@@ -22,7 +22,7 @@ export async function serveWhileLoading(
   options: Omit<HttpOptions, "service">,
 ): Promise<Pick<HttpServer, "drain">> {
   const counters = new HttpCounters();
-  const router: Routing = { counter: counters.other, refuse: answer, handle: answer, problem };
+  const router: Routing = { counter: counters.other, checkHead: answer, handle: answer, problem };
   const server = await serveConnections({
     ...options,
     limits: httpLimits(limits.valueBytesCeiling, options.limits ?? {}),

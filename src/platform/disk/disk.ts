@@ -18,8 +18,8 @@ import {
 import { backgroundDisk } from "./background_disk.ts";
 import { diskError, isReadOnly } from "./disk_errors.ts";
 import { OpenPath } from "./open_path.ts";
-import { ownership } from "./owner.ts";
-import { RemovedFiles } from "./removed_files.ts";
+import { ownerCalls } from "./owner.ts";
+import { SpaceReclaimer } from "./space_reclaimer.ts";
 import { isStandardInput, StandardInput } from "./standard_input.ts";
 
 const FILE_MODE = 0o600;
@@ -28,7 +28,7 @@ const PART_BYTES = 64 * 1024;
 /** Removing a file takes the system about 0.2 ms for each MB. */
 const LARGE_FILE_BYTES = 16 * 1024 * 1024;
 
-const { createFor, permissions } = ownership({ lchownSync }, { dirname });
+const { createFor, permissions } = ownerCalls({ lchownSync }, { dirname });
 
 export function nativeDisk(): Disk {
   /**
@@ -36,7 +36,7 @@ export function nativeDisk(): Disk {
    * configuration again.
    */
   const pipes = new Map<string, Uint8Array>();
-  const removed = new RemovedFiles();
+  const reclaimer = new SpaceReclaimer();
   return {
     background: backgroundDisk(pipes),
     open: openAny,
@@ -55,8 +55,8 @@ export function nativeDisk(): Disk {
       });
     },
     rename: (from, to) => guard(from, "rename", () => Deno.renameSync(from, to)),
-    remove: (path) => remove(path, removed),
-    freed: () => removed.freed,
+    remove: (path) => remove(path, reclaimer),
+    freed: () => reclaimer.freed,
     syncDirectory,
     lock,
     deviceOf: (path) => guard(path, "stat", () => Deno.statSync(path).dev),
@@ -239,14 +239,14 @@ function exists(path: string): boolean {
   }
 }
 
-function remove(path: string, removed: RemovedFiles): void {
+function remove(path: string, reclaimer: SpaceReclaimer): void {
   try {
     guard(path, "remove", () => {
       const file = openLarge(path);
       try {
         Deno.removeSync(path);
       } finally {
-        if (file !== null) removed.add(file);
+        if (file !== null) reclaimer.add(file);
       }
     });
   } catch (error) {

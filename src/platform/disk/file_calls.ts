@@ -1,7 +1,7 @@
 /** What a file thread does. It has at most one open file. */
 
 import type { Permissions } from "../../base/mod.ts";
-import type { Ownership } from "./owner.ts";
+import type { OwnerCalls } from "./owner.ts";
 
 /**
  * Null in place of a path means standard input. Bytes are in an ArrayBuffer, because the runtime
@@ -25,7 +25,7 @@ export type FileCalls = {
 };
 
 /** File threads run the text of this function, so it must not use other names of this module. */
-export function fileCalls({ createFor, permissions }: Ownership): FileCalls {
+export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
   const PART_BYTES = 16 * 1024;
   /** Null: standard input. */
   let file: Deno.FsFile | null = null;

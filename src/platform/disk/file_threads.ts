@@ -7,7 +7,7 @@ import * as workerThreads from "node:worker_threads";
 import { limits } from "../../base/mod.ts";
 import type { SystemError } from "./disk_errors.ts";
 import { type FileCalls, fileCalls } from "./file_calls.ts";
-import { ownership } from "./owner.ts";
+import { ownerCalls } from "./owner.ts";
 import { lacksFiles } from "../process/usage.ts";
 
 /** A thread costs about 15 MB, so a caller waits this long for a busy one before another starts. */
@@ -68,14 +68,14 @@ export class FileThreads {
 
 export class FileThread {
   readonly #worker: workerThreads.Worker;
-  /** In the order of the calls. */
+  /** What settles each running call, in the order of the calls. */
   readonly #pending: ((answer: Answer) => void)[] = [];
   #failure: Answer | null = null;
 
   /** The thread reports that it is idle, because test runners complain about a timer left here. */
   constructor(onIdle: () => void) {
-    // As text, because a program that embeds a node may bundle this module in any way.
-    const calls = `(${fileCalls})((${ownership})(require("node:fs"), require("node:path")))`;
+    // The program is passed as text, because a program that embeds a node may bundle this module in any way.
+    const calls = `(${fileCalls})((${ownerCalls})(require("node:fs"), require("node:path")))`;
     const port = `require("node:worker_threads").parentPort`;
     const program = `(${answerCalls})(${port}, ${calls}, ${IDLE_MS})`;
     this.#worker = new workerThreads.Worker(program, { eval: true });

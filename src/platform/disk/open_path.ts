@@ -10,7 +10,7 @@ import { dirname } from "node:path";
 
 /** Some file systems store times so coarsely that a second change within this time would not show. */
 const TIME_STEP_MS = 2_000;
-/** For file systems that do not keep the times of directories. */
+/** The file is checked at least this often, because some file systems keep no times of directories. */
 const TRUSTED_MS = 1_000;
 
 export class OpenPath {

@@ -4,7 +4,7 @@ import type * as nodeFs from "node:fs";
 import type * as nodePath from "node:path";
 import type { Permissions } from "../../base/mod.ts";
 
-export type Ownership = {
+export type OwnerCalls = {
   /**
    * Runs `create`. If root does that, what it creates at `path` and above is given to the owner of the
    * existing parent. Otherwise a service that runs as that user could not read it.
@@ -14,10 +14,10 @@ export type Ownership = {
 };
 
 /** File threads run the text of this function, so it must not use other names of this module. */
-export function ownership(
+export function ownerCalls(
   fs: Pick<typeof nodeFs, "lchownSync">,
   { dirname }: Pick<typeof nodePath, "dirname">,
-): Ownership {
+): OwnerCalls {
   const SET_GROUP_ID = 0o2000;
   const GROUP_AND_OTHERS = 0o077;
 

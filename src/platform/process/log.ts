@@ -5,11 +5,11 @@
 import { type Log, type LogFields, printableText } from "../../base/mod.ts";
 
 const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
-export type ClusterLevel = typeof LOG_LEVELS[number];
+export type LogLevel = typeof LOG_LEVELS[number];
 
 export type LogSettings = {
   /** Events below this level are dropped. */
-  readonly level: ClusterLevel;
+  readonly level: LogLevel;
   readonly format: "text" | "json";
 };
 
@@ -21,12 +21,12 @@ export type LogOptions = LogSettings & {
 
 type Event = {
   readonly timeMs: number;
-  readonly level: ClusterLevel;
+  readonly level: LogLevel;
   readonly name: string;
   readonly fields: LogFields;
 };
 
-const COLOURS: Record<ClusterLevel, string> = { debug: "90", info: "36", warn: "33", error: "31" };
+const COLOURS: Record<LogLevel, string> = { debug: "90", info: "36", warn: "33", error: "31" };
 
 export function createLog(options: LogOptions): Log {
   return logWith(options, {});
@@ -34,7 +34,7 @@ export function createLog(options: LogOptions): Log {
 
 function logWith(options: LogOptions, common: LogFields): Log {
   const lowest = LOG_LEVELS.indexOf(options.level);
-  const at = (level: ClusterLevel) => (name: string, fields: LogFields = {}): void => {
+  const at = (level: LogLevel) => (name: string, fields: LogFields = {}): void => {
     if (LOG_LEVELS.indexOf(level) < lowest) return;
     const event = { timeMs: options.wallTime(), level, name, fields: { ...common, ...fields } };
     options.write(options.format === "json" ? jsonLine(event) : textLine(event, options.colour));
@@ -51,7 +51,7 @@ function logWith(options: LogOptions, common: LogFields): Log {
 /** Formats text that is not an event, such as a final error message, for a log with this format. */
 export function plainLines(
   text: string,
-  level: ClusterLevel,
+  level: LogLevel,
   { format, wallTime }: Pick<LogOptions, "format" | "wallTime">,
 ): string {
   if (format === "text") return text;

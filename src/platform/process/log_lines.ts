@@ -70,7 +70,7 @@ export class LogLines {
     if (this.#running === null || this.#refused) return;
     if (this.#writingSince !== null) {
       if (performance.now() - this.#writingSince > STUCK_MS) return;
-      sleep(STUCK_MS);
+      sleepSync(STUCK_MS);
       this.#leaving = new Uint8Array();
     }
     try {
@@ -128,6 +128,6 @@ export class LogLines {
 }
 
 /** Blocks the whole process. */
-export function sleep(ms: number): void {
+export function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -6,8 +6,8 @@ import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { Launcher, thisProgram } from "./launcher.ts";
-import { type ClusterLevel, createLog, type LogSettings, plainLines } from "./log.ts";
-import { LogLines, sleep } from "./log_lines.ts";
+import { createLog, type LogLevel, type LogSettings, plainLines } from "./log.ts";
+import { LogLines, sleepSync } from "./log_lines.ts";
 import { notifyReady } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
 
@@ -205,7 +205,7 @@ class StandardOutput implements Output {
   }
 
   /** From now on, plain text becomes log lines, with `level` if the format has levels. */
-  becomeLog(settings: LogSettings, level: ClusterLevel): Log {
+  becomeLog(settings: LogSettings, level: LogLevel): Log {
     const common = { ...settings, colour: this.colour, wallTime: Date.now };
     const describeDropped = (count: number): string => {
       let described = "";
@@ -224,7 +224,7 @@ class StandardOutput implements Output {
       try {
         rest = rest.subarray(this.#stream.writeSync(rest));
       } catch (error) {
-        if (error instanceof Deno.errors.WouldBlock) sleep(REFUSED_PAUSE_MS);
+        if (error instanceof Deno.errors.WouldBlock) sleepSync(REFUSED_PAUSE_MS);
         else if (error instanceof Deno.errors.BrokenPipe) return void (this.#closed = true);
         else return this.#failed(error);
       }

@@ -40,7 +40,7 @@ export class ProcessFamily {
 
   /** Waits until all have ended. When `leftMs` returns 0, kills those that it can. */
   async endWithin(leftMs: () => number): Promise<void> {
-    // By a timer, because looking for the processes can take long on a busy machine.
+    // A timer sends SIGKILL, because looking for the processes can take long on a busy machine.
     let isOver = false;
     const timer = setInterval(() => {
       if (leftMs() > 0) return;

@@ -1,4 +1,4 @@
-/** Access to stores of others on the internet. */
+/** Access to backup stores on the internet: trusted authorities, and the variables of AWS. */
 
 import { rootCertificates } from "node:tls";
 import { err, ok, readVariables, type Result } from "../../base/mod.ts";
@@ -37,7 +37,7 @@ export function outside(): Outside {
 }
 
 /**
- * Not by `node:https`, although that accepts a server whose certificate is marked as an authority:
+ * This does not use `node:https`, although that accepts a server whose certificate is marked as an authority:
  * in this runtime it accepts forged certificates too.
  */
 function trusting(caCerts: string[]): WebFetch {

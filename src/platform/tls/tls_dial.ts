@@ -10,7 +10,7 @@ import {
   type TlsTrust,
 } from "../../base/mod.ts";
 import { mapErrors, TcpConnection } from "../net/network.ts";
-import { type ClientTls, clientTls } from "./tls_fetch.ts";
+import { type DenoTlsOptions, denoTlsOptions } from "./tls_fetch.ts";
 
 const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/UnknownIssuer|BadSignature/, "its certificate is not signed by the given authority"],
@@ -25,13 +25,13 @@ const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
 export function tlsDialer(
   trust: TlsTrust & { readonly authorities: string },
 ): Result<Network["dial"], string> {
-  const tls = clientTls(trust);
+  const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;
   return ok((address, timeoutMs) => mapErrors(address, () => dial(address, timeoutMs, tls.value)));
 }
 
 /** The handshake is left to the first read or write, whose caller has a timeout of its own. */
-async function dial(address: Address, timeoutMs: number, tls: ClientTls): Promise<Connection> {
+async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): Promise<Connection> {
   // `Deno.startTls` takes no client certificate, and this function no signal.
   const { host: hostname, port } = address;
   const dialing = Deno.connectTls({ hostname, port, alpnProtocols: ["h2"], ...tls });

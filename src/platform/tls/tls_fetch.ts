@@ -10,8 +10,8 @@ import {
   privateKeyOnly,
 } from "./tls_credentials.ts";
 
-/** In the form of the runtime. */
-export type ClientTls = {
+/** Authorities and client certificate in the form that the runtime takes. */
+export type DenoTlsOptions = {
   readonly caCerts: string[];
   readonly cert?: string;
   readonly key?: string;
@@ -19,13 +19,13 @@ export type ClientTls = {
 
 /** An error says which certificate or key is wrong, and why. */
 export function tlsFetch(trust: TlsTrust): Result<typeof fetch, string> {
-  const tls = clientTls(trust);
+  const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;
   const client = Deno.createHttpClient(tls.value);
   return ok((input, init) => fetch(input, { ...init, client }));
 }
 
-export function clientTls({ authorities, own }: TlsTrust): Result<ClientTls, string> {
+export function denoTlsOptions({ authorities, own }: TlsTrust): Result<DenoTlsOptions, string> {
   const fault = authorities === undefined ? null : checkAuthorities(authorities);
   if (fault !== null) return err(`the authority: ${fault}`);
   const pair = own && checkPair(own.certificate, own.privateKey);

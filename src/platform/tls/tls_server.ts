@@ -58,7 +58,7 @@ export async function listenTls(
     // alert that tells the client why.
     let hasPeeked = false;
     guardSocket(socket, () => hasPeeked);
-    // Here, because one whose handshake fails keeps memory too, and never becomes a connection.
+    // Sockets are counted here, because one whose handshake fails keeps memory too.
     socket.on("close", () => socketClosed("tls"));
     if (!handshakes.add(socket)) return;
     if (forBrowsers === undefined) return void usual.emit("connection", socket);

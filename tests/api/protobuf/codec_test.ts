@@ -1,7 +1,7 @@
 /** Protocol Buffers, with the examples of its guide to the encoding. */
 
 import assert from "node:assert/strict";
-import { decodeMessage, encodeMessage, Encoding } from "../../../src/api/protobuf/codec.ts";
+import { decodeMessage, encodeMessage, MessageEncoder } from "../../../src/api/protobuf/codec.ts";
 import { RECURSIONS_MAX, type Schema } from "../../../src/api/protobuf/schema.ts";
 import { concat, EMPTY, err, ok } from "../../../src/base/mod.ts";
 
@@ -100,13 +100,13 @@ Deno.test("protobuf: long lists give the same bytes, and are read as these are n
   const items = async function* () {
     for (const page of pages) yield (read++, page);
   };
-  const encoding = new Encoding(schema, { inner: { items, n: 1 }, m: 2 });
-  await encoding.measure();
+  const encoder = new MessageEncoder(schema, { inner: { items, n: 1 }, m: 2 });
+  await encoder.measure();
   read = 0;
-  const pieces = encoding.pieces(EMPTY);
+  const pieces = encoder.pieces(EMPTY);
   const first = (await pieces.next()).value as Uint8Array;
   assert.equal(read, 3);
   const whole = concat(encodeMessage(schema, { inner: { items: pages.flat(), n: 1 }, m: 2 }));
-  assert.equal(encoding.length, whole.length);
+  assert.equal(encoder.length, whole.length);
   assert.deepEqual(concat([first, ...await Array.fromAsync(pieces)]), whole);
 });

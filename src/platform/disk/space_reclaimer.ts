@@ -4,13 +4,14 @@
  */
 
 const STEP_BYTES = 4 * 1024 * 1024;
-const PAUSE_SHARE = 3;
-/** So that a slow device frees space faster than it is filled. */
+/** The pause after a step is so many times as long as the step. */
+const PAUSE_FACTOR = 3;
+/** Pauses are limited, so that a slow device frees space faster than it is filled. */
 const PAUSE_MS_MAX = 20;
-/** Each keeps a file descriptor. While more wait, there are no pauses. */
+/** Each waiting file keeps a descriptor. While more than these wait, there are no pauses. */
 const WAITING_MAX = 4;
 
-export class RemovedFiles {
+export class SpaceReclaimer {
   /** Resolves when the files so far are freed. */
   freed = Promise.resolve();
   #waiting = 0;
@@ -29,7 +30,7 @@ export class RemovedFiles {
         const isCrowded = this.#waiting > WAITING_MAX;
         const startedAt = performance.now();
         await file.truncate(left = isCrowded ? 0 : Math.max(0, left - STEP_BYTES));
-        const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_SHARE * (performance.now() - startedAt));
+        const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (performance.now() - startedAt));
         if (!isCrowded) await new Promise((resolve) => setTimeout(resolve, pauseMs));
       }
     } catch {

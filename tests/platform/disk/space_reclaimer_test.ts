@@ -1,13 +1,13 @@
 /** How the space of removed files is freed. */
 
 import assert from "node:assert/strict";
-import { RemovedFiles } from "../../../src/platform/disk/removed_files.ts";
+import { SpaceReclaimer } from "../../../src/platform/disk/space_reclaimer.ts";
 
 const MIB = 1024 ** 2;
 
 /** What is done to `count` files of 10 MiB that are removed at once. */
 async function callsFor(count: number): Promise<string[]> {
-  const removed = new RemovedFiles();
+  const removed = new SpaceReclaimer();
   const calls: string[] = [];
   for (let at = 0; at < count; at++) {
     const file = {
