@@ -107,7 +107,7 @@ Deno.test("import does not say that nothing was stored if a write may have happe
   const unknown = () => problem(500, { code: "internal", effect: "unknown", detail: "It broke." });
   const cluster = fakeCluster(...Array.from({ length: 20 }, unknown));
   const stdin = new TextEncoder().encode('{"key":"a","value":"1"}\n');
-  const { context, stderr } = world({ args: ["import"], stdin, cluster });
+  const { context, stderr } = world({ args: ["import", "--timeout", "1"], stdin, cluster });
   assert.equal(await run(context), 1);
   assert.match(stderr(), /\nkeva: stored 0 items, and maybe 1 more; run it again/);
 });
