@@ -9,7 +9,7 @@ import {
   DiskError,
   ENDPOINT_FORM,
   type OutsideFiles,
-  parseEndpoint,
+  parseStoreUrl,
   printableText,
   readableText,
   type Result,
@@ -112,7 +112,7 @@ function mustBe({ name, text }: Given, allowed: string): StoreError {
 
 function endpointOf(given: Given | undefined): string | undefined {
   if (given === undefined) return undefined;
-  const endpoint = parseEndpoint(given.text);
+  const endpoint = parseStoreUrl(given.text);
   if (endpoint === null) throw mustBe(given, ENDPOINT_FORM);
   return endpoint;
 }

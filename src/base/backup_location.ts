@@ -44,7 +44,7 @@ export type Addressing = typeof ADDRESSINGS[number];
 export const ENDPOINT_FORM = "http:// or https:// with a host";
 
 /** The URL of a store without a slash at its end, or null if `text` is none. */
-export function parseEndpoint(text: string): string | null {
+export function parseStoreUrl(text: string): string | null {
   const url = URL.parse(text);
   const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&
     url.search === "" && url.hash === "";

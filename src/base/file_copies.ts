@@ -6,7 +6,7 @@
 import { assert } from "./assert.ts";
 import { limits } from "./limits.ts";
 import { HangError, OutsideFiles, type OutsidePorts } from "./outside_files.ts";
-import { type Disk, DiskError, type Log, type Permissions } from "./ports.ts";
+import { type Disk, DiskError, type FilePermissions, type Log } from "./ports.ts";
 
 export type FileReader = Pick<Disk, "read" | "permissions">;
 
@@ -19,7 +19,7 @@ export type CopiedFile = { readonly path: string; readonly isSecret?: boolean };
  */
 export type Refresh = (again: () => void) => Promise<void>;
 
-type Copy = { readonly bytes: Uint8Array; readonly permissions: Permissions | undefined };
+type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions | undefined };
 
 /** Shorter than the time for which clients wait for the answer to a reload. */
 const TIMEOUT_MS = 3_000;
@@ -74,7 +74,7 @@ export class FileCopies implements FileReader {
     throw new DiskError("io", path, "read", `more than the ${sizeBytesMax} bytes expected`);
   }
 
-  permissions(path: string): Permissions {
+  permissions(path: string): FilePermissions {
     const { permissions } = this.#copy(path);
     assert(permissions !== undefined, "permissions are read only of secrets");
     return permissions;

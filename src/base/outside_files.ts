@@ -13,7 +13,7 @@ import {
   type Disk,
   DiskError,
   type DiskFile,
-  type Permissions,
+  type FilePermissions,
   type Timer,
 } from "./ports.ts";
 
@@ -69,7 +69,7 @@ export class OutsideFiles implements BackgroundDisk {
     return this.#call({ path, operation: "stat" }, () => this.#disk.exists(path));
   }
 
-  permissions(path: string): Promise<Permissions> {
+  permissions(path: string): Promise<FilePermissions> {
     return this.#call({ path, operation: "stat" }, () => this.#disk.permissions(path));
   }
 

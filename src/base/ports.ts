@@ -120,7 +120,7 @@ export class DiskError extends Error {
 
 export type OpenMode = "read" | "write" | "create";
 
-export type Permissions = {
+export type FilePermissions = {
   /** The nine permission bits. */
   readonly mode: number;
   /** The file belongs to the user of this process or, for root, to the owner of its directory. */
@@ -148,7 +148,7 @@ export interface Disk {
   /** Names in a directory, sorted; empty when the directory is missing. */
   list(path: string): string[];
   exists(path: string): boolean;
-  permissions(path: string): Permissions;
+  permissions(path: string): FilePermissions;
   /** Creates the directory and its parents. No error when it exists. */
   makeDirectory(path: string): void;
   /** Atomically replaces `to`. */
@@ -179,7 +179,7 @@ export interface BackgroundDisk {
   read(path: string, sizeBytesMax: number): Promise<Uint8Array>;
   list(path: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
-  permissions(path: string): Promise<Permissions>;
+  permissions(path: string): Promise<FilePermissions>;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;

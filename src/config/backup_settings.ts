@@ -1,6 +1,6 @@
 /** The types of the settings under `[backup]`, and of other long times. */
 
-import { ENDPOINT_FORM, ok, parseBackupLocation, parseEndpoint } from "../base/mod.ts";
+import { ENDPOINT_FORM, ok, parseBackupLocation, parseStoreUrl } from "../base/mod.ts";
 import { optionalSetting, setting, type SettingType } from "./fields.ts";
 import { fault, mustBe, type Type } from "./value_types.ts";
 
@@ -55,7 +55,7 @@ export function keepSetting(defaultValue: string): SettingType<string> {
 export function urlSetting(absent: string): SettingType<string | undefined> {
   const type: Type<string> = {
     read: (given) => {
-      const url = typeof given === "string" ? parseEndpoint(given) : null;
+      const url = typeof given === "string" ? parseStoreUrl(given) : null;
       return url === null ? mustBe(ENDPOINT_FORM, given) : ok(url);
     },
   };

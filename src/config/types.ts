@@ -37,7 +37,7 @@ export type ClusterConfig = {
   readonly http: {
     /** Allowed values of the header `Host`, in addition to the addresses of the nodes. */
     readonly hosts: readonly string[];
-    /** Threads for the connections of clients. Absent: the main thread serves them. */
+    /** It is ignored, with a warning: the main thread serves all clients. */
     readonly clientThreads?: number;
   };
   readonly keys: {

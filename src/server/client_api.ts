@@ -35,7 +35,7 @@ import {
   Service,
 } from "../service/mod.ts";
 import { hasCertificate, ServerCertificate, type TlsFiles } from "./server_certificate.ts";
-import { UserPort, type UserPortTls } from "./user_port.ts";
+import { ClientPort, type ClientPortTls } from "./client_port.ts";
 
 export type ClientApi = {
   readonly inProcess: InProcessHttp;
@@ -98,7 +98,7 @@ export async function openLoadingPort(
   const authority = authorityOptions(options);
   const issued = authority ? await credentialsWhileLoading(authority) : ok(undefined);
   if (!issued.ok) return issued;
-  const network = new UserPort({ ...options, tls: portTls(options, issued.value) });
+  const network = new ClientPort({ ...options, tls: portTls(options, issued.value) });
   try {
     return ok(await serveWhileLoading({ ...httpOptions(options, budget), network }));
   } catch (error) {
@@ -147,7 +147,7 @@ function httpOptions(
 function portTls(
   { config, tls }: KevaNodeOptions,
   issued: TlsCredentials | undefined,
-): UserPortTls | undefined {
+): ClientPortTls | undefined {
   const clientsCertified = config.tls?.clientCertificates === "required";
   const credentials = issued ?? (tls && complete(tls.credentials));
   return credentials && { credentials, clientsCertified };
@@ -206,7 +206,7 @@ async function serveClients(
   const { config, ports, log, tls: nodeTls } = nodeOptions;
   const options = { ...httpOptions(nodeOptions, { connectionsMax }), service, hold };
   const tls = portTls(nodeOptions, clusterTls?.credentials);
-  const network = new UserPort({ ports, log, tls });
+  const network = new ClientPort({ ports, log, tls });
   try {
     const http = await serveHttp({ ...options, network });
     clusterTls?.start({ listener: network, counters: http.counters });

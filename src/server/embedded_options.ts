@@ -49,7 +49,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   if (options.config === undefined) {
     const { port, directory } = options;
     const text = configText([{ ...ALONE, userPort: port ?? ALONE.userPort }]);
-    const config = readConfig(text, { identity: ALONE.identity, workingDirectory: directory });
+    const config = configFromText(text, { identity: ALONE.identity, workingDirectory: directory });
     const inside = new MemoryNetwork(ports.clock).at(ALONE.address);
     // Only clients can connect from outside, since there are no other nodes.
     const listen: Network["listen"] = (address, accept) =>
@@ -60,7 +60,7 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
     return { config, ports: { ...ports, network }, log, http: port !== undefined };
   }
   const { identity, directory, http = true } = options;
-  const config = readConfig(options.config, { identity, workingDirectory: directory });
+  const config = configFromText(options.config, { identity, workingDirectory: directory });
   if (isKeyed(config) || tlsFiles(config.tls).length > 0) {
     throw new Error("a node that has keys or a certificate is started with KevaNode.start()");
   }
@@ -79,7 +79,7 @@ export function configText(nodes: readonly Place[], settings = ""): string {
   return [settings, ...tables].join("\n");
 }
 
-export function readConfig(
+export function configFromText(
   text: string,
   choice: { readonly identity: string; readonly workingDirectory: string },
 ): Config {

@@ -2,7 +2,7 @@
 
 import { type Log, sleep } from "../base/mod.ts";
 import { KevaClient } from "../client/mod.ts";
-import { configText, readConfig, silence } from "./embedded_options.ts";
+import { configFromText, configText, silence } from "./embedded_options.ts";
 import { KevaNode } from "./keva_node.ts";
 import { MemoryDisk, MemoryNetwork } from "../memory/mod.ts";
 import { realPorts } from "../platform/mod.ts";
@@ -90,7 +90,7 @@ export class TestCluster {
     if (disk === undefined || this.#running.has(name)) {
       throw new Error(`${name} ${disk === undefined ? "is no node here" : "runs already"}`);
     }
-    const config = readConfig(this.#config, { identity: name, workingDirectory: "/data" });
+    const config = configFromText(this.#config, { identity: name, workingDirectory: "/data" });
     const network = this.#network.at(name);
     const ports = { ...this.#ports, disk, network };
     const log = this.#log.with({ node: name });

@@ -5,7 +5,7 @@ import { DiskError, type TlsCredentials, utf8 } from "../../src/base/mod.ts";
 import { MemoryDisk } from "../../src/memory/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { ClusterTls } from "../../src/server/cluster_tls.ts";
-import { readConfig } from "../../src/server/embedded_options.ts";
+import { configFromText } from "../../src/server/embedded_options.ts";
 import { nobody, Service } from "../../src/service/mod.ts";
 import { FakeReplica } from "../support/fake_replica.ts";
 import { type FakeCertificate, fakeCertificatesIn, fakeSigner } from "../support/fake_signer.ts";
@@ -29,7 +29,7 @@ function machine() {
   ) => {
     const text = `insecure = true\n[http]\nhosts = ["KV.example.com.", "10.9.9.9"]\n[[node]]\n` +
       `identity = "${identity}"\naddress = "${address}"\nkeva_port = 1\nuser_port = 2\n`;
-    const config = readConfig(text, { identity, workingDirectory: "/data" });
+    const config = configFromText(text, { identity, workingDirectory: "/data" });
     return ClusterTls.open({ ports, config, lifetimeMs: MINUTE_MS, replica, log, files });
   };
   const start = async (...given: Parameters<typeof open>) => {

@@ -5,7 +5,7 @@ import { connect } from "node:http2";
 import { once } from "node:events";
 import { KevaNode } from "../../src/mod.ts";
 import { realPorts } from "../../src/platform/mod.ts";
-import { readConfig, silence } from "../../src/server/embedded_options.ts";
+import { configFromText, silence } from "../../src/server/embedded_options.ts";
 import { Loading } from "../../src/server/loading.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { freePorts } from "../support/ports.ts";
@@ -45,7 +45,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
     const [peer, user] = freePorts(2);
     const text = `${settings}[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
       `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
-    const config = readConfig(text, { identity: "a", workingDirectory: directory });
+    const config = configFromText(text, { identity: "a", workingDirectory: directory });
     const first = valueOf(await KevaNode.start({ config, ports, log: silence }));
     for (let i = 0; i < 34; i++) await first.client().put(`k${i}`, new Uint8Array(MIB).fill(1));
     const pem = `${directory}/ca.pem`;

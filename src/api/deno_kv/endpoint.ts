@@ -6,7 +6,7 @@
 import * as z from "zod";
 import { latin1Text, utf8 } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
-import { explain, type HttpError, refusal } from "../http/errors.ts";
+import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { jsonBody } from "../http/json_body.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, type Response } from "../http/response.ts";
@@ -106,7 +106,7 @@ function databaseId(name: string): string {
 /** Clients show the text of a 4xx to the user, and repeat the request silently after a 5xx. */
 function problem(error: HttpError): Response {
   if (error.effect === "unknown") return UNKNOWN_OUTCOME;
-  const { status, title } = explain(error);
+  const { status, title } = describeError(error);
   const advice = error.code === "unauthenticated"
     ? ` Set DENO_KV_ACCESS_TOKEN to a token of this cluster, or to "${NO_TOKEN}" if it needs none.`
     : "";

@@ -8,7 +8,7 @@ import { err, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts
 import type { ClusterView } from "../../wire/mod.ts";
 import { grpcStatus } from "../grpc/status.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
-import { explain, type HttpError, refusal } from "../http/errors.ts";
+import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import { jsonText, type Response } from "../http/response.ts";
 import {
@@ -144,7 +144,7 @@ function nodesOf(
 
 /** An error in the form of dkv's gRPC gateway. */
 function dkvProblem(error: HttpError): Response {
-  const { status } = explain(error);
+  const { status } = describeError(error);
   const body = jsonText({ ...grpcStatus(error), details: [] });
   return { status, headers: JSON_HEADERS, body: `${body}\n` };
 }

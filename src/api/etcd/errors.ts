@@ -15,7 +15,7 @@ import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import type { CallError, Translate } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
-import { type ErrorCode, explain, refusal } from "../http/errors.ts";
+import { describeError, type ErrorCode, refusal } from "../http/errors.ts";
 import { isOfGoClient, SEND_AGAIN } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
 import { TOO_MANY } from "../protobuf/schema.ts";
@@ -130,7 +130,7 @@ export function translatorFor(request: Request): Translate {
     if (error.effect === "unknown") return repeatsWrite ? { ...error, grpcCode: DATA_LOSS } : error;
     const isOfThisNode = error.code === "noLeader"
       ? !wantsNoLeader
-      : explain(error).status === 503 || error.detail === TOKEN_IN_DOUBT.detail;
+      : describeError(error).status === 503 || error.detail === TOKEN_IN_DOUBT.detail;
     return isGo && isOfThisNode ? { ...error, grpcCode: UNAVAILABLE, message: SEND_AGAIN } : error;
   };
 }

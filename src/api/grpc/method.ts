@@ -2,7 +2,7 @@
 
 import { err, limits, NetworkError, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
-import { explain, type HttpError, refusal } from "../http/errors.ts";
+import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, wholeStream } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
@@ -221,7 +221,7 @@ function optionsOf(request: Request): Reply<RequestOptions> {
 /** Without a message, the status is in the headers. Only then may a client retry by itself. */
 function failure(method: Method<unknown, unknown>, request: Request, error: CallError): Response {
   const headers = { ...HEADERS, ...statusFields(error, method.translator?.(request)) };
-  return { status: 200, countedStatus: explain(error).status, headers, body: null };
+  return { status: 200, countedStatus: describeError(error).status, headers, body: null };
 }
 
 function statusFields(
@@ -232,7 +232,7 @@ function statusFields(
   const { code, message } = grpcStatus(error);
   const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
   // dkv's REST routes keep the codes that they have always had for these.
-  const isExhausted = [413, 507].includes(explain(error).status);
+  const isExhausted = [413, 507].includes(describeError(error).status);
   return {
     "grpc-status": String(error.grpcCode ?? (isExhausted ? RESOURCE_EXHAUSTED : code)),
     "grpc-message": text.replace(/[^ -$&-~]+| $/g, encodeURIComponent),

@@ -1,6 +1,6 @@
 /** Errors as statuses of gRPC. They follow from the HTTP statuses in `http/errors.ts`. */
 
-import { explain, type HttpError } from "../http/errors.ts";
+import { describeError, type HttpError } from "../http/errors.ts";
 
 const CODES: Readonly<Record<number, number>> = {
   400: 3, // INVALID_ARGUMENT
@@ -21,7 +21,7 @@ const UNKNOWN = 2;
 const RESOURCE_EXHAUSTED = 8;
 
 export function grpcStatus(error: HttpError): { code: number; message: string } {
-  const { status, title } = explain(error);
+  const { status, title } = describeError(error);
   const doubt = error.effect === "unknown" ? " The write may have happened." : "";
   const code = error.code === "quotaExceeded" ? RESOURCE_EXHAUSTED : CODES[status] ?? UNKNOWN;
   return { code, message: `${title}: ${error.detail}${doubt}` };

@@ -218,12 +218,14 @@ const RETRY_AFTER_SECONDS: Readonly<Partial<Record<ErrorCode, number | null>>> =
   memoryLimit: 1,
 };
 
-export type Explanation = Row & {
+export type ErrorDescription = Row & {
   /** Null: the same request must not be sent again, or would fail again. */
   readonly retryAfterSeconds: number | null;
 };
 
-export function explain({ code, effect }: Pick<HttpError, "code" | "effect">): Explanation {
+export function describeError(
+  { code, effect }: Pick<HttpError, "code" | "effect">,
+): ErrorDescription {
   const row: Row = TABLE[code];
   if (effect === "none") return { ...row, retryAfterSeconds: RETRY_AFTER_SECONDS[code] ?? null };
   const status = code === "internal" ? row.status : 504;

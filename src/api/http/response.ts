@@ -1,7 +1,7 @@
 /** The response of a handler, and functions for the usual kinds of responses. */
 
 import { NetworkError } from "../../base/mod.ts";
-import { explain, type HttpError } from "./errors.ts";
+import { describeError, type HttpError } from "./errors.ts";
 
 /** The response writer adds the framing and the headers that every response has. */
 export type Response = {
@@ -59,7 +59,7 @@ export function problemResponse(
   error: HttpError,
   extra: Readonly<Record<string, string>> = {},
 ): Response {
-  const { status, title, next, retryAfterSeconds } = explain(error);
+  const { status, title, next, retryAfterSeconds } = describeError(error);
   const headers: Record<string, string> = { "Content-Type": PROBLEM_TYPE };
   if (retryAfterSeconds) headers["Retry-After"] = String(retryAfterSeconds);
   if (error.code === "unauthenticated") headers["WWW-Authenticate"] = "Bearer";

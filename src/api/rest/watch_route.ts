@@ -21,7 +21,7 @@ import type {
 } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute, type Parsed } from "../http/define_route.ts";
-import { explain } from "../http/errors.ts";
+import { describeError } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
 import type { Request } from "../http/request.ts";
 import { EVENT_HEADERS, type ResponseStream } from "../http/response.ts";
@@ -205,7 +205,7 @@ class EventStream implements ResponseStream {
 }
 
 function isRetryable(error: ServiceError): boolean {
-  return explain(error).retryAfterSeconds !== null;
+  return describeError(error).retryAfterSeconds !== null;
 }
 
 function dataOf(event: WatchEvent): Record<string, unknown> {

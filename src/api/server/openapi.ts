@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { dkvProblemSchema } from "../dkv/routes.ts";
-import { type ErrorCode, errorCodes, explain } from "../http/errors.ts";
+import { describeError, type ErrorCode, errorCodes } from "../http/errors.ts";
 import type { JsonSchema, ParameterDoc, ParameterDocs, Route } from "../http/route.ts";
 
 type Json = Readonly<Record<string, unknown>>;
@@ -120,7 +120,7 @@ function successes({ responses }: Route): Json {
 function problems({ problem, errors }: Route, codes: readonly ErrorCode[]): Json {
   const titles = new Map<number, Set<string>>();
   for (const code of codes) {
-    const { status, title } = explain({ code, effect: "none" });
+    const { status, title } = describeError({ code, effect: "none" });
     titles.set(status, (titles.get(status) ?? new Set()).add(title));
   }
   // Only a write can fail with an unknown effect.

@@ -1,6 +1,6 @@
 /** What a file thread does. It has at most one open file. */
 
-import type { Permissions } from "../../base/mod.ts";
+import type { FilePermissions } from "../../base/mod.ts";
 import type { OwnerCalls } from "./owner.ts";
 
 /**
@@ -13,7 +13,7 @@ export type FileCalls = {
   readStart(path: string | null, lengthBytes: number): ArrayBuffer;
   list(path: string): string[];
   lookUp(path: string): void;
-  permissions(path: string): Permissions;
+  permissions(path: string): FilePermissions;
   rename(from: string, to: string): void;
   remove(path: string): void;
   open(path: string | null, mode: "read" | "create"): void;

@@ -2,7 +2,7 @@
 
 import type * as nodeFs from "node:fs";
 import type * as nodePath from "node:path";
-import type { Permissions } from "../../base/mod.ts";
+import type { FilePermissions } from "../../base/mod.ts";
 
 export type OwnerCalls = {
   /**
@@ -10,7 +10,7 @@ export type OwnerCalls = {
    * existing parent. Otherwise a service that runs as that user could not read it.
    */
   createFor<T>(path: string, create: () => T): T;
-  permissions(path: string): Permissions;
+  permissions(path: string): FilePermissions;
 };
 
 /** File threads run the text of this function, so it must not use other names of this module. */
@@ -32,7 +32,7 @@ export function ownerCalls(
     return made;
   }
 
-  function permissions(path: string): Permissions {
+  function permissions(path: string): FilePermissions {
     const { mode: bits, uid, gid, isFile } = Deno.statSync(path);
     // On systems without permissions and owners, there is nothing to complain about.
     const mode = (bits ?? 0o600) & 0o777;

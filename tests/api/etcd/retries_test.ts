@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Code, Flag, FrameType, Setting } from "../../../src/api/http2/frames.ts";
 import { etcdError } from "../../../src/api/etcd/errors.ts";
-import { errorCodes, explain } from "../../../src/api/http/errors.ts";
+import { describeError, errorCodes } from "../../../src/api/http/errors.ts";
 import { limits } from "../../../src/base/mod.ts";
 import type { Failure } from "../../../src/node/mod.ts";
 import { Http2Client } from "../http2/client.ts";
@@ -69,7 +69,7 @@ etcdTest(
     for (const code of errorCodes) {
       replica.failure = failure(code, "none");
       const { grpcCode, message } = etcdError({ code, effect: "none", detail: "" });
-      const isOfNode = explain({ code, effect: "none" }).status === 503;
+      const isOfNode = describeError({ code, effect: "none" }).status === 503;
       for (const [name, input] of [...WRITES, ["KV/Range", KEY] as const]) {
         const status = await go.statusOf(name, input);
         assert.equal(status === SEND_AGAIN, isOfNode, `${code}: ${status}`);

@@ -5,7 +5,7 @@ import { entityTag, namesRevision, writeConditions } from "../../../src/api/rest
 import type { Request } from "../../../src/api/http/request.ts";
 import { problemResponse, type Response, textResponse } from "../../../src/api/http/response.ts";
 import { type Framing, ResponseWriter } from "../../../src/api/http1/response_writer.ts";
-import { errorCodes, explain } from "../../../src/api/http/errors.ts";
+import { describeError, errorCodes } from "../../../src/api/http/errors.ts";
 import { fc } from "../../support/property.ts";
 
 const PLAIN: Framing = { headOnly: false, connection: null };
@@ -84,7 +84,7 @@ Deno.test("problemResponse() can be written for every error code", () => {
       assert.equal(problem.effect, effect);
       assert.equal(problem.leader, "n2");
       assert.equal(problem.revision, 4);
-      const waits = explain({ code, effect }).retryAfterSeconds || undefined;
+      const waits = describeError({ code, effect }).retryAfterSeconds || undefined;
       assert.equal(response.headers["Retry-After"], waits?.toString(), code);
     }
   }

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { routes } from "../../../src/api/mod.ts";
-import { errorCodes, explain } from "../../../src/api/http/errors.ts";
+import { describeError, errorCodes } from "../../../src/api/http/errors.ts";
 import { Harness, request } from "../support.ts";
 
 type Parameter = {
@@ -144,7 +144,7 @@ Deno.test("the document has every status of the table of errors", async () => {
   );
   /** For connections and methods. They are `default` in the document. */
   const ELSEWHERE = [405, 408, 414, 417, 431, 505];
-  const all = errorCodes.map((code) => explain({ code, effect: "none" }).status)
+  const all = errorCodes.map((code) => describeError({ code, effect: "none" }).status)
     .filter((status) => !ELSEWHERE.includes(status));
   assert.deepEqual(all.filter((status) => !told.has(String(status))), []);
 });

@@ -5,8 +5,8 @@ import { ok } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
 import { KevaClient, KevaNode } from "../../../src/mod.ts";
 import { realPorts } from "../../../src/platform/mod.ts";
-import { clientTls } from "../../../src/platform/tls/tls_fetch.ts";
-import { readConfig, silence } from "../../../src/server/embedded_options.ts";
+import { denoTlsOptions } from "../../../src/platform/tls/tls_fetch.ts";
+import { configFromText, silence } from "../../../src/server/embedded_options.ts";
 import { decodeTrust, signCertificate } from "../../../src/service/mod.ts";
 import { readSideFile } from "../../../src/storage/mod.ts";
 import { Authority, issuedBy, type Pair } from "../../support/certificates.ts";
@@ -41,13 +41,13 @@ async function withSite(test: (site: Site) => Promise<void>, hasClientCa = false
     `[access]\nclients = "authenticated"\n[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
     `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
   await Deno.writeTextFile(`${directory}/keva.toml`, text);
-  const config = readConfig(text, { identity: "a", workingDirectory: directory });
+  const config = configFromText(text, { identity: "a", workingDirectory: directory });
   const credentials = { clientAuthorities: theirs.certificate };
   const tls = hasClientCa ? { credentials, source: () => ok(credentials) } : undefined;
   const node = valueOf(await KevaNode.start({ config, ports, log: silence, tls }));
   const connections: Deno.HttpClient[] = [];
   const tlsFetch: Context["tlsFetch"] = (trust) => {
-    const client = Deno.createHttpClient(valueOf(clientTls(trust)));
+    const client = Deno.createHttpClient(valueOf(denoTlsOptions(trust)));
     connections.push(client);
     return ok((input, init) => fetch(input, { ...init, client }));
   };

@@ -1,11 +1,11 @@
 /** Which modes and owners a private key may have. */
 
 import assert from "node:assert/strict";
-import type { Permissions } from "../../../src/base/mod.ts";
+import type { FilePermissions } from "../../../src/base/mod.ts";
 import { privateKeyPem } from "../../../src/keys/mod.ts";
 import { keva, world } from "../fake_context.ts";
 
-async function verdict(permissions: Permissions): Promise<string> {
+async function verdict(permissions: FilePermissions): Promise<string> {
   const { ports } = world({ files: { "node.key": privateKeyPem(new Uint8Array(32)) } }).context;
   const disk = { ...ports.disk, permissions: () => permissions };
   const { exit, stderr } = await keva(["keygen", "--check"], {
@@ -20,7 +20,7 @@ Deno.test("a private key may be open to a group only if root or the volume has c
   const other = { isOwn: false };
   const provided = { isOwn: false, isProvided: true };
   const onVolume = { isOwn: true, hasVolumeGroup: true };
-  const cases: [Omit<Permissions, "mode">, number, string][] = [
+  const cases: [Omit<FilePermissions, "mode">, number, string][] = [
     [own, 0o600, "accepted"],
     [own, 0o640, "refused"],
     [own, 0o604, "refused"],

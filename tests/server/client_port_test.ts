@@ -11,7 +11,7 @@ import {
   type TlsNetwork,
 } from "../../src/base/mod.ts";
 import { ServerCertificate } from "../../src/server/server_certificate.ts";
-import { UserPort } from "../../src/server/user_port.ts";
+import { ClientPort } from "../../src/server/client_port.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { VirtualClock } from "../support/virtual_clock.ts";
 
@@ -42,7 +42,7 @@ async function opened(first: TlsCredentials) {
     },
   };
   const files: { now: Result<TlsCredentials, string> } = { now: ok(first) };
-  const port = new UserPort({
+  const port = new ClientPort({
     ports: { tlsNetwork, network: { listen: () => assert.fail() } as unknown as Network },
     log,
     tls: { credentials: first, clientsCertified: false },
@@ -62,7 +62,7 @@ async function opened(first: TlsCredentials) {
   return { certificate, files, used, counters, clock, said };
 }
 
-Deno.test("UserPort counts refused connections, and logs them at debug level only", async () => {
+Deno.test("ClientPort counts refused connections, and logs them at debug level only", async () => {
   const { counters, said } = await opened(credentials(90));
   assert.equal(counters.handshakesFailed, 1);
   assert.deepEqual(said(), ["debug client refused", "info certificate in use"]);

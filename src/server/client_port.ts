@@ -13,20 +13,20 @@ import type {
   TlsNetwork,
 } from "../base/mod.ts";
 
-export type UserPortTls = Omit<TlsListenOptions, "accept" | "refused">;
+export type ClientPortTls = Omit<TlsListenOptions, "accept" | "refused">;
 
-export type UserPortOptions = {
+export type ClientPortOptions = {
   readonly ports: { readonly network: Network; readonly tlsNetwork: TlsNetwork };
   readonly log: Log;
   /** Undefined: without TLS. */
-  readonly tls: UserPortTls | undefined;
+  readonly tls: ClientPortTls | undefined;
 };
 
-export class UserPort {
-  readonly #options: UserPortOptions;
+export class ClientPort {
+  readonly #options: ClientPortOptions;
   #listener: TlsListener | undefined;
 
-  constructor(options: UserPortOptions) {
+  constructor(options: ClientPortOptions) {
     this.#options = options;
   }
 
