@@ -216,7 +216,7 @@ async function denoKvWatch(round: Round): Promise<void> {
     return keys[0]?.entry.value;
   };
   await change(); // the present value
-  const stored = { data: value, encoding: denoKv.Encoding.bytes };
+  const stored = { data: value, encoding: denoKv.ValueEncoding.bytes };
   const mutations = [{ key, value: stored, type: denoKv.MutationType.set }];
   const written = await post("atomic_write", encodeMessage(denoKv.WRITE, { mutations }));
   if (decoded(denoKv.WRITE_OUTPUT, await bodyOf(written)).status !== denoKv.Status.success) {
