@@ -35,7 +35,7 @@ export type AdminOptions = RequestOptions & {
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
 /** What the gate tells a change that it lets through. */
-export type ChangeTerms = {
+export type ChangeBounds = {
   /** The caller knew the cluster up to this revision. */
   readonly asOf: Revision;
   readonly deadlineAt: number;
@@ -87,7 +87,7 @@ export class AdminGate {
   async change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
-    act: (terms: ChangeTerms) => Answer<T>,
+    act: (bounds: ChangeBounds) => Answer<T>,
   ): Answer<T> {
     const { replica, clock, deadline } = this.#options;
     const hasStamp = request.asOf !== undefined;

@@ -22,6 +22,7 @@ export type {
   Lifetime,
   Revision,
   StepResult,
+  Stored,
 } from "../kv/mod.ts";
 export { itemNumber } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
@@ -46,7 +47,6 @@ export {
   type Authority,
   decodeTrust,
   encodeTrust,
-  type Stored,
   storedTrust,
   type Trust,
   trustedCertificates,

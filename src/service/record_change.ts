@@ -32,18 +32,17 @@ export async function updateRecords(
   if (outcome.ok && outcome.value.kind === "checkFailed") {
     return err(conflict(checks[outcome.value.check] as Check));
   }
-  const revision = revisionOf(outcome);
-  return revision.ok ? ok(revision.value as Revision) : revision;
+  return revisionOf(outcome);
 }
 
-/** The revision of a change of records; null if one of its checks did not hold. */
+/** The revision of a change of records; {@link OUTDATED} if one of its checks did not hold. */
 export function revisionOf(
   outcome: Result<Outcome, Failure>,
-): Result<Revision | null, ServiceError> {
+): Result<Revision, ServiceError> {
   if (!outcome.ok) return err(writeFailure(outcome.error));
   const { value } = outcome;
   if (value.kind === "writeApplied") return ok(value.revision);
-  if (value.kind === "checkFailed") return ok(null);
+  if (value.kind === "checkFailed") return err(OUTDATED);
   assert(value.kind === "recordsFull", "a change of a record has no name and is no transaction");
   return err(refusal("recordsFull", `There are ${limits.recordsMax} records already.`));
 }

@@ -491,7 +491,7 @@ export class Service {
     if (problem?.kind === "diskStalled") {
       return err(refusal("timeout", `This node ${problem.text}.`));
     }
-    const outage = this.#outage() ?? this.authority.trouble;
+    const outage = this.#outage() ?? this.authority.notReady;
     return outage === null ? ok() : err(outage);
   }
 

@@ -11,7 +11,7 @@ import type {
   NodeStatus,
 } from "../../wire/mod.ts";
 import type { Access, Caller } from "../access.ts";
-import type { AdminAction, AdminGate, AdminOptions } from "../admin_gate.ts";
+import { type AdminAction, type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { refuseLevel } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
@@ -86,9 +86,10 @@ export class Administration {
         );
       }
       const raised = revisionOf(await replica.raiseLevel(level, deadlineAt));
-      if (!raised.ok) return raised;
-      // Without a revision, another request has raised the level meanwhile.
-      const { pending } = await settled(this.#options, raised.value ?? replica.state.applied);
+      // If it is outdated, another request has raised the level meanwhile.
+      if (!raised.ok && raised.error !== OUTDATED) return raised;
+      const revision = raised.ok ? raised.value : replica.state.applied;
+      const { pending } = await settled(this.#options, revision);
       return ok({ level, pending });
     });
   }

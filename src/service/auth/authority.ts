@@ -29,7 +29,7 @@ import type {
   Rotation,
 } from "../../wire/mod.ts";
 import type { Access, Caller } from "../access.ts";
-import { type AdminGate, type AdminOptions, type ChangeTerms, OUTDATED } from "../admin_gate.ts";
+import { type AdminGate, type AdminOptions, type ChangeBounds, OUTDATED } from "../admin_gate.ts";
 import {
   AUTHORITY,
   type Authority,
@@ -76,7 +76,7 @@ export type IssueRequest = {
 };
 
 /** What a change starts from. */
-type Change = ChangeTerms & { readonly authority: Stored<Authority>; readonly by: string };
+type Change = ChangeBounds & { readonly authority: Stored<Authority>; readonly by: string };
 
 /** X.509 allows no longer common name. */
 const NAME_LENGTH_MAX = 64;
@@ -112,7 +112,7 @@ export class AuthorityService {
   }
 
   /** Why this node is not ready for clients although it has all data, or null. */
-  get trouble(): ServiceError | null {
+  get notReady(): ServiceError | null {
     return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
   }
 

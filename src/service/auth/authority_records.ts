@@ -33,8 +33,6 @@ export type ClientCertificate = CertificateView & {
   readonly fingerprint: string;
 };
 
-export type { Stored };
-
 /** What a node needs for TLS. */
 export type Trust = { readonly authority: Authority; readonly fingerprints: readonly string[] };
 
