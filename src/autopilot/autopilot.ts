@@ -158,7 +158,7 @@ export class Autopilot {
       process: this.#process,
       holds: hasData ? "data" : volume.state.hasSeenCluster ? "memory" : "nothing",
       hasLeader: node !== undefined && node.leader !== null && isFit(node),
-      book: node?.book ?? null,
+      registry: node?.registry ?? null,
       history: wantsHistory ? node?.parts.forks.own : undefined,
     };
   }

@@ -23,17 +23,17 @@ export async function joinReplicas(
   others: Survey,
 ): Promise<Result<void, string>> {
   const { options: { self, directory, ports: { random } }, channel, volume } = parts;
-  const members = others.found.filter(({ hasLeader, book }) =>
-    hasLeader && originOf(book) !== null
+  const members = others.found.filter(({ hasLeader, registry }) =>
+    hasLeader && originOf(registry) !== null
   );
   // The choice is random, so that one member that cannot help does not block this replica.
   const member = members[random.below(Math.max(1, members.length))];
-  if (!member?.book) return err(withoutLeader(others));
+  if (!member?.registry) return err(withoutLeader(others));
   // With this replica, a cluster of one voter would begin to take writes beside the other one.
-  const isSplit = members.some(({ book }) => originOf(book) !== originOf(member.book));
+  const isSplit = members.some(({ registry }) => originOf(registry) !== originOf(member.registry));
   if (isSplit) return err(differentClusters(members.map(({ name }) => name)));
   const { removal } = volume;
-  if (removal !== null && removal.origin !== member.book.origin) {
+  if (removal !== null && removal.origin !== member.registry.origin) {
     return err(
       `${directory} has the data of an earlier cluster, from which ${self} was removed; move that ` +
         "data aside",
@@ -42,7 +42,7 @@ export async function joinReplicas(
   // A volume that cannot be written must not cost the cluster an invitation at each attempt.
   const stored = await volume.update({ hasSeenCluster: true });
   if (!stored.ok) return stored;
-  const request = { kind: "apply", name: self, asOf: member.book.revision } as const;
+  const request = { kind: "apply", name: self, asOf: member.registry.revision } as const;
   const invited = await channel.ask(member.address, request, "invitation");
   if (!invited.ok) return invited;
   const cleared = await volume.clear();

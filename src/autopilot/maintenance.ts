@@ -6,7 +6,7 @@
  */
 
 import { limits, plainHost, sleep, type Timer } from "../base/mod.ts";
-import { type Book, type BookEntry, entryOf } from "../members/mod.ts";
+import { entryOf, type MemberRegistry, type RegistryEntry } from "../members/mod.ts";
 import type { Node } from "../node/mod.ts";
 import { isVoter, type NodeId } from "../raft/mod.ts";
 import type { Channel } from "./channel.ts";
@@ -93,9 +93,9 @@ export class Maintenance {
     if (outage.objection === LOOKING) outage.objection = null;
     if (!surveyed.ok) return this.#goneSince.clear();
     // After a long absence, the node may know the key of no member.
-    for (const { book, history } of surveyed.value.found) {
+    for (const { registry, history } of surveyed.value.found) {
       const contradicts = history !== undefined && forks.received(history);
-      if (book !== null && !contradicts) node.learnBook(book);
+      if (registry !== null && !contradicts) node.learnRegistry(registry);
     }
     this.#checkOtherClusters(surveyed.value);
     await this.#removeGone(unlinked, surveyed.value);
@@ -107,11 +107,11 @@ export class Maintenance {
    */
   #checkOtherClusters({ found }: Survey): void {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
-    const own = originOf(this.node.book);
-    const others = found.filter(({ book }) => (originOf(book) ?? own) !== own);
+    const own = originOf(this.node.registry);
+    const others = found.filter(({ registry }) => (originOf(registry) ?? own) !== own);
     const reason = differentClusters([self, ...others.map(({ name }) => name)]);
-    const couldServe = others.some(({ hasLeader, book }) =>
-      hasLeader && (initialMembers.length === 1 || (book as Book).entries.length > 1)
+    const couldServe = others.some(({ hasLeader, registry }) =>
+      hasLeader && (initialMembers.length === 1 || (registry as MemberRegistry).entries.length > 1)
     );
     this.node.parts.outage.objection = own !== null && couldServe ? reason : null;
     if (own === null || others.length === 0 || clock.now() < this.#warnAt) return;
@@ -120,28 +120,28 @@ export class Maintenance {
   }
 
   /** On the leader: the members without a link that scaling down may have ended. */
-  #unlinked(): BookEntry[] {
+  #unlinked(): RegistryEntry[] {
     const { node } = this;
     const { initialMembers } = this.#options;
     if (node.leader !== node.id) return [];
     return node.linkKeys().peers.flatMap(({ id, isUp }) => {
       const isFurther = !initialMembers.includes(id) &&
         initialMembers.some((name) => isSameSeries(name, id));
-      return isFurther && !isUp ? entryOf(node.book, id) ?? [] : [];
+      return isFurther && !isUp ? entryOf(node.registry, id) ?? [] : [];
     });
   }
 
-  async #removeGone(unlinked: readonly BookEntry[], { found, silent }: Survey): Promise<void> {
+  async #removeGone(unlinked: readonly RegistryEntry[], { found, silent }: Survey): Promise<void> {
     const { clock, log, network } = this.#options.ports;
-    const asOf = this.node.book?.revision ?? 0;
+    const asOf = this.node.registry?.revision ?? 0;
     const before = this.#goneSince;
     this.#goneSince = new Map();
-    for (const { id, directory, goal, location } of unlinked) {
-      if (goal === "leaving" || found.some(({ name }) => name === id)) continue;
+    for (const { id, directory, desiredRole, location } of unlinked) {
+      if (desiredRole === "leaving" || found.some(({ name }) => name === id)) continue;
       const hosts = await findAddresses(network, location.host);
       const isListed = hosts.ok &&
         silent.some(({ host }) => hosts.value.map(plainHost).includes(plainHost(host)));
-      if (isListed || entryOf(this.node.book, id)?.directory !== directory) continue;
+      if (isListed || entryOf(this.node.registry, id)?.directory !== directory) continue;
       const since = before.get(directory) ?? clock.now();
       this.#goneSince.set(directory, since);
       if (clock.now() < since + limits.replicaGoneMs) continue;
@@ -156,7 +156,8 @@ export class Maintenance {
     const { initialMembers, ports: { clock } } = this.#options;
     if (node.isRemoved && name === node.id) return null;
     const left = node.membership.voters
-      .filter(({ id }) => id !== name && entryOf(node.book, id)?.goal === "voter").length;
+      .filter(({ id }) => id !== name && entryOf(node.registry, id)?.desiredRole === "voter")
+      .length;
     if (isVoter(node.membership, name) && left < initialMembers.length) {
       return `only ${left} voters would be left`;
     }

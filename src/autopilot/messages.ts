@@ -5,7 +5,7 @@
  * look        kind u8 (1); to a replica that supports level 4: 1 u8, which asks for the history
  * claim       kind u8 (2), claim, initial members: count u8, each a text
  * apply       kind u8 (3), name, revision u64
- * report      kind u8 (4), name, process, holds u8, leader u8, flag u8, book if the flag is 1;
+ * report      kind u8 (4), name, process, holds u8, leader u8, flag u8, registry if the flag is 1;
  *             if it was asked for and the node runs: history
  * promise     kind u8 (5)
  * invitation  kind u8 (6), text as bytes
@@ -14,7 +14,7 @@
  */
 
 import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../base/mod.ts";
-import { type Book, readBook, readFew, writeBook } from "../members/mod.ts";
+import { type MemberRegistry, readFew, readRegistry, writeRegistry } from "../members/mod.ts";
 import {
   type History,
   HISTORY_LEVEL,
@@ -34,8 +34,8 @@ export type Report = {
   readonly holds: typeof HOLDINGS[number];
   /** Its node runs, and knows a leader. */
   readonly hasLeader: boolean;
-  /** The newest book that its running node knows. */
-  readonly book: Book | null;
+  /** The newest registry that its running node knows. */
+  readonly registry: MemberRegistry | null;
   readonly history?: History | undefined;
 };
 
@@ -81,8 +81,8 @@ export function encodeMessage(message: Request | Answer, level = 0): Uint8Array 
       return writer.text(message.name).u64(message.asOf).finish();
     case "report":
       writer.text(message.name).text(message.process).u8(HOLDINGS.indexOf(message.holds));
-      writer.u8(Number(message.hasLeader)).u8(Number(message.book !== null));
-      if (message.book !== null) writeBook(writer, message.book);
+      writer.u8(Number(message.hasLeader)).u8(Number(message.registry !== null));
+      if (message.registry !== null) writeRegistry(writer, message.registry);
       return (message.history ? writeHistory(writer, message.history) : writer).finish();
     case "invitation":
       return writer.bytes(utf8(message.text)).finish();
@@ -112,7 +112,7 @@ function readMessage(reader: ByteReader): Request | Answer {
         process: reader.text(),
         holds: HOLDINGS[reader.tag([...HOLDINGS.keys()], "holding")] as Report["holds"],
         hasLeader: reader.flag(),
-        book: reader.flag() ? readBook(reader) : null,
+        registry: reader.flag() ? readRegistry(reader) : null,
         ...reader.remaining > 0 && { history: readHistory(reader) },
       };
     case KINDS.promise:

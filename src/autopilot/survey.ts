@@ -10,7 +10,7 @@ import {
   ok,
   type Result,
 } from "../base/mod.ts";
-import { type Book, isProvisional } from "../members/mod.ts";
+import { isProvisional, type MemberRegistry } from "../members/mod.ts";
 import type { Channel } from "./channel.ts";
 import type { Report } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
@@ -62,8 +62,8 @@ export function factsText(facts: readonly string[]): string {
 }
 
 /** What tells clusters of one name apart. Null while it is not known. */
-export function originOf(book: Book | null): string | null {
-  return book === null || isProvisional(book) ? null : book.origin;
+export function originOf(registry: MemberRegistry | null): string | null {
+  return registry === null || isProvisional(registry) ? null : registry.origin;
 }
 
 /** The addresses are sorted, so that messages stay the same while DNS rotates its answers. */

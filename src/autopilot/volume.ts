@@ -1,7 +1,7 @@
 /** The data directory of a replica, and what the autopilot remembers there; see storage/FORMAT.md. */
 
 import { ByteWriter, decode, DiskError, err, ok, type Result } from "../base/mod.ts";
-import { type Book, decodeBook, isSuccessionNotice } from "../members/mod.ts";
+import { decodeRegistry, isSuccessionNotice, type MemberRegistry } from "../members/mod.ts";
 import {
   checkUnused,
   describeStorageError,
@@ -61,12 +61,12 @@ export class Volume {
     return this.hasData && this.removal === null;
   }
 
-  /** The book that says that the node of this data was removed from a cluster that goes on. */
-  get removal(): Book | null {
+  /** The registry that says that the node of this data was removed from a cluster that goes on. */
+  get removal(): MemberRegistry | null {
     const read = this.hasData ? readSideFile(this.#place, "members") : undefined;
-    const book = read?.ok && read.value !== undefined ? decodeBook(read.value) : undefined;
-    const isRemoval = book?.ok && book.value.entries.length === 0;
-    return isRemoval && !isSuccessionNotice(book.value) ? book.value : null;
+    const registry = read?.ok && read.value !== undefined ? decodeRegistry(read.value) : undefined;
+    const isRemoval = registry?.ok && registry.value.entries.length === 0;
+    return isRemoval && !isSuccessionNotice(registry.value) ? registry.value : null;
   }
 
   /** `state` has the change at once, so that a decision that is made meanwhile sees it. */

@@ -1,7 +1,7 @@
 /** Copies the data of a backup for a new cluster. No item is kept in memory. */
 
 import { err, type Hash, ok, type Result } from "../base/mod.ts";
-import { ImageCopy, type RecordSource } from "../kv/mod.ts";
+import { type RecordSource, SnapshotDataCopy } from "../kv/mod.ts";
 import {
   type BackupReader,
   type BackupSource,
@@ -39,7 +39,7 @@ export type CopyOptions = LoadOptions & {
   readonly revision: number;
 };
 
-/** The blocks of the new image. Each one is checked before it is returned. */
+/** The blocks of the new snapshot data. Each one is checked before it is returned. */
 export class BackupCopy {
   /** The number of items. Known at the end, like `digest` and `records`. */
   size = 0;
@@ -47,12 +47,12 @@ export class BackupCopy {
   records: RecordSource | undefined;
   readonly #reader: BackupReader;
   readonly #options: CopyOptions;
-  readonly #image: ImageCopy;
+  readonly #snapshotData: SnapshotDataCopy;
 
   constructor(reader: BackupReader, options: CopyOptions) {
     this.#reader = reader;
     this.#options = options;
-    this.#image = new ImageCopy(options.hash, options.revision);
+    this.#snapshotData = new SnapshotDataCopy(options.hash, options.revision);
   }
 
   /** The next block, valid until the next call. Undefined if all data is that of the backup. */
@@ -64,14 +64,14 @@ export class BackupCopy {
       const fault = this.#finish();
       return fault === undefined ? ok(undefined) : err(faultOf(path, fault));
     }
-    const block = this.#image.block(read.value);
+    const block = this.#snapshotData.block(read.value);
     if (!block.ok) return err(faultOf(path, block.error));
     await pause(block.value.length);
     return block;
   }
 
   #finish(): string | undefined {
-    const copied = this.#image.finish(this.#options.backup.digest);
+    const copied = this.#snapshotData.finish(this.#options.backup.digest);
     if (!copied.ok) return copied.error;
     this.size = copied.value.size;
     this.digest = copied.value.digest;

@@ -1,7 +1,7 @@
 /** Loads and checks backups. */
 
 import { err, type Hash, ok, printableText, type Result } from "../base/mod.ts";
-import { checkImage, type KvState, loadImage, type RecordSource } from "../kv/mod.ts";
+import { checkSnapshotData, type KvState, loadSnapshotData, type RecordSource } from "../kv/mod.ts";
 import { BackupReader, type BackupSource, type StorageError } from "../storage/mod.ts";
 import { type BackupStore, LeftoverError, StoreError } from "./store.ts";
 
@@ -40,7 +40,7 @@ export async function loadBackup(
   options: LoadOptions,
 ): Promise<Result<LoadedBackup, BackupFault>> {
   return await readBackup(source, async (reader) => {
-    const state = await loadImage(reader, options);
+    const state = await loadSnapshotData(reader, options);
     if (!state.ok) return state;
     const { head, sizeBytes } = reader;
     const fault = revisionFault(reader, state.value);
@@ -57,7 +57,7 @@ export async function checkBackup(
   options: LoadOptions,
 ): Promise<Result<CheckedBackup, BackupFault>> {
   return await readBackup(source, async (reader) => {
-    const summary = await checkImage(reader, options);
+    const summary = await checkSnapshotData(reader, options);
     if (!summary.ok) return summary;
     const { head, sizeBytes } = reader;
     const { size, recordSource: records } = summary.value;

@@ -1,10 +1,10 @@
 /** Makes a backup from the data of another store, as it arrives. */
 
 import { type Hash, utf8 } from "../base/mod.ts";
-import { type ImageHead, ImageWriter, type Item, type Lease } from "../kv/mod.ts";
+import { type Item, type Lease, type SnapshotDataHead, SnapshotDataWriter } from "../kv/mod.ts";
 import { SnapshotStream } from "../storage/mod.ts";
 
-export type ForeignData = ImageHead & {
+export type ForeignData = SnapshotDataHead & {
   /** Identifies the store. */
   readonly source: string;
   /** An error that this throws ends the work. */
@@ -24,18 +24,18 @@ export async function* foreignBackup(
   hash: Hash,
   data: ForeignData,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const image = new ImageWriter(hash);
+  const snapshotData = new SnapshotDataWriter(hash);
   const file = new SnapshotStream(hash);
   const position = { index: data.revision, term: 1 };
   yield* file.head({
     cluster: hash.sha256(utf8(data.source)).slice(0, ID_BYTES),
     ref: { position, membership: { voters: [], learners: [] } },
-    level: image.level,
+    level: snapshotData.level,
   });
-  yield* file.blocks(image.begin(data));
+  yield* file.blocks(snapshotData.begin(data));
   for await (const { leases, items } of data.parts) {
-    yield* file.blocks(image.leases(leases));
-    yield* file.blocks(image.items(items));
+    yield* file.blocks(snapshotData.leases(leases));
+    yield* file.blocks(snapshotData.items(items));
   }
-  yield* file.trailer(image.digest);
+  yield* file.trailer(snapshotData.digest);
 }

@@ -1,5 +1,5 @@
 /**
- * The level of the formats: one number for commands in the log, images, files and messages between
+ * The level of the formats: one number for commands in the log, snapshot data, files and messages between
  * nodes. A cluster has one level, and its nodes write nothing of a higher one. So nodes of an older
  * version can take part until the cluster's level is raised, after the last node was upgraded.
  */

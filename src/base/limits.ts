@@ -259,9 +259,9 @@ export const limits = {
   /** A response to `keva backup-etcd`; any item fits. Longer: it asks for fewer keys. */
   etcdResponseBytesMax: 12 * MIB,
 
-  /** Bytes of one snapshot chunk on the wire and of one image block on disk. */
+  /** Bytes of one snapshot chunk on the wire and of one block of a snapshot on disk. */
   snapshotChunkBytes: 256 * KIB,
-  imageBlockBytes: 128 * KIB,
+  snapshotBlockBytes: 128 * KIB,
 
   /**
    * Longer values are processed in several turns of the event loop, and copied as rarely as

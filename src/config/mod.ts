@@ -26,7 +26,7 @@ export {
   clientHosts,
   isAuthenticated,
   isKeyed,
-  isKeyInBook,
+  isKeyInRegistry,
   isOfJoinedNode,
   listenHost,
   NO_KEYS_FILE,

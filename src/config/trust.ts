@@ -10,7 +10,7 @@ export function tlsFiles(tls: TlsConfig | undefined): string[] {
   return [tls?.certificate, tls?.privateKey, tls?.clientCa].flatMap((path) => path || []);
 }
 
-/** An empty file switches keys on. The address book has them all, and a copy would go stale. */
+/** An empty file switches keys on. The member registry has them all, and a copy would go stale. */
 export const NO_KEYS_FILE = "/dev/null";
 
 /** Whether nodes authenticate each other by keys. */
@@ -23,8 +23,8 @@ export function isOfJoinedNode({ cluster, nodes }: ClusterConfig): boolean {
   return cluster.mayFound === false && nodes.length === 1 && Boolean(cluster.seeds?.length);
 }
 
-/** Whether others take the node's key from the address book, as after `keva init` or `keva join`. */
-export function isKeyInBook(config: ClusterConfig): boolean {
+/** Whether others take the node's key from the member registry, as after `keva init` or `keva join`. */
+export function isKeyInRegistry(config: ClusterConfig): boolean {
   return isOfJoinedNode(config) ||
     (config.nodes.length === 1 && config.keys.authorizedKeys === NO_KEYS_FILE);
 }

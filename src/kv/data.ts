@@ -1,12 +1,12 @@
 /**
  * The replicated data: items with their expiry times, leases, records, and remembered requests.
- * `store.ts` changes it by applying commands, and `image_loader.ts` fills it from an image.
+ * `store.ts` changes it by applying commands, and `snapshot/loader.ts` fills it from snapshot data.
  */
 
 import { type Hash, invariant, limits } from "../base/mod.ts";
 import { ItemsDigest } from "./items/digest.ts";
 import { Expiries } from "./items/expiries.ts";
-import { HEAD_BYTES, Image } from "./image.ts";
+import { HEAD_BYTES, SnapshotData } from "./snapshot_data.ts";
 import { countsAfter, Items, type StoredItem } from "./items/items.ts";
 import { Leases } from "./items/leases.ts";
 import { levelOf } from "./level.ts";
@@ -17,7 +17,7 @@ import { NO_SLOT, type Slot } from "./items/slots.ts";
 import type { Item, KeyRange, LeaseId } from "./types.ts";
 import { type View, Views } from "./items/views.ts";
 
-/** The digest of all data. Items and expiry times are given by their digests, as an image is checked without them. */
+/** The digest of all data. Items and expiry times are given by their digests, as snapshot data is checked without them. */
 export function digestOf(
   data: Pick<
     ReplicatedData,
@@ -51,7 +51,7 @@ export class ReplicatedData {
   readonly leases: Leases;
   /** Called when an item was stored or deleted. */
   onChange: (item: StoredItem | null, previous: StoredItem | null) => void = () => {};
-  /** The number of items that only an image of level 3 can contain. */
+  /** The number of items that only snapshot data of level 3 can contain. */
   #countedItems = 0;
   #usedBytes = 0;
   readonly #hash: Hash;
@@ -177,9 +177,9 @@ export class ReplicatedData {
     return digestOf(this, this.#digest, this.#expiries);
   }
 
-  /** An image of the present data. Later changes do not affect it, and only they cost memory. */
-  freeze(): Image {
-    return new Image({
+  /** Snapshot data of the present state. Later changes do not affect it, and only they cost memory. */
+  freeze(): SnapshotData {
+    return new SnapshotData({
       applied: this.applied,
       timeMs: this.timeMs,
       size: this.#items.size,
@@ -190,12 +190,12 @@ export class ReplicatedData {
       items: this.view(),
       hasCounts: this.#countedItems > 0,
       records: this.records.all(),
-      requests: this.requests.frozen(limits.imageBlockBytes - HEAD_BYTES),
+      requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),
       requestsForgottenMs: this.requests.forgottenMs,
     });
   }
 
-  /** Begins to load an image. */
+  /** Begins to load snapshot data. */
   restoreCounters(applied: number, timeMs: number): void {
     invariant("S2", this.applied === 0 && this.size === 0, () => "restoring into a used state");
     this.applied = applied;

@@ -3,7 +3,7 @@
  *
  * Duty: apply commands (writes and transactions) to an ordered map of items and to records. Items
  * can expire, alone or with a lease, and requests with an idempotency key are applied once. Also
- * images for snapshots, and the history of changes for watches and for reads of the past.
+ * the data for snapshots, and the history of changes for watches and for reads of the past.
  * Invariants: pure and deterministic; numbered S1… in the files
  * that maintain them. May import: base.
  */
@@ -22,9 +22,14 @@ export {
 } from "./commands/command.ts";
 export { describeCommand } from "./commands/describe.ts";
 export type { Change, Cursor, EntryBatch, EntryQuery } from "./history/history.ts";
-export type { Image } from "./image.ts";
-export { checkImage, ImageCopy, ImageLoader, loadImage } from "./snapshot/image_loader.ts";
-export { type ImageHead, ImageWriter } from "./snapshot/image_writer.ts";
+export type { SnapshotData } from "./snapshot_data.ts";
+export {
+  checkSnapshotData,
+  loadSnapshotData,
+  SnapshotDataCopy,
+  SnapshotLoader,
+} from "./snapshot/loader.ts";
+export { type SnapshotDataHead, SnapshotDataWriter } from "./snapshot/writer.ts";
 export { KvState } from "./store.ts";
 export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./level.ts";
 export { leaseOf } from "./items/leases.ts";

@@ -1,6 +1,6 @@
 /**
  * The records of the cluster, such as tokens and policy rules, and their binary encoding in
- * commands and images. They are few and small, so a plain map is enough.
+ * commands and snapshot data. They are few and small, so a plain map is enough.
  *
  * Invariant S8: there are at most `limits.recordsMax`.
  */

@@ -47,7 +47,7 @@ export type KeptRequest = {
 export class Requests {
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
-  /** Each request is encoded as in an image, in about 70 bytes. */
+  /** Each request is encoded as in snapshot data, in about 70 bytes. */
   readonly #queue = new ByteQueue(lengthAt);
   /** The newest request for each CRC-32 of a name. */
   readonly #newest = new Map<number, Place>();
@@ -87,7 +87,7 @@ export class Requests {
     return request && readKept(request);
   }
 
-  /** All present requests, encoded as in an image, oldest first, in runs of about `bytesMax`. */
+  /** All present requests, encoded as in snapshot data, oldest first, in runs of about `bytesMax`. */
   frozen(bytesMax: number): Iterable<Run> {
     return this.#queue.frozen(bytesMax);
   }
@@ -126,7 +126,7 @@ export class Requests {
     this.#forgottenMs = forgottenMs;
   }
 
-  /** Adds the next request from an image. */
+  /** Adds the next request from snapshot data. */
   restore(request: Uint8Array): void {
     const name = nameOf(request);
     const check = this.#hash.crc32(name);

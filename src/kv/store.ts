@@ -33,7 +33,7 @@ import { ReplicatedData } from "./data.ts";
 import { Draft } from "./commands/draft.ts";
 import { expiryOf } from "./items/expiries.ts";
 import { type Cursor, History } from "./history/history.ts";
-import type { Image } from "./image.ts";
+import type { SnapshotData } from "./snapshot_data.ts";
 import { leaseOf, type Leases } from "./items/leases.ts";
 import { ACTIONS_LEVEL, levelOf } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
@@ -87,7 +87,7 @@ export class KvState {
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
-  /** `data`: loaded from an image; by default empty. */
+  /** `data`: loaded from snapshot data; by default empty. */
   constructor(hash: Hash, data = new ReplicatedData(hash)) {
     this.#data = data;
     this.#history = new History(data.applied);
@@ -230,7 +230,7 @@ export class KvState {
   }
 
   /**
-   * The index at which records last changed, or that of the loaded image. If it is the same as
+   * The index at which records last changed, or that of the loaded snapshot data. If it is the same as
    * before, so are the records.
    */
   get recordsVersion(): number {
@@ -258,8 +258,8 @@ export class KvState {
     return this.#data.digest();
   }
 
-  /** An image of the present state. Later changes do not affect it, and only they cost memory. */
-  freeze(): Image {
+  /** Snapshot data of the present state. Later changes do not affect it, and only they cost memory. */
+  freeze(): SnapshotData {
     return this.#data.freeze();
   }
 

@@ -326,7 +326,7 @@ export type Outcome =
 /** The outcome of a command that is not about an earlier request. */
 export type FirstOutcome = Exclude<Outcome, { kind: "repeated" } | { kind: "requestReused" }>;
 
-/** The records of a state, or of an image that was only checked. */
+/** The records of a state, or of snapshot data that was only checked. */
 export type RecordSource = {
   record(kind: RecordKind, name: string): StateRecord | undefined;
   /** All records of one kind, ordered by name. */

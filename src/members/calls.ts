@@ -2,12 +2,12 @@
  * What nodes without a link ask and answer each other, in calls (`peers/call.ts`).
  *
  * ```
- * introduction  kind u8 (1), location, flag u8, book if the flag is 1; between nodes that support
+ * introduction  kind u8 (1), location, flag u8, registry if the flag is 1; between nodes that support
  *               level 4 perhaps the history, and then perhaps a receipt
  * receipt       number u64, proof (32 bytes)
  * application   kind u8 (2), secret (32 bytes), spare u8, location, keys, version; to a member that
  *               supports level 3 perhaps the quota u64
- * admission     kind u8 (3), book
+ * admission     kind u8 (3), registry
  * refusal       kind u8 (4), final u8, reason
  * conflict      kind u8 (5), what u8 (0: name, 1: address), reason; from level 3 on
  * ```
@@ -23,23 +23,23 @@ import {
 } from "../base/mod.ts";
 import { type History, readHistory, writeHistory } from "../raft/mod.ts";
 import {
-  type Book,
-  type BookEntry,
-  readBook,
+  type MemberRegistry,
   readKeys,
   readLocation,
-  writeBook,
+  readRegistry,
+  type RegistryEntry,
   writeKeys,
   writeLocation,
-} from "./book.ts";
+  writeRegistry,
+} from "./registry.ts";
 import { SECRET_BYTES } from "./invitation.ts";
 
-/** Where a node is, and the newest book that it knows. The answer is an introduction too. */
+/** Where a node is, and the newest registry that it knows. The answer is an introduction too. */
 export type Introduction = {
   readonly kind: "introduction";
   readonly location: Location;
-  readonly book: Book | null;
-  /** A book counts only if this does not contradict the history of its reader. */
+  readonly registry: MemberRegistry | null;
+  /** A registry counts only if this does not contradict the history of its reader. */
   readonly history?: History | undefined;
   /** Only with a history. */
   readonly receipt?: Receipt | undefined;
@@ -49,7 +49,7 @@ export type Introduction = {
 export type Receipt = { readonly number: number; readonly proof: Uint8Array };
 
 /** A new node asks to join. Its name and data directory are in the greeting of the call. */
-export type Application = Pick<BookEntry, "location" | "keys" | "version"> & {
+export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> & {
   readonly kind: "application";
   readonly secret: Uint8Array;
   readonly isSpare: boolean;
@@ -63,7 +63,7 @@ export type Conflict = "name" | "address";
 export type CallMessage =
   | Introduction
   | Application
-  | { readonly kind: "admission"; readonly book: Book }
+  | { readonly kind: "admission"; readonly registry: MemberRegistry }
   /** `isFinal`: nothing was changed, and asking again would not help. */
   | { readonly kind: "refusal"; readonly isFinal: boolean; readonly reason: string }
   | { readonly kind: "conflict"; readonly what: Conflict; readonly reason: string };
@@ -77,8 +77,8 @@ export function encodeCall(message: CallMessage): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {
     case "introduction":
-      writeLocation(writer, message.location).u8(Number(message.book !== null));
-      if (message.book !== null) writeBook(writer, message.book);
+      writeLocation(writer, message.location).u8(Number(message.registry !== null));
+      if (message.registry !== null) writeRegistry(writer, message.registry);
       if (message.history === undefined) return writer.finish();
       writeHistory(writer, message.history);
       return (message.receipt ? writeReceipt(writer, message.receipt) : writer).finish();
@@ -87,7 +87,7 @@ export function encodeCall(message: CallMessage): Uint8Array {
       writeKeys(writer, message.keys).text(message.version);
       return (message.quotaBytes === undefined ? writer : writer.u64(message.quotaBytes)).finish();
     case "admission":
-      return writeBook(writer, message.book).finish();
+      return writeRegistry(writer, message.registry).finish();
     case "refusal":
       return writer.u8(Number(message.isFinal)).text(message.reason).finish();
     case "conflict":
@@ -111,10 +111,10 @@ function readCall(reader: ByteReader): CallMessage {
   switch (reader.tag(Object.values(KINDS), "kind of call")) {
     case KINDS.introduction: {
       const location = readLocation(reader);
-      const book = reader.flag() ? readBook(reader) : null;
+      const registry = reader.flag() ? readRegistry(reader) : null;
       const history = reader.remaining > 0 && { history: readHistory(reader) };
       const receipt = reader.remaining > 0 && { receipt: readReceipt(reader) };
-      return { kind: "introduction", location, book, ...history, ...receipt };
+      return { kind: "introduction", location, registry, ...history, ...receipt };
     }
     case KINDS.application:
       if (reader.remaining > APPLICATION_BYTES_MAX) throw new DecodeError("application too long");
@@ -128,7 +128,7 @@ function readCall(reader: ByteReader): CallMessage {
         ...reader.remaining > 0 && { quotaBytes: reader.u64() },
       };
     case KINDS.admission:
-      return { kind: "admission", book: readBook(reader) };
+      return { kind: "admission", registry: readRegistry(reader) };
     case KINDS.conflict:
       return { kind: "conflict", what: reader.flag() ? "address" : "name", reason: reader.text() };
     default:

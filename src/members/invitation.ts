@@ -4,7 +4,7 @@
  *
  * ```
  * packed by `base/invitation_text.ts`:
- * cluster, name: texts, era (16 bytes), secret (32 bytes),
+ * cluster, name: texts, epoch (16 bytes), secret (32 bytes),
  * contacts: count u8, then location and keys; settings: count u8, then name and value as texts
  * ```
  */
@@ -20,13 +20,13 @@ import {
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import {
-  type BookEntry,
   readFew,
   readKeys,
   readLocation,
+  type RegistryEntry,
   writeKeys,
   writeLocation,
-} from "./book.ts";
+} from "./registry.ts";
 
 /** The name in an invitation for a number of nodes. No node can have it. */
 export const ANY_NAME = "";
@@ -35,21 +35,21 @@ export type Invitation = {
   readonly clusterName: string;
   /** {@link ANY_NAME} if the new nodes choose their names. */
   readonly name: NodeId;
-  readonly era: Uint8Array;
+  readonly epoch: Uint8Array;
   /** In a cluster with keys it is also a private key, with which the new node may connect. */
   readonly secret: Uint8Array;
   /** The members to ask. */
-  readonly contacts: readonly Pick<BookEntry, "location" | "keys">[];
+  readonly contacts: readonly Pick<RegistryEntry, "location" | "keys">[];
   /** Of the inviting node, by their names in `keva.toml`. */
   readonly settings: Readonly<Record<string, string>>;
 };
 
 export const SECRET_BYTES = 32;
-const ERA_BYTES = 16;
+const EPOCH_BYTES = 16;
 
 export function invitationText(hash: Hash, invitation: Invitation): string {
-  const { clusterName, name, era, secret, contacts, settings } = invitation;
-  const writer = new ByteWriter().text(clusterName).text(name).raw(era).raw(secret);
+  const { clusterName, name, epoch, secret, contacts, settings } = invitation;
+  const writer = new ByteWriter().text(clusterName).text(name).raw(epoch).raw(secret);
   writer.u8(contacts.length);
   for (const { location, keys } of contacts) writeKeys(writeLocation(writer, location), keys);
   writer.u8(Object.keys(settings).length);
@@ -72,7 +72,7 @@ function readInvitation(reader: ByteReader): Invitation {
   return {
     clusterName: reader.text(),
     name: reader.text(),
-    era: reader.raw(ERA_BYTES),
+    epoch: reader.raw(EPOCH_BYTES),
     secret: reader.raw(SECRET_BYTES),
     contacts: readFew(reader, () => ({ location: readLocation(reader), keys: readKeys(reader) })),
     settings: Object.fromEntries(readFew(reader, () => [reader.text(), reader.text()])),

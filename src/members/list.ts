@@ -3,13 +3,13 @@
 import { hostAndPort } from "../base/mod.ts";
 import { isVoter, type Membership } from "../raft/mod.ts";
 import type { ListedMember, MemberEvent } from "../wire/mod.ts";
-import type { BookEntry } from "./book.ts";
+import type { RegistryEntry } from "./registry.ts";
 
 /** A node that is `joining` becomes a voter when it has all data. */
 export const MEMBER_ROLES = ["voter", "joining", "spare", "leaving"] as const;
 export const MEMBER_EVENTS = ["joined", "promoted", "moved", "leaving", "removed"] as const;
 
-export function listedMember(entry: BookEntry, membership: Membership): ListedMember {
+export function listedMember(entry: RegistryEntry, membership: Membership): ListedMember {
   const { id, version, location: { host, peerPort, userPort } } = entry;
   return {
     id,
@@ -20,9 +20,9 @@ export function listedMember(entry: BookEntry, membership: Membership): ListedMe
   };
 }
 
-function roleOf(entry: BookEntry, membership: Membership): ListedMember["role"] {
-  const { id, directory, goal, isFounder } = entry;
-  if (goal !== "voter") return goal === "spare" ? "spare" : "leaving";
+function roleOf(entry: RegistryEntry, membership: Membership): ListedMember["role"] {
+  const { id, directory, desiredRole, isFounder } = entry;
+  if (desiredRole !== "voter") return desiredRole === "spare" ? "spare" : "leaving";
   return isFounder || isVoter(membership, id, directory) ? "voter" : "joining";
 }
 

@@ -9,7 +9,7 @@ import { isBootstrapping, type Membership } from "../raft/mod.ts";
 const ORIGIN_BYTES = 16;
 
 /**
- * The origin of a cluster without an address book, which its first book keeps. It is made from the
+ * The origin of a cluster without a member registry, which its first registry keeps. It is made from the
  * ids of the founders' data directories, which are random. Null until these are recorded.
  */
 export function originOfFounders(hash: Hash, membership: Membership): string | null {

@@ -5,7 +5,7 @@
 
 import { limits, type PublicKeyBytes } from "../base/mod.ts";
 import { SettingRecord } from "../kv/mod.ts";
-import { type Book, readKeys, writeKeys } from "./book.ts";
+import { type MemberRegistry, readKeys, writeKeys } from "./registry.ts";
 
 export type Predecessor = {
   /** Its id in greetings, in hexadecimal. */
@@ -22,14 +22,14 @@ export const PREDECESSOR = new SettingRecord<Predecessor>({
     writeKeys(writer.text(cluster).text(origin), keys.slice(0, limits.nodesMax)),
 });
 
-/** The revision of the empty book that tells a node that its cluster has a successor. */
+/** The revision of the empty registry that tells a node that its cluster has a successor. */
 const SUCCEEDED = Number.MAX_SAFE_INTEGER;
 
 /** The notice has the form of a removal, so that nodes of level 2 understand it too. */
-export function successionNotice({ origin }: Predecessor): Book {
+export function successionNotice({ origin }: Predecessor): MemberRegistry {
   return { origin, revision: SUCCEEDED, entries: [] };
 }
 
-export function isSuccessionNotice({ revision }: Book): boolean {
+export function isSuccessionNotice({ revision }: MemberRegistry): boolean {
   return revision === SUCCEEDED;
 }

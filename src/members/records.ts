@@ -1,7 +1,7 @@
 /**
- * The address book and the invitations as records of the replicated state.
+ * The member registry and the invitations as records of the replicated state.
  *
- * Invariant M3: every change checks and rewrites the head record, whose revision is that of the book.
+ * Invariant M3: every change checks and rewrites the head record, whose revision is that of the registry.
  * So a change takes effect only if nothing has changed since it was planned.
  */
 
@@ -26,18 +26,18 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 import { type Author, authorCheck, isRevoked } from "./author.ts";
 import {
-  type Book,
-  type BookEntry,
   entryOf,
-  readBookEntry,
+  type MemberRegistry,
   readKeys,
-  writeBookEntry,
+  readRegistryEntry,
+  type RegistryEntry,
   writeKeys,
-} from "./book.ts";
+  writeRegistryEntry,
+} from "./registry.ts";
 import { ANY_NAME } from "./invitation.ts";
 
-/** The first level with an address book. */
-export const BOOK_LEVEL = 2;
+/** The first level with a member registry. */
+export const REGISTRY_LEVEL = 2;
 
 /** The first level at which invitations have authors, and a cluster knows its predecessor. */
 export const ORIGIN_LEVEL = 3;
@@ -45,17 +45,17 @@ export const ORIGIN_LEVEL = 3;
 /** The first level with invitations for a number of nodes. */
 export const COUNT_LEVEL = 3;
 
-const HEAD = new SettingRecord<Pick<StoredBook, "cluster" | "origin">>({
+const HEAD = new SettingRecord<Pick<StoredRegistry, "cluster" | "origin">>({
   name: "members",
   read: (reader) => ({ cluster: reader.text(), origin: reader.text() }),
   write: (writer, { cluster, origin }) => writer.text(cluster).text(origin),
 });
 
-const MEMBERS = new RecordTable<BookEntry>({
+const MEMBERS = new RecordTable<RegistryEntry>({
   kind: "member",
   nameOf: recordName,
-  read: readBookEntry,
-  write: writeBookEntry,
+  read: readRegistryEntry,
+  write: writeRegistryEntry,
 });
 
 const INVITATIONS = new RecordTable<StoredInvitation>({
@@ -80,43 +80,45 @@ export type StoredInvitation = {
   readonly author?: Author;
 };
 
-export type StoredBook = Book & {
+export type StoredRegistry = MemberRegistry & {
   /** The id of the cluster, in hexadecimal. */
   readonly cluster: string;
   /** The latest removed members, oldest first, with the revisions of their removals. */
-  readonly removed: readonly Stored<BookEntry>[];
+  readonly removed: readonly Stored<RegistryEntry>[];
   /** Oldest first. Used and expired ones stay for a while, so that a refusal can say why. */
   readonly invitations: readonly Stored<StoredInvitation>[];
 };
 
-/** New or changed parts of a book. */
-export type BookChange = {
-  readonly entries?: readonly BookEntry[];
+/** New or changed parts of a registry. */
+export type RegistryChange = {
+  readonly entries?: readonly RegistryEntry[];
   readonly invitations?: readonly StoredInvitation[];
 };
 
-/** Null if there is none yet. A restored cluster has the book of the old one, which does not count. */
-export function storedBook(state: RecordSource, cluster: string): StoredBook | null {
-  const book = anyBook(state);
-  return book?.cluster === cluster ? book : null;
+/** Null if there is none yet. A restored cluster has the registry of the old one, which does not count. */
+export function storedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
+  const registry = anyRegistry(state);
+  return registry?.cluster === cluster ? registry : null;
 }
 
-/** The book that a restored cluster has from its backup, until it writes its own. */
-export function inheritedBook(state: RecordSource, cluster: string): StoredBook | null {
-  const book = anyBook(state);
-  return book?.cluster === cluster ? null : book;
+/** The registry that a restored cluster has from its backup, until it writes its own. */
+export function inheritedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
+  const registry = anyRegistry(state);
+  return registry?.cluster === cluster ? null : registry;
 }
 
-/** The book in `state`, whichever cluster has written it. */
-export function anyBook(state: RecordSource): StoredBook | null {
+/** The registry in `state`, whichever cluster has written it. */
+export function anyRegistry(state: RecordSource): StoredRegistry | null {
   const head = HEAD.get(state);
   if (head === undefined) return null;
   const all = oldestFirst(MEMBERS.all(state));
   return {
     ...head,
     revision: HEAD.revision(state),
-    entries: all.filter(({ goal }) => goal !== "removed").sort((a, b) => a.id < b.id ? -1 : 1),
-    removed: all.filter(({ goal }) => goal === "removed"),
+    entries: all.filter(({ desiredRole }) => desiredRole !== "removed").sort((a, b) =>
+      a.id < b.id ? -1 : 1
+    ),
+    removed: all.filter(({ desiredRole }) => desiredRole === "removed"),
     invitations: oldestFirst(INVITATIONS.all(state)).map(({ author, ...invitation }) => ({
       ...invitation,
       ...author && (isRevoked(state, author) ? { expiresMs: 0 } : { author }),
@@ -124,14 +126,14 @@ export function anyBook(state: RecordSource): StoredBook | null {
   };
 }
 
-/** A check that holds while the book has this revision. */
-export function bookIsAt(revision: Revision): Check {
+/** A check that holds while the registry has this revision. */
+export function registryIsAt(revision: Revision): Check {
   return HEAD.isAt(revision);
 }
 
 /** Whether `name` was invited, has joined, or has lost its invitation after `revision`. */
 export function hasChangedSince(
-  { invitations }: StoredBook,
+  { invitations }: StoredRegistry,
   name: NodeId,
   revision: number,
 ): boolean {
@@ -140,17 +142,17 @@ export function hasChangedSince(
   return mayBeForgotten || later.some((one) => one.name === name);
 }
 
-/** Writes the first book of a cluster. In a restored one, it replaces the records of the old one. */
+/** Writes the first registry of a cluster. In a restored one, it replaces the records of the old one. */
 export function bootstrapCommand(
   state: RecordSource,
-  book: Pick<StoredBook, "cluster" | "origin"> & Required<BookChange>,
+  registry: Pick<StoredRegistry, "cluster" | "origin"> & Required<RegistryChange>,
 ): Write {
   const revision = HEAD.revision(state);
   const deletions = [MEMBERS, INVITATIONS]
     .flatMap((table) => table.names(state).map((name) => table.delete(name)));
   const { checks, mutations } = changeCommand(
-    { ...book, revision, removed: [], invitations: [] },
-    book,
+    { ...registry, revision, removed: [], invitations: [] },
+    registry,
   );
   return { checks, mutations: [...deletions, ...mutations] };
 }
@@ -169,19 +171,19 @@ export function admissionHash(hash: Hash, invitation: string, directory: string)
 }
 
 /** Also deletes the oldest removed members and invitations above their limits. */
-export function changeCommand(book: StoredBook, change: BookChange): Write {
+export function changeCommand(registry: StoredRegistry, change: RegistryChange): Write {
   const { entries = [], invitations = [] } = change;
-  const mutations = [HEAD.set(book)];
-  for (const entry of book.removed.slice(0, -limits.removedMembersMax)) {
+  const mutations = [HEAD.set(registry)];
+  for (const entry of registry.removed.slice(0, -limits.removedMembersMax)) {
     mutations.push(MEMBERS.delete(recordName(entry)));
   }
   // The last used one stays, because `membersChangedAt` needs it.
-  const lastUsed = book.invitations.findLast(({ usedBy }) => usedBy !== null);
-  for (const { hash } of book.invitations.slice(0, -limits.invitationsMax)) {
+  const lastUsed = registry.invitations.findLast(({ usedBy }) => usedBy !== null);
+  for (const { hash } of registry.invitations.slice(0, -limits.invitationsMax)) {
     if (hash !== lastUsed?.hash) mutations.push(INVITATIONS.delete(hash));
   }
   for (const entry of entries) {
-    const before = entryOf(book, entry.id);
+    const before = entryOf(registry, entry.id);
     if (before?.directory === "" && entry.directory !== "" && entry.isFounder) {
       mutations.push(MEMBERS.delete(recordName(before)));
     }
@@ -189,29 +191,31 @@ export function changeCommand(book: StoredBook, change: BookChange): Write {
   }
   for (const invitation of invitations) mutations.push(INVITATIONS.set(invitation));
   const authors = invitations.flatMap(({ author }) => author ?? []).map(authorCheck);
-  return { checks: [bookIsAt(book.revision), ...authors], mutations };
+  return { checks: [registryIsAt(registry.revision), ...authors], mutations };
 }
 
 /** The invitations that can still be used at `nowMs`. */
-export function openInvitations(book: StoredBook, nowMs: number): StoredInvitation[] {
-  return book.invitations.filter(({ usedBy, count, expiresMs }) =>
+export function openInvitations(registry: StoredRegistry, nowMs: number): StoredInvitation[] {
+  return registry.invitations.filter(({ usedBy, count, expiresMs }) =>
     usedBy === null && count !== 0 && nowMs < expiresMs
   );
 }
 
 /** Whether a node has ever joined this cluster, or was told to leave it. */
-export function hasChangedMembers({ entries, removed }: StoredBook): boolean {
-  return [...entries, ...removed].some(({ isFounder, goal }) => !isFounder || goal !== "voter");
+export function hasChangedMembers({ entries, removed }: StoredRegistry): boolean {
+  return [...entries, ...removed].some(({ isFounder, desiredRole }) =>
+    !isFounder || desiredRole !== "voter"
+  );
 }
 
 /** The revision at which a node has last joined or was removed; 0 if there is none. */
-export function membersChangedAt({ invitations, removed }: StoredBook): number {
+export function membersChangedAt({ invitations, removed }: StoredRegistry): number {
   const changes = [...invitations.filter(({ usedBy }) => usedBy !== null), ...removed];
   return Math.max(0, ...changes.map(({ revision }) => revision));
 }
 
 /** A founder that has never run has no data directory. */
-function recordName({ id, directory }: BookEntry): string {
+function recordName({ id, directory }: RegistryEntry): string {
   return directory === "" ? `unbound ${id}` : directory;
 }
 

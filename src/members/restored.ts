@@ -3,12 +3,12 @@
  *
  * Its founders are the nodes of `keva.toml`. But the file of a node that had joined the old cluster lists
  * only that node, which would found a cluster of its own. So such a node founds nothing. It asks the
- * founders to admit it again, and they know it from the address book in the backup.
+ * founders to admit it again, and they know it from the member registry in the backup.
  */
 
 import { err, isSameLocation, listText, type Location, ok, type Result } from "../base/mod.ts";
 import type { Member, NodeId } from "../raft/mod.ts";
-import { type Book, type BookEntry, entryOf } from "./book.ts";
+import { entryOf, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
 export type Configured = {
   readonly self: NodeId;
@@ -35,12 +35,12 @@ export type RestoredMembers = {
  */
 export const REVISIONS_SKIPPED = 1e12;
 
-/** The origin of the book with which a returning node looks for the founders. */
+/** The origin of the registry with which a returning node looks for the founders. */
 const UNKNOWN_ORIGIN = "";
 
-/** `old`: the address book in the backup. */
+/** `old`: the member registry in the backup. */
 export function restoredMembers(
-  old: Book | null,
+  old: MemberRegistry | null,
   configured: Configured,
 ): Result<RestoredMembers, string> {
   const founders = foundersOf(staying(old), configured);
@@ -52,12 +52,12 @@ export function restoredMembers(
 }
 
 function foundersOf(
-  old: readonly BookEntry[],
+  old: readonly RegistryEntry[],
   { self, members, isOfJoinedNode = false, asConfigured = false }: Configured,
 ): Result<NodeId[], string> {
   const listed = members.map(({ id }) => id);
   if (asConfigured) return ok(listed);
-  const isInPlace = (entry: BookEntry) =>
+  const isInPlace = (entry: RegistryEntry) =>
     members.some(({ id, location }) =>
       id === entry.id && location !== undefined && isSameLocation(location, entry.location)
     );
@@ -71,35 +71,42 @@ function foundersOf(
   if (own === undefined) return isOfJoinedNode ? err(unknownNode(self, old)) : ok(listed);
   if (!isOfJoinedNode && !isInPlace(own)) return ok(listed);
   if (founders.length > 0) return ok(founders.map(({ id }) => id));
-  return ok([(old.find(({ goal }) => goal === "voter") ?? own).id]);
+  return ok([(old.find(({ desiredRole }) => desiredRole === "voter") ?? own).id]);
 }
 
-function unknownNode(self: NodeId, old: readonly BookEntry[]): string {
+function unknownNode(self: NodeId, old: readonly RegistryEntry[]): string {
   const others = old.length === 0 ? "the founders" : listText(old.map(({ id }) => id));
   return `${self} was no member when this backup was made, and would become a cluster of its own; ` +
     `restore ${others} and invite ${self} again, or use --as-configured for a cluster of ${self} alone`;
 }
 
-function staying(book: Book | null): BookEntry[] {
-  return book?.entries.filter(({ goal }) => goal !== "leaving") ?? [];
+function staying(registry: MemberRegistry | null): RegistryEntry[] {
+  return registry?.entries.filter(({ desiredRole }) => desiredRole !== "leaving") ?? [];
 }
 
 /** Whether a cluster with these founders takes the place of the old one, as far as names tell. */
-export function continues(founders: readonly NodeId[], old: Book | null): boolean {
+export function continues(founders: readonly NodeId[], old: MemberRegistry | null): boolean {
   return founders.some((id) => entryOf(old, id) !== undefined);
 }
 
 /** The nodes of the old cluster that these founders admit again. */
-export function returningTo(founders: readonly NodeId[], old: Book | null): BookEntry[] {
+export function returningTo(
+  founders: readonly NodeId[],
+  old: MemberRegistry | null,
+): RegistryEntry[] {
   if (!continues(founders, old)) return [];
   return staying(old).filter(({ id, isFounder }) => !isFounder && !founders.includes(id));
 }
 
 /**
- * The book of a returning node until it is admitted. For the nodes in its configuration, addresses and
+ * The registry of a returning node until it is admitted. For the nodes in its configuration, addresses and
  * keys come from there, because they may be newer.
  */
-export function provisionalBook(old: Book, self: Member, { members }: Configured): Book {
+export function provisionalRegistry(
+  old: MemberRegistry,
+  self: Member,
+  { members }: Configured,
+): MemberRegistry {
   const entries = staying(old).map((entry) => {
     const location = members.find(({ id }) => id === entry.id)?.location;
     const directory = entry.id === self.id ? self.directory : "";
@@ -108,6 +115,6 @@ export function provisionalBook(old: Book, self: Member, { members }: Configured
   return { origin: UNKNOWN_ORIGIN, revision: 1, entries };
 }
 
-export function isProvisional(book: Book | null): boolean {
-  return book?.origin === UNKNOWN_ORIGIN;
+export function isProvisional(registry: MemberRegistry | null): boolean {
+  return registry?.origin === UNKNOWN_ORIGIN;
 }

@@ -1,22 +1,22 @@
 /**
- * Which changes of members are allowed, and the steps by which Raft's membership follows the book.
+ * Which changes of members are allowed, and the steps by which Raft's membership follows the registry.
  *
  * Invariants:
- * - M4 the voters change only if a majority of the new voters is up and has stored the book. So
+ * - M4 the voters change only if a majority of the new voters is up and has stored the registry. So
  *   writes continue, and after a restart these voters can find each other.
- * - M5 a member leaves the book only after Raft has committed that it is no voter.
+ * - M5 a member leaves the registry only after Raft has committed that it is no voter.
  */
 
 import { listText } from "../base/mod.ts";
 import { isVoter, majority, type Member, type Membership, type NodeId } from "../raft/mod.ts";
-import { type Book, type BookEntry, entryOf, lists } from "./book.ts";
+import { entryOf, lists, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
-/** What the leader knows. Book and membership are committed. */
+/** What the leader knows. Registry and membership are committed. */
 export type LeaderView = {
-  readonly book: Book;
+  readonly registry: MemberRegistry;
   readonly membership: Membership;
   readonly leader: NodeId;
-  /** Members that are up, can store entries, and have all data and the book. */
+  /** Members that are up, can store entries, and have all data and the registry. */
   readonly ready: ReadonlySet<NodeId>;
   /** Leaving members that are still answering their clients. */
   readonly finishing: ReadonlySet<NodeId>;
@@ -26,31 +26,33 @@ export type Step =
   | { readonly kind: "change"; readonly membership: Membership }
   /** The leader is leaving, so one of these voters must take over. */
   | { readonly kind: "handOver"; readonly to: readonly NodeId[] }
-  | { readonly kind: "remove"; readonly entry: BookEntry };
+  | { readonly kind: "remove"; readonly entry: RegistryEntry };
 
-/** Whether the membership is what the book asks for. */
-export function isSettled(book: Book, membership: Membership): boolean {
-  return nextLearners(book, membership) === null &&
-    book.entries.every(({ id, goal }) =>
-      goal === "spare" || (goal === "voter" && isVoter(membership, id))
+/** Whether the membership is what the registry asks for. */
+export function isSettled(registry: MemberRegistry, membership: Membership): boolean {
+  return nextLearners(registry, membership) === null &&
+    registry.entries.every(({ id, desiredRole }) =>
+      desiredRole === "spare" || (desiredRole === "voter" && isVoter(membership, id))
     );
 }
 
 /** Null if nothing is left to do, or nothing can be done now. */
-export function nextStep({ book, membership, leader, ready, finishing }: LeaderView): Step | null {
+export function nextStep(
+  { registry, membership, leader, ready, finishing }: LeaderView,
+): Step | null {
   const { voters, learners } = membership;
-  const next = nextLearners(book, membership);
+  const next = nextLearners(registry, membership);
   if (next !== null) return change(voters, next);
   const hasMajority = (members: readonly Member[]) =>
     members.filter(({ id }) => ready.has(id)).length >= majority(members.length);
-  const goalOf = ({ id }: Member) => entryOf(book, id)?.goal;
+  const desiredRoleOf = ({ id }: Member) => entryOf(registry, id)?.desiredRole;
   // Promotions come first, so that a spare replaces a voter without a moment with fewer voters.
   for (const learner of learners) {
-    const isDue = goalOf(learner) === "voter" && ready.has(learner.id);
+    const isDue = desiredRoleOf(learner) === "voter" && ready.has(learner.id);
     const more = [...voters, learner];
     if (isDue && hasMajority(more)) return change(more, without(learners, learner));
   }
-  for (const entry of book.entries.filter(({ goal }) => goal === "leaving")) {
+  for (const entry of registry.entries.filter(({ desiredRole }) => desiredRole === "leaving")) {
     if (!isVoter(membership, entry.id)) {
       if (finishing.has(entry.id)) continue;
       return { kind: "remove", entry };
@@ -59,7 +61,7 @@ export function nextStep({ book, membership, leader, ready, finishing }: LeaderV
     if (!hasMajority(fewer)) continue;
     // As a learner it still gets the log, which it needs to answer its open requests.
     if (entry.id !== leader) return change(fewer, [...learners, entry]);
-    const to = fewer.filter((one) => ready.has(one.id) && goalOf(one) === "voter");
+    const to = fewer.filter((one) => ready.has(one.id) && desiredRoleOf(one) === "voter");
     if (to.length > 0) return { kind: "handOver", to: to.map(({ id }) => id) };
   }
   return null;
@@ -69,10 +71,13 @@ export function nextStep({ book, membership, leader, ready, finishing }: LeaderV
  * Null if the learners are right. Old ones go before new ones come: if both had the same name, a
  * message for the old node could reach the new one.
  */
-function nextLearners(book: Book, { voters, learners }: Membership): readonly Member[] | null {
-  const kept = learners.filter((learner) => lists(book, learner));
+function nextLearners(
+  registry: MemberRegistry,
+  { voters, learners }: Membership,
+): readonly Member[] | null {
+  const kept = learners.filter((learner) => lists(registry, learner));
   if (kept.length < learners.length) return kept;
-  const all = book.entries.filter(({ id }) => !voters.some((voter) => voter.id === id));
+  const all = registry.entries.filter(({ id }) => !voters.some((voter) => voter.id === id));
   return all.length > learners.length ? all : null;
 }
 
@@ -84,7 +89,7 @@ function without(members: readonly Member[], { id }: Member): Member[] {
   return members.filter((member) => member.id !== id);
 }
 
-export type RemovalFacts = Pick<LeaderView, "book" | "membership"> & {
+export type RemovalFacts = Pick<LeaderView, "registry" | "membership"> & {
   /** Why members cannot help to store writes, as in "cannot be reached". */
   readonly problems: ReadonlyMap<NodeId, string>;
 };
@@ -92,11 +97,11 @@ export type RemovalFacts = Pick<LeaderView, "book" | "membership"> & {
 /** Why `id` must not be removed now, as the rest of a sentence; null if it may be. */
 export function checkRemoval(
   id: NodeId,
-  { book, membership, problems }: RemovalFacts,
+  { registry, membership, problems }: RemovalFacts,
 ): string | null {
   if (!isVoter(membership, id)) return null;
   const others = membership.voters.map((voter) => voter.id).filter((voter) => voter !== id);
-  const leaving = others.filter((voter) => entryOf(book, voter)?.goal !== "voter");
+  const leaving = others.filter((voter) => entryOf(registry, voter)?.desiredRole !== "voter");
   const staying = others.filter((voter) => !leaving.includes(voter));
   if (staying.length === 0) return "it is the last voter; let another node join first";
   // A failed voter may be what keeps the other one from leaving, so it can always be removed.

@@ -8,7 +8,7 @@
  */
 
 import { type Clock, err, type Hash, invariant, limits, ok, type Result } from "../base/mod.ts";
-import { KvState, loadImage, type Outcome } from "../kv/mod.ts";
+import { KvState, loadSnapshotData, type Outcome } from "../kv/mod.ts";
 import {
   type Append,
   type Entry,
@@ -229,11 +229,13 @@ export async function loadSnapshot(
       readBytes += bytes;
       return options.pause({ bytes, share: readBytes / reader.sizeBytes });
     };
-    const state = await loadImage(reader, { hash: options.hash, pause });
+    const state = await loadSnapshotData(reader, { hash: options.hash, pause });
     if (!state.ok) {
       const { error } = state;
-      const isAboutImage = typeof error === "string";
-      return err(isAboutImage ? `snapshot at ${index}: ${error}` : describeStorageError(error));
+      const isAboutSnapshotData = typeof error === "string";
+      return err(
+        isAboutSnapshotData ? `snapshot at ${index}: ${error}` : describeStorageError(error),
+      );
     }
     if (state.value.applied !== index) {
       return err(`snapshot at ${index} holds the state at ${state.value.applied}`);

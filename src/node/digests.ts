@@ -141,7 +141,9 @@ export class Digests {
   /** The log starts at another snapshot now. */
   snapshotStored(): void {
     const { wal } = this.#context.directory;
-    if (this.#markerNeededUntil === null || wal.status().mark.index < this.#markerNeededUntil) {
+    if (
+      this.#markerNeededUntil === null || wal.status().snapshotRef.index < this.#markerNeededUntil
+    ) {
       return;
     }
     this.#markerNeededUntil = null;

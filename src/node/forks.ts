@@ -7,7 +7,7 @@
  */
 
 import { EMPTY, limits, listText, shellWord } from "../base/mod.ts";
-import { membersChangedAt, type StoredBook } from "../members/mod.ts";
+import { membersChangedAt, type StoredRegistry } from "../members/mod.ts";
 import {
   canBothServe,
   type Fork,
@@ -32,7 +32,7 @@ import type { NodeContext } from "./context.ts";
 import type { NodeOptions } from "./options.ts";
 
 type Context = NodeContext & {
-  readonly book: { readonly self: Member; readonly applied: StoredBook | null };
+  readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
 };
 
 /** A node without a link calls more often than this while it runs. */
@@ -73,10 +73,13 @@ export class Forks {
   }
 
   get own(): History {
-    const { book: { self: from, applied: book }, raft, origin } = this.#context;
+    const { registry: { self: from, applied: registry }, raft, origin } = this.#context;
     const { term, commit, membership: { voters } } = raft;
     const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
-    const members = { voters, membersChangedAt: book === null ? 0 : membersChangedAt(book) };
+    const members = {
+      voters,
+      membersChangedAt: registry === null ? 0 : membersChangedAt(registry),
+    };
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
@@ -208,7 +211,7 @@ export class Forks {
   }
 
   tick(): void {
-    const { book, haltForGood, node, raft } = this.#context;
+    const { registry, haltForGood, node, raft } = this.#context;
     const now = this.#context.clock.now();
     if (raft.role === "leader" && raft.termStarts.length === 0 && this.#mayIdentify) {
       raft.identifyTerm(this.termId());
@@ -222,7 +225,9 @@ export class Forks {
       if (!report.contradicts || this.#isPresent(report)) continue;
       const isForgotten = now > report.heardAt + STRANGER_MS &&
         !memberIds(raft.membership).includes(from.id);
-      const isRemoved = book.applied?.removed.some(({ directory }) => directory === from.directory);
+      const isRemoved = registry.applied?.removed.some(({ directory }) =>
+        directory === from.directory
+      );
       if (isForgotten || isRemoved) this.#reports.delete(key);
     }
     this.#compare();

@@ -215,7 +215,7 @@ export class Loop implements LoopControl {
   }
 
   async #close(): Promise<void> {
-    const { writes, reads, raft, cluster, snapshots, backups, links, book, starts, directory } =
+    const { writes, reads, raft, cluster, snapshots, backups, links, registry, starts, directory } =
       this.parts;
     if (this.#stopped) return;
     this.#stopped = true;
@@ -230,7 +230,7 @@ export class Loop implements LoopControl {
     await Promise.all([
       this.#haltMarking,
       this.parts.scrubber.close(),
-      book.close(),
+      registry.close(),
       starts.close(),
     ]);
     await snapshotsClosed;

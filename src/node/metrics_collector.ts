@@ -21,7 +21,7 @@ import type { Digests } from "./digests.ts";
 import type { Drain } from "./drain.ts";
 import type { Forks } from "./forks.ts";
 import type { FullDisk } from "./full_disk.ts";
-import type { AddressBook } from "./members/address_book.ts";
+import type { LocalRegistry } from "./members/local_registry.ts";
 import type { Members } from "./members/members.ts";
 import { type NodeOptions, ownLocation } from "./options.ts";
 import type { Reads } from "./reads.ts";
@@ -39,7 +39,7 @@ type Context = NodeContext & {
   readonly snapshots: Snapshots;
   readonly scrubber: Scrubber;
   readonly members: Members;
-  readonly book: AddressBook;
+  readonly registry: LocalRegistry;
   readonly time: ClusterTime;
   readonly drain: Drain;
   readonly digests: Digests;
@@ -174,7 +174,7 @@ export class NodeMetricsCollector {
   status(): NodeStatus {
     const { node, raft, applier: { kv }, level, members, time, drain, digests, fullDisk } =
       this.#context;
-    const { book, links, writes, reads } = this.#context;
+    const { registry, links, writes, reads } = this.#context;
     const backup = this.#context.backups?.status;
     const damage = this.#context.scrubber.status;
     const outage = this.#context.outage.failure;
@@ -209,7 +209,7 @@ export class NodeMetricsCollector {
       ...(pendingSyncMs > limits.diskStallMs && { diskStalledMs: Math.round(pendingSyncMs) }),
       ...time.status,
       ...(drain.isLeaving && { drained: true }),
-      ...(book.storedRevision > 0 && { bookRevision: book.storedRevision }),
+      ...(registry.storedRevision > 0 && { bookRevision: registry.storedRevision }),
       ...(members.isLeaving && writes.count + reads.count === 0 && { hasLeft: true }),
       linked: members.ids.filter((id) => links.isConnected(id)),
       ...(unheard.length > 0 && { unheard }),

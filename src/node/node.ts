@@ -5,7 +5,7 @@
 
 import { type ChangeNotifier, err, ok, type PublicKeyBytes, type Result } from "../base/mod.ts";
 import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../kv/mod.ts";
-import type { Book } from "../members/mod.ts";
+import type { MemberRegistry } from "../members/mod.ts";
 import type { Authorised, LinkKeys } from "../peers/mod.ts";
 import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } from "../raft/mod.ts";
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
@@ -144,33 +144,33 @@ export class Node implements Replica {
   }
 
   authorise(authorised: Authorised): void {
-    this.parts.book.setKeysInFiles(authorised);
+    this.parts.registry.setKeysInFiles(authorised);
   }
 
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean {
-    return this.parts.book.keepsTrusting(member, key);
+    return this.parts.registry.keepsTrusting(member, key);
   }
 
   announceKey(key: PublicKeyBytes): Promise<void> {
     return this.parts.members.announceKey(key);
   }
 
-  /** The newest address book that this node knows. */
-  get book(): Book | null {
-    return this.parts.book.newest;
+  /** The newest member registry that this node knows. */
+  get registry(): MemberRegistry | null {
+    return this.parts.registry.newest;
   }
 
-  /** Takes `book` if it is a newer one of this cluster. It must come from a trusted source. */
-  learnBook(book: Book): void {
-    if (this.book !== null) this.parts.book.learn(book);
+  /** Takes `registry` if it is a newer one of this cluster. It must come from a trusted source. */
+  learnRegistry(registry: MemberRegistry): void {
+    if (this.registry !== null) this.parts.registry.learn(registry);
   }
 
   get isRemoved(): boolean {
-    return this.parts.book.removal !== null;
+    return this.parts.registry.removal !== null;
   }
 
   get hasJoined(): boolean {
-    return this.parts.book.hasJoined;
+    return this.parts.registry.hasJoined;
   }
 
   get origin(): string | null {

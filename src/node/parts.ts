@@ -18,7 +18,7 @@ import { Expirer } from "./expirer.ts";
 import { Forks } from "./forks.ts";
 import { FullDisk } from "./full_disk.ts";
 import { Hangs } from "./hangs.ts";
-import type { AddressBook } from "./members/address_book.ts";
+import type { LocalRegistry } from "./members/local_registry.ts";
 import { Members } from "./members/members.ts";
 import type { PeerStarts } from "./members/peer_starts.ts";
 import { MemoryReturn } from "./memory_return.ts";
@@ -36,7 +36,7 @@ export type Started = {
   readonly directory: DataDirectory;
   readonly links: Links;
   readonly starts: PeerStarts;
-  readonly book: AddressBook;
+  readonly registry: LocalRegistry;
   readonly kv: KvState;
   readonly level: ClusterLevel;
 };
@@ -50,9 +50,9 @@ export class Parts implements NodeContext {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly log: Log;
-  readonly era: Uint8Array;
+  readonly epoch: Uint8Array;
   readonly tickMs: number;
-  readonly book: AddressBook;
+  readonly registry: LocalRegistry;
   readonly raft: Raft;
   readonly directory: DataDirectory;
   readonly links: Links;
@@ -95,24 +95,24 @@ export class Parts implements NodeContext {
 
   constructor(options: NodeOptions, started: Started, loop: LoopControl & { schedule(): void }) {
     const { clock } = options.ports;
-    const { directory, links, book, kv, level } = started;
+    const { directory, links, registry, kv, level } = started;
     this.#loop = loop;
     this.node = options;
     this.self = options.self;
     this.clock = clock;
     this.log = options.ports.log;
-    this.era = directory.identity.era;
+    this.epoch = directory.identity.epoch;
     this.directory = directory;
     this.links = links;
     this.starts = started.starts;
-    this.book = book;
+    this.registry = registry;
     this.level = level;
     const tickMs = this.tickMs = options.timing.electionTimeoutMs / ELECTION_TICKS;
     const heartbeatTicks = Math.round(options.timing.heartbeatIntervalMs / tickMs);
     this.raft = new Raft({
       id: options.self,
       directory: hex(directory.identity.directory),
-      hasJoined: book.hasJoined,
+      hasJoined: registry.hasJoined,
       random: options.ports.random,
       termId: () => this.forks.termId(),
       stored: {
@@ -171,7 +171,7 @@ export class Parts implements NodeContext {
     this.backups = options.backup && new Backups(this, options.backup);
     this.memory = new MemoryReturn(options.ports, options.storage.memoryBytes);
     this.hangs = new Hangs(clock, tickMs);
-    for (const { file } of [book, this.starts]) directory.scrub.keep(file);
+    for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }
 
   /** Excludes older versions, from the links and from the data directory (N9). */

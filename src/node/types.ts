@@ -28,7 +28,7 @@ import type {
 /** The state at one moment as a snapshot file. */
 export type Backup = {
   readonly cluster: string;
-  /** Made from the name and the era, so clusters may share it. In hexadecimal. */
+  /** Made from the name and the epoch, so clusters may share it. In hexadecimal. */
   readonly clusterId: string;
   /** The identity of the cluster, which no other has. During bootstrap, `clusterId`. */
   readonly origin: string;
@@ -131,7 +131,7 @@ export interface Replica {
   authorise(authorised: Authorised): void;
   /** Whether this key of a member stays valid although it is in no file. */
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean;
-  /** Puts a new key of this node into the address book. Resolves when the key may be used. */
+  /** Puts a new key of this node into the member registry. Resolves when the key may be used. */
   announceKey(key: PublicKeyBytes): Promise<void>;
   /** Moves the links to this node's new key, without losing messages. */
   renewLinks(): void;

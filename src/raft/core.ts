@@ -142,7 +142,7 @@ export class Core {
   /** Messages that must not be sent before the next write is durable. */
   sendAfterWrite: Message[] = [];
   /** A snapshot that the next write must record as the new start of the log. */
-  mark: SnapshotRef | null = null;
+  snapshotToStore: SnapshotRef | null = null;
   /** A snapshot that the state machine must load. */
   restore: SnapshotRef | null = null;
   /** Storage has no space for commands. */
@@ -338,7 +338,7 @@ export class Core {
       this.memberships.reset(position.index, membership);
       this.termStarts = snapshot.termStarts ?? [];
     }
-    this.snapshot = this.mark = this.restore = snapshot;
+    this.snapshot = this.snapshotToStore = this.restore = snapshot;
     this.#commit = this.applied = position.index;
   }
 

@@ -176,10 +176,10 @@ export class Log {
 
   /**
    * Replaces the whole log by a durable snapshot at `position`, which contradicts the entries here.
-   * `mark` is the previous snapshot. Storage has only entries after it, so it truncates from there.
+   * `previous` is the previous snapshot. Storage has only entries after it, so it truncates from there.
    */
-  reset(position: Position, mark: Index): void {
-    if (this.#written > mark) this.#truncatedFrom = mark + 1;
+  reset(position: Position, previous: Index): void {
+    if (this.#written > previous) this.#truncatedFrom = previous + 1;
     this.#entries = new Entries(position.index + 1);
     this.#base = this.#last = position;
     this.#written = this.#stable = position.index;

@@ -117,7 +117,7 @@ export class Raft {
   #writes: {
     readonly id: WriteId;
     readonly hard: HardState | null;
-    readonly hasMark: boolean;
+    readonly hasSnapshotRef: boolean;
   }[] = [];
 
   constructor(options: RaftOptions, recovered: Recovered) {
@@ -226,7 +226,7 @@ export class Raft {
 
   /**
    * Storage has no space. It stores none of the unfinished writes, and their messages are not sent.
-   * Until there is space, it is given only small things: votes, marks, and entries before the next
+   * Until there is space, it is given only small things: votes, snapshot references, and entries before the next
    * command.
    */
   refused(): void {
@@ -234,7 +234,9 @@ export class Raft {
     if (core.halted !== null) return;
     core.isFull = true;
     if (this.#writes.some(({ hard }) => hard !== null)) core.hardRefused();
-    if (this.#writes.some(({ hasMark }) => hasMark)) core.mark = core.snapshot;
+    if (this.#writes.some(({ hasSnapshotRef }) => hasSnapshotRef)) {
+      core.snapshotToStore = core.snapshot;
+    }
     if (this.#writes.length > 0) core.log.refused();
     this.#writes = [];
     if (core.leadership === null) core.dropUnwritten();
@@ -542,7 +544,7 @@ export class Raft {
     const { log } = core;
     const to = core.isFull ? log.lastBeforeCommand : log.last.index;
     const hasEntries = core.isFull ? to > log.written : log.hasUnwritten;
-    const nothingToStore = !core.hardDirty && !hasEntries && core.mark === null;
+    const nothingToStore = !core.hardDirty && !hasEntries && core.snapshotToStore === null;
     const messages = core.isFull
       ? core.sendAfterWrite.filter((one) => one.kind !== "accepted" || one.matched <= to)
       : core.sendAfterWrite;
@@ -553,15 +555,15 @@ export class Raft {
     }
     const id = ++this.#writeId;
     const hard = core.hardDirty ? core.takeHard() : null;
-    this.#writes.push({ id, hard, hasMark: core.mark !== null });
+    this.#writes.push({ id, hard, hasSnapshotRef: core.snapshotToStore !== null });
     const write: LogWrite = {
       id,
       ...(hard && { hard }),
       ...log.takeUnwritten(id, to),
-      ...(core.mark && { snapshot: core.mark }),
+      ...(core.snapshotToStore && { snapshot: core.snapshotToStore }),
       thenSend: messages,
     };
-    core.mark = null;
+    core.snapshotToStore = null;
     return write;
   }
 }

@@ -38,7 +38,7 @@ export function onInstall(core: Core, message: Install): void {
 export function compact(core: Core, snapshot: SnapshotRef): void {
   const { index } = snapshot.position;
   if (index <= core.snapshot.position.index) return; // a newer one was installed meanwhile
-  core.snapshot = core.mark = snapshot;
+  core.snapshot = core.snapshotToStore = snapshot;
   const keep = tailStart(core, index);
   if (keep - 1 > core.log.base.index) core.log.compact(keep - 1);
   core.memberships.compact(index);

@@ -8,7 +8,7 @@ import {
   bootstrapOf,
   type Config,
   isAuthenticated,
-  isKeyInBook,
+  isKeyInRegistry,
   listenHost,
   type NodeConfig,
   tlsFiles,
@@ -149,7 +149,7 @@ export class KevaNode {
     const keyRing = keys && endpoint && new KeyRing({
       ...keys,
       endpoint: { use: (pem) => endpoint.use(privateKey = pem) },
-      isKeyInBook: isKeyInBook(config),
+      isKeyInRegistry: isKeyInRegistry(config),
       replica: node,
       hash: ports.hash,
       log,

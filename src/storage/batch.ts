@@ -98,7 +98,7 @@ export class WriteQueue {
 
 /**
  * The records before the entries stay in one frame: a commit index must not be stored without the
- * mark that follows it.
+ * snapshot reference that follows it.
  */
 function headBytes(records: readonly LogRecord[]): number {
   return records.reduce((sum, one) => one.kind === "entry" ? sum : sum + recordBytes(one), 0);

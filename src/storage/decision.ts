@@ -309,12 +309,12 @@ export const END_TABLE: readonly Row<EndConditions, "accept" | "refuse">[] = [
 // --- The snapshot to start from ---------------------------------------------------------------
 
 export type SnapshotConditions = {
-  /** The snapshot that the mark names. `none`: the mark is the origin, which needs no file. */
+  /** The snapshot that the log refers to. `none`: the log starts at its beginning, which needs no file. */
   marked: "none" | "valid" | "missing" | "damaged";
-  /** No entry between the mark and the oldest one is missing. */
+  /** No entry between the snapshot reference and the oldest one is missing. */
   logReaches: boolean;
   /**
-   * An older snapshot or the origin can be used, and the log from there to the mark is complete.
+   * An older snapshot or the origin can be used, and the log from there to the snapshot reference is complete.
    */
   fallback: boolean;
 };

@@ -170,8 +170,8 @@ function identityCondition(
 ): DirectoryConditions["identity"] {
   if (!read.ok) return read.error.code === "version" ? "newer" : "damaged";
   if (read.value === undefined) return "absent";
-  const { directory, era } = read.value;
-  const cluster = clusterOf({ ...options, era });
+  const { directory, epoch } = read.value;
+  const cluster = clusterOf({ ...options, epoch });
   const owner = compareOwner(read.value, { cluster, node: options.node, directory });
   return owner === "otherCluster" || owner === "otherNode" ? owner : "valid";
 }
@@ -182,9 +182,9 @@ function describeIdentity(
 ): string | undefined {
   if (!read.ok) return read.error.reason;
   if (read.value === undefined) return undefined;
-  const { cluster, era, node } = read.value;
+  const { cluster, epoch, node } = read.value;
   return `it is node ${node} of cluster ${hex(cluster)}, ` +
-    `this process is node ${options.node} of cluster ${hex(clusterOf({ ...options, era }))}`;
+    `this process is node ${options.node} of cluster ${hex(clusterOf({ ...options, epoch }))}`;
 }
 
 function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {

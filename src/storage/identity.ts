@@ -1,5 +1,5 @@
 /**
- * The identity file: the ids of cluster, node and data directory, the era and the boot counter. It
+ * The identity file: the ids of cluster, node and data directory, the epoch and the boot counter. It
  * is one frame, which is always replaced as a whole, with the boot counter as its sequence.
  */
 
@@ -20,21 +20,21 @@ import type { Identity } from "./types.ts";
 
 const SEED = 0;
 const IDENTITY_BYTES_MAX = 4096;
-/** The first format version whose identity contains an era. */
-export const ERA_LEVEL = 2;
-/** The era of a cluster that began without data. */
-export const NO_ERA: Uint8Array = new Uint8Array(ID_BYTES);
+/** The first format version whose identity contains an epoch. */
+export const EPOCH_LEVEL = 2;
+/** The epoch of a cluster that began without data. */
+export const NO_EPOCH: Uint8Array = new Uint8Array(ID_BYTES);
 
 export function identityPath(directory: string): string {
   return `${directory}/identity`;
 }
 
-/** The id of a cluster. `cluster` is made from its name, and is the id while there is no era. */
+/** The id of a cluster. `cluster` is made from its name, and is the id while there is no epoch. */
 export function clusterOf(
-  { hash, cluster, era = NO_ERA }: { hash: Hash; cluster: Uint8Array; era?: Uint8Array },
+  { hash, cluster, epoch = NO_EPOCH }: { hash: Hash; cluster: Uint8Array; epoch?: Uint8Array },
 ): Uint8Array {
-  if (era.every((byte) => byte === 0)) return cluster;
-  const both = new ByteWriter().raw(cluster).raw(era).finish();
+  if (epoch.every((byte) => byte === 0)) return cluster;
+  const both = new ByteWriter().raw(cluster).raw(epoch).finish();
   return hash.sha256(both).slice(0, ID_BYTES);
 }
 
@@ -62,7 +62,7 @@ export function identityBytes(hash: Hash, identity: Identity): Uint8Array {
   const frame = new FrameWriter(hash, identity.formatVersion);
   const payload = frame.begin();
   writeOwner(payload, identity);
-  if (identity.formatVersion >= ERA_LEVEL) payload.raw(identity.era);
+  if (identity.formatVersion >= EPOCH_LEVEL) payload.raw(identity.epoch);
   const place = { kind: "identity", previous: 0, offset: 0, seed: SEED } as const;
   return frame.seal({ ...place, sequence: identity.boot }).bytes;
 }
@@ -102,8 +102,8 @@ function parseIdentity(
   const { header, payload, endOffset } = parsed.frame;
   const read = decode(payload, (reader) => {
     const owner = readOwner(reader);
-    const era = header.version < ERA_LEVEL ? NO_ERA : reader.raw(ID_BYTES).slice();
-    return { ...owner, era };
+    const epoch = header.version < EPOCH_LEVEL ? NO_EPOCH : reader.raw(ID_BYTES).slice();
+    return { ...owner, epoch };
   });
   if (header.kind !== "identity" || endOffset !== bytes.length || !read.ok) return damaged;
   return ok({ ...read.value, formatVersion: header.version, boot: header.sequence });

@@ -7,7 +7,7 @@ import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from ".
 import { type Membership, ORIGIN } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
-import { clusterOf, ERA_LEVEL, NO_ERA, writeIdentity } from "./identity.ts";
+import { clusterOf, EPOCH_LEVEL, NO_EPOCH, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
 import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
@@ -52,27 +52,30 @@ export type NewDirectory =
   & Pick<OpenOptions, "disk" | "hash" | "random" | "clock" | "path" | "cluster" | "node">
   & {
     /** See {@link Identity}. Absent: the cluster begins without data. */
-    readonly era?: Uint8Array;
+    readonly epoch?: Uint8Array;
     /** The level of the cluster. Absent: the lowest. */
     readonly level?: number;
-    /** For a node that has joined: the id under which it did, and the address book. */
-    readonly joined?: { readonly id: Uint8Array; readonly book: Uint8Array };
+    /** For a node that has joined: the id under which it did, and the member registry. */
+    readonly joined?: { readonly id: Uint8Array; readonly registry: Uint8Array };
   };
 
 /** `start`: the state in which the log begins. Throws DiskError. */
 export async function initialise(options: NewDirectory, start: Checkpoint): Promise<void> {
-  const { disk, hash, random, path, node, joined, era = NO_ERA } = options;
+  const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
   // These may be left from data that was deleted by hand.
   for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced"]) {
     disk.remove(`${path}/${name}`);
   }
   if (joined !== undefined) {
-    await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.book));
+    await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.registry));
   }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
   const owner = { cluster: clusterOf(options), node, directory };
-  const level = Math.max(options.level ?? LEVELS.min, era === NO_ERA ? LEVELS.min : ERA_LEVEL);
+  const level = Math.max(
+    options.level ?? LEVELS.min,
+    epoch === NO_EPOCH ? LEVELS.min : EPOCH_LEVEL,
+  );
   const frame = new FrameWriter(hash, level);
   const segment = await createSegment(disk, frame, {
     walPath: `${path}/wal`,
@@ -84,13 +87,13 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
   // Otherwise a loss of power could remove the folders' names although the identity is durable.
   await disk.syncDirectory(path);
   await syncAncestors(disk, path);
-  await writeIdentity(disk, hash, path, { ...owner, era, boot: 0, formatVersion: level });
+  await writeIdentity(disk, hash, path, { ...owner, epoch, boot: 0, formatVersion: level });
 }
 
 /** The beginning of a cluster without data. */
 export function emptyLog(membership: Membership): Checkpoint {
   const hard = { term: 0, vote: null, commit: 0 };
-  return { hard, mark: { position: ORIGIN, membership }, last: ORIGIN };
+  return { hard, snapshotRef: { position: ORIGIN, membership }, last: ORIGIN };
 }
 
 /**

@@ -102,7 +102,7 @@ function printHead(print: (line: string) => void, head: SegmentHead, frame: Fram
   print(`    format ${header.version}, node ${safe(head.node)}, cluster ${hex(head.cluster)}`);
   print(`    directory ${hex(head.directory)}`);
   print(`    ${showHard(head.hard)}`);
-  print(`    ${showMark(head.mark)}`);
+  print(`    ${showSnapshotRef(head.snapshotRef)}`);
   print(`    last ${showPosition(head.last)}`);
 }
 
@@ -127,8 +127,8 @@ function showRecord(record: LogRecord, describe: InspectOptions["describe"]): st
       return showHard(record.hard);
     case "truncate":
       return `truncate from ${record.from}`;
-    case "mark":
-      return showMark(record.mark);
+    case "snapshotRef":
+      return showSnapshotRef(record.snapshotRef);
     case "entry":
       return showEntry(record.entry, describe);
   }
@@ -144,7 +144,7 @@ function showHard({ term, vote, commit }: HardState): string {
   return `hard state term ${term}, vote ${vote === null ? "none" : safe(vote)}, commit ${commit}`;
 }
 
-function showMark({ position, membership }: SnapshotRef): string {
+function showSnapshotRef({ position, membership }: SnapshotRef): string {
   return `snapshot mark ${showPosition(position)}, ${showMembership(membership)}`;
 }
 

@@ -29,8 +29,8 @@ export type JoiningDirectory = {
   readonly id: Uint8Array;
   /** This node has joined with this invitation before, so nothing is left to make. */
   readonly isComplete: boolean;
-  /** The cluster has admitted the node, and has sent its address book. */
-  complete(book: Uint8Array): Promise<Result<void, StorageError>>;
+  /** The cluster has admitted the node, and has sent its member registry. */
+  complete(registry: Uint8Array): Promise<Result<void, StorageError>>;
   /** The cluster has refused the node. */
   abandon(): void;
   release(): void;
@@ -55,10 +55,10 @@ export async function openJoiningDirectory(
   return ok({
     id,
     isComplete: state === "complete",
-    complete: (book) =>
+    complete: (registry) =>
       attemptAsync(async () => {
         await writeDurably(disk, `${path}/${JOINED}`, invitationHash);
-        await initialise({ ...options, joined: { id, book } }, start);
+        await initialise({ ...options, joined: { id, registry } }, start);
       }),
     abandon: () => void (state === "new" && attempt(() => disk.remove(joiningPath(path)))),
     release: () => lock.value.release(),

@@ -10,8 +10,8 @@ import type { LogRecord } from "./records.ts";
 /** The state at the start of a segment. */
 export type Checkpoint = {
   readonly hard: HardState;
-  readonly mark: SnapshotRef;
-  /** The last entry of the log, or the mark's position when no entry follows the mark. */
+  readonly snapshotRef: SnapshotRef;
+  /** The last entry of the log, or the position of its snapshot if no entry follows that. */
   readonly last: Position;
 };
 
@@ -20,7 +20,7 @@ type TermRun = { readonly from: Index; readonly term: Term };
 
 export class LogShape {
   #hard: HardState;
-  #mark: SnapshotRef;
+  #snapshotRef: SnapshotRef;
   /** Entries up to this index are in deleted segments, not in the records seen. */
   #startIndex: Index;
   #startTerm: Term | undefined;
@@ -29,7 +29,7 @@ export class LogShape {
 
   constructor(checkpoint: Checkpoint) {
     this.#hard = checkpoint.hard;
-    this.#mark = checkpoint.mark;
+    this.#snapshotRef = checkpoint.snapshotRef;
     this.#startIndex = this.#lastIndex = checkpoint.last.index;
     this.#startTerm = checkpoint.last.term;
   }
@@ -37,7 +37,7 @@ export class LogShape {
   /** An independent copy. */
   copy(): LogShape {
     const start = { index: this.#startIndex, term: this.#startTerm ?? 0 };
-    const copy = new LogShape({ hard: this.#hard, mark: this.#mark, last: start });
+    const copy = new LogShape({ hard: this.#hard, snapshotRef: this.#snapshotRef, last: start });
     copy.#startTerm = this.#startTerm;
     copy.#lastIndex = this.#lastIndex;
     copy.#runs = [...this.#runs];
@@ -56,15 +56,15 @@ export class LogShape {
     const term = this.#termAt(this.#lastIndex);
     assert(term !== undefined, `the term at the end of the log, ${this.#lastIndex}, is known`);
     const last = { index: this.#lastIndex, term };
-    return { hard: this.#hard, mark: this.#mark, last };
+    return { hard: this.#hard, snapshotRef: this.#snapshotRef, last };
   }
 
   get hard(): HardState {
     return this.#hard;
   }
 
-  get mark(): SnapshotRef {
-    return this.#mark;
+  get snapshotRef(): SnapshotRef {
+    return this.#snapshotRef;
   }
 
   /** Applies the record, or says why no correct writer can have written it (W8). */
@@ -74,15 +74,15 @@ export class LogShape {
         return this.#setHard(record.hard);
       case "truncate":
         return this.#truncate(record.from);
-      case "mark":
-        return this.#setMark(record.mark);
+      case "snapshotRef":
+        return this.#setSnapshotRef(record.snapshotRef);
       case "entry":
         return this.append(record.entry);
     }
   }
 
   /**
-   * Checks the state that a segment repeats in its head. Only the mark may be lower, after recovery
+   * Checks the state that a segment repeats in its head. Only the snapshot reference may be lower, after recovery
    * has returned to an older snapshot.
    */
   resume(checkpoint: Checkpoint): Result<void, string> {
@@ -95,10 +95,10 @@ export class LogShape {
     if (last.index !== this.#lastIndex || last.term !== term) {
       return err(`it continues a log that ends at ${last.index}, expected ${this.#lastIndex}`);
     }
-    if (checkpoint.mark.position.index > this.#mark.position.index) {
-      return err(`its snapshot mark ${checkpoint.mark.position.index} was never set`);
+    if (checkpoint.snapshotRef.position.index > this.#snapshotRef.position.index) {
+      return err(`its snapshot mark ${checkpoint.snapshotRef.position.index} was never set`);
     }
-    this.#mark = checkpoint.mark;
+    this.#snapshotRef = checkpoint.snapshotRef;
     return ok();
   }
 
@@ -113,8 +113,10 @@ export class LogShape {
   }
 
   #truncate(from: Index): Result<void, string> {
-    if (from <= this.#mark.position.index) {
-      return err(`truncation from ${from} reaches the snapshot at ${this.#mark.position.index}`);
+    if (from <= this.#snapshotRef.position.index) {
+      return err(
+        `truncation from ${from} reaches the snapshot at ${this.#snapshotRef.position.index}`,
+      );
     }
     if (from > this.#lastIndex + 1) {
       return err(`truncation from ${from} of a log that ends at ${this.#lastIndex}`);
@@ -126,16 +128,16 @@ export class LogShape {
   }
 
   /**
-   * The log now starts after the mark. Later entries stay if the log contains the marked position.
+   * The log now starts after the snapshot reference. Later entries stay if the log contains its position.
    * If it is shorter or has another term there, the snapshot does not belong to it.
    */
-  #setMark(mark: SnapshotRef): Result<void, string> {
-    const { index, term } = mark.position;
-    if (index < this.#mark.position.index) {
-      return err(`snapshot mark ${index} follows mark ${this.#mark.position.index}`);
+  #setSnapshotRef(snapshotRef: SnapshotRef): Result<void, string> {
+    const { index, term } = snapshotRef.position;
+    if (index < this.#snapshotRef.position.index) {
+      return err(`snapshot mark ${index} follows mark ${this.#snapshotRef.position.index}`);
     }
     const known = this.#termAt(index);
-    this.#mark = mark;
+    this.#snapshotRef = snapshotRef;
     if (index > this.#lastIndex || (known !== undefined && known !== term)) {
       this.#restart(index, term);
     }
@@ -145,7 +147,7 @@ export class LogShape {
   /** Like `apply` for an entry at this position. */
   append(entry: Position): Result<void, string> {
     const { index, term } = entry;
-    if (index <= this.#mark.position.index) return ok(); // superseded by the snapshot
+    if (index <= this.#snapshotRef.position.index) return ok(); // superseded by the snapshot
     if (index !== this.#lastIndex + 1) return err(`entry ${index} follows ${this.#lastIndex}`);
     const before = this.#termAt(this.#lastIndex);
     if (before !== undefined && term < before) return err(`term ${term} follows term ${before}`);
@@ -167,6 +169,6 @@ export class LogShape {
       if (run.from <= index) return index <= this.#lastIndex ? run.term : undefined;
     }
     if (index === this.#startIndex && this.#startTerm !== undefined) return this.#startTerm;
-    return index === this.#mark.position.index ? this.#mark.position.term : undefined;
+    return index === this.#snapshotRef.position.index ? this.#snapshotRef.position.term : undefined;
   }
 }

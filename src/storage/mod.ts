@@ -8,12 +8,12 @@
  * - W1 a write is reported as stored only after a sync that began after its last byte was written.
  * - W2 frame n+1 is written only after frame n is durable.
  * - W3 nothing is written after a failed sync, or a failed write other than "full".
- * - W4 segments can be deleted from the start of the log up to the snapshot mark: each segment
- *   begins with the hard state, mark and last position that the segments before it lead to.
+ * - W4 segments can be deleted from the start of the log up to the snapshot reference: each segment
+ *   begins with the hard state, snapshot reference and last position that the segments before it lead to.
  * - W5 segments are deleted oldest first, each deletion durable before the next; then snapshots.
  * - W6 recovery removes nothing but a torn tail and temporary files.
  * - W7 a file gets its final name only when its content is durable.
- * - W8 entries have consecutive indexes, and no truncation reaches the snapshot mark.
+ * - W8 entries have consecutive indexes, and no truncation reaches the snapshot reference.
  * - W9 a write is reported as stored only if its segment was still at its path after the sync.
  *
  * May import: base; from raft the types and their encodings (`raft/codec.ts`).

@@ -19,10 +19,10 @@ import {
 export type LogRecord =
   | { readonly kind: "hard"; readonly hard: HardState }
   | { readonly kind: "truncate"; readonly from: Index }
-  | { readonly kind: "mark"; readonly mark: SnapshotRef }
+  | { readonly kind: "snapshotRef"; readonly snapshotRef: SnapshotRef }
   | { readonly kind: "entry"; readonly entry: Entry };
 
-const TAGS = { hard: 1, truncate: 2, mark: 3, entry: 4 } as const;
+const TAGS = { hard: 1, truncate: 2, snapshotRef: 3, entry: 4 } as const;
 const TAG_LIST = Object.values(TAGS);
 
 /** Size of an entry without its payload: tag, index, term, kind and length. */
@@ -36,7 +36,7 @@ export function recordsOf(write: LogWrite): LogRecord[] {
   if (write.truncateFrom !== undefined) {
     records.push({ kind: "truncate", from: write.truncateFrom });
   }
-  if (write.snapshot) records.push({ kind: "mark", mark: write.snapshot });
+  if (write.snapshot) records.push({ kind: "snapshotRef", snapshotRef: write.snapshot });
   for (const entry of write.entries) records.push({ kind: "entry", entry });
   return records;
 }
@@ -60,8 +60,8 @@ export function writeRecord(writer: ByteWriter, record: LogRecord): void {
       return writeHardState(writer, record.hard);
     case "truncate":
       return void writer.u64(record.from);
-    case "mark":
-      return writeSnapshotRef(writer, record.mark);
+    case "snapshotRef":
+      return writeSnapshotRef(writer, record.snapshotRef);
     case "entry":
       return writeEntry(writer, record.entry);
   }
@@ -86,8 +86,8 @@ function readRecord(reader: ByteReader): LogRecord {
       return { kind: "hard", hard: readHardState(reader) };
     case TAGS.truncate:
       return { kind: "truncate", from: reader.u64() };
-    case TAGS.mark:
-      return { kind: "mark", mark: readSnapshotRef(reader) };
+    case TAGS.snapshotRef:
+      return { kind: "snapshotRef", snapshotRef: readSnapshotRef(reader) };
     case TAGS.entry:
       return { kind: "entry", entry: readEntry(reader) };
   }

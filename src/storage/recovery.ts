@@ -57,13 +57,13 @@ export function recoverContent(
   const log = recoverLog(sourceOf(place, owner));
   if (!log.ok) return log;
   const snapshots = snapshotsOf(place, owner);
-  snapshots.startFrom(log.value.replay.shape.mark);
+  snapshots.startFrom(log.value.replay.shape.snapshotRef);
   const state = recoverState(log.value, snapshots, { path: `${place.path}/snapshots` });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
 /**
- * Finds the same as {@link recoverContent}, for a node that starts: its loader reads the marked
+ * Finds the same as {@link recoverContent}, for a node that starts: its loader reads the referenced
  * snapshot, and committed entries are evicted.
  */
 export async function loadContent(
@@ -77,9 +77,10 @@ export async function loadContent(
   for (; !step.done; step = reading.next()) await loader?.segmentRead(step.value);
   const log = step.value;
   if (!log.ok) return log;
-  const { mark } = log.value.replay.shape;
-  snapshots.startFrom(mark);
-  const isValid = mark.position.index > 0 && (await loader?.load(snapshots, mark) ?? false);
+  const { snapshotRef } = log.value.replay.shape;
+  snapshots.startFrom(snapshotRef);
+  const isValid = snapshotRef.position.index > 0 &&
+    (await loader?.load(snapshots, snapshotRef) ?? false);
   const state = recoverState(log.value, snapshots, { path: `${path}/snapshots`, isValid });
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
@@ -271,25 +272,25 @@ export type FoundState = {
 };
 
 /**
- * Chooses the state to start from: the marked snapshot, or an older one if that cannot be read.
- * `isValid`: the caller has read all of the marked one.
+ * Chooses the state to start from: the referenced snapshot, or an older one if that cannot be read.
+ * `isValid`: the caller has read all of the referenced one.
  */
 export function recoverState(
   { replay }: Pick<FoundLog, "replay">,
   snapshots: SnapshotFiles,
   { path: snapshotsPath, isValid = false }: { path: string; isValid?: boolean },
 ): Result<FoundState, StorageError> {
-  const { mark } = replay.shape;
-  const marked: Marked = isValid ? { state: "valid" } : checkMarked(mark, snapshots);
-  const logReaches = replay.reaches(mark.position.index);
+  const { snapshotRef } = replay.shape;
+  const marked: Marked = isValid ? { state: "valid" } : checkMarked(snapshotRef, snapshots);
+  const logReaches = replay.reaches(snapshotRef.position.index);
   const unusable = marked.state === "missing" || marked.state === "damaged";
-  const older = logReaches && unusable ? findFallback(replay, mark, snapshots) : undefined;
+  const older = logReaches && unusable ? findFallback(replay, snapshotRef, snapshots) : undefined;
   const row = decide(SNAPSHOT_TABLE, {
     marked: marked.state,
     logReaches,
     fallback: older !== undefined,
   });
-  const path = `${snapshotsPath}/${snapshotName(mark.position)}`;
+  const path = `${snapshotsPath}/${snapshotName(snapshotRef.position)}`;
   if (row.action === "refuse") {
     const { error } = marked;
     // A snapshot that this process cannot read need not be damaged, and has another remedy.
@@ -298,8 +299,8 @@ export function recoverState(
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
   }
   if (row.action === "start" || older === undefined) {
-    const snapshot = marked.state === "none" ? undefined : mark;
-    return ok({ ...startAt(replay, mark), snapshot, fellBack: false, decisions: [] });
+    const snapshot = marked.state === "none" ? undefined : snapshotRef;
+    return ok({ ...startAt(replay, snapshotRef), snapshot, fellBack: false, decisions: [] });
   }
   const { index, term } = older.position;
   const detail = `${marked.error?.reason}; starting from ${index}@${term}`;
@@ -310,9 +311,9 @@ export function recoverState(
 
 type Marked = { state: SnapshotConditions["marked"]; error?: StorageError };
 
-function checkMarked(mark: SnapshotRef, snapshots: SnapshotFiles): Marked {
-  if (mark.position.index === 0) return { state: "none" };
-  const checked = checkSnapshot(mark.position, snapshots);
+function checkMarked(snapshotRef: SnapshotRef, snapshots: SnapshotFiles): Marked {
+  if (snapshotRef.position.index === 0) return { state: "none" };
+  const checked = checkSnapshot(snapshotRef.position, snapshots);
   if (checked.ok) return { state: "valid" };
   return { state: checked.error.code === "missing" ? "missing" : "damaged", error: checked.error };
 }
@@ -328,22 +329,22 @@ export function checkSnapshot(
   return verified.ok ? ok(reader.value.ref) : verified;
 }
 
-/** The newest older snapshot that is valid and from which the log is complete up to the mark. */
+/** The newest older snapshot that is valid and from which the log is complete up to the snapshot reference. */
 function findFallback(
   replay: Replay,
-  mark: SnapshotRef,
+  snapshotRef: SnapshotRef,
   snapshots: SnapshotFiles,
 ): SnapshotRef | undefined {
-  if (!replay.holds(mark.position)) return undefined;
+  if (!replay.holds(snapshotRef.position)) return undefined;
   const positions = snapshots.positions();
   if (!positions.ok) return undefined;
   for (const position of positions.value.reverse()) {
-    if (position.index >= mark.position.index || !replay.reaches(position.index)) continue;
+    if (position.index >= snapshotRef.position.index || !replay.reaches(position.index)) continue;
     const checked = checkSnapshot(position, snapshots);
     if (checked.ok) return checked.value;
   }
   // The origin needs no file. It can be used as long as the first segment exists.
-  const { mark: origin } = replay.oldest;
+  const { snapshotRef: origin } = replay.oldest;
   return origin.position.index === 0 && replay.reaches(0) ? origin : undefined;
 }
 
@@ -354,7 +355,7 @@ function startAt(
   const { hard } = replay.shape;
   const { index } = snapshot.position;
   const { entries, terms, lengths } = replay.after(index);
-  const shape = new LogShape({ hard, mark: snapshot, last: snapshot.position });
+  const shape = new LogShape({ hard, snapshotRef: snapshot, last: snapshot.position });
   terms.forEach((term, at) => shape.append({ index: index + 1 + at, term }));
   for (const entry of entries) if (entry.index > shape.lastIndex) shape.append(entry);
   if (terms.length === 0) return { recovered: { hard, snapshot, entries }, shape };

@@ -1,5 +1,5 @@
 /**
- * Rebuilds the log from its records. Entries up to the mark are kept until the end, because a
+ * Rebuilds the log from its records. Entries up to the snapshot reference are kept until the end, because a
  * damaged snapshot may have to be replaced by an older one and the entries after it.
  *
  * The log may be as large as the state. So a starting node evicts the entries that are known to be
@@ -83,7 +83,7 @@ export class Replay {
 
   #keep(entry: Entry): void {
     this.#segmentIndexMax = Math.max(this.#segmentIndexMax, entry.index);
-    if (entry.index <= this.shape.mark.position.index) return; // superseded by the snapshot
+    if (entry.index <= this.shape.snapshotRef.position.index) return; // superseded by the snapshot
     this.#entries.push(entry);
   }
 
@@ -97,7 +97,7 @@ export class Replay {
     }
   }
 
-  /** Removes entries that a truncation or a mark has removed from the log. */
+  /** Removes entries that a truncation or a snapshot reference has removed from the log. */
   #follow(): void {
     const { startIndex, lastIndex } = this.shape;
     const count = startIndex === this.#startIndex ? lastIndex - startIndex : 0;

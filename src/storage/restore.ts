@@ -26,9 +26,9 @@ type Place = Pick<NewDirectory, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
-  /** The level of the image. */
+  /** The level of the snapshot data. */
   readonly level: number;
-  readonly image: {
+  readonly snapshotData: {
     /** The next block; undefined at the end. After an error, what was written is removed. */
     next(): Promise<Result<Uint8Array | undefined, E>>;
     /** This is read only after the last block. */
@@ -36,7 +36,7 @@ export type RestoredState<E> = {
   };
   /** Called after a failure with each file that could not be removed. */
   readonly onLeft?: (path: string) => void;
-  /** Called when the image was read, because it depends on the records at its end. */
+  /** Called when the snapshot data was read, because it depends on the records at its end. */
   role(): Result<RestoredRole, E>;
 };
 
@@ -48,7 +48,7 @@ export type RestoredRole =
 
 /**
  * Refuses a directory with data. After any other failure, what was written is removed, also if
- * `image` throws.
+ * `snapshotData` throws.
  */
 export async function restoreDataDirectory<E>(
   options: NewDirectory,
@@ -161,14 +161,14 @@ async function restore<E>(
       await initialise({ ...options, joined }, emptyLog({ voters: [], learners: [] }));
     });
   }
-  const mark = { ...ref, membership: role.value.membership };
-  if (!bytesEqual(encodeMembership(mark.membership), encodeMembership(ref.membership))) {
-    const rewritten = await rewriteSnapshot(snapshots, mark, level);
+  const snapshotRef = { ...ref, membership: role.value.membership };
+  if (!bytesEqual(encodeMembership(snapshotRef.membership), encodeMembership(ref.membership))) {
+    const rewritten = await rewriteSnapshot(snapshots, snapshotRef, level);
     if (!rewritten.ok) return rewritten;
   }
   const { index, term } = ref.position;
   const hard = { term, vote: null, commit: index };
-  const start = { hard, mark, last: ref.position };
+  const start = { hard, snapshotRef, last: ref.position };
   return await attemptAsync(() => initialise({ ...options, level }, start));
 }
 
@@ -181,36 +181,36 @@ async function rewriteSnapshot(
   const opened = snapshots.open(ref.position);
   if (!opened.ok) return opened;
   const reader = opened.value;
-  const image = {
+  const snapshotData = {
     next: () => Promise.resolve(reader.next()),
     get digest() {
       return reader.digest ?? "";
     },
   };
-  return await writeSnapshot(snapshots, { ref, level, image }).finally(() => reader.close());
+  return await writeSnapshot(snapshots, { ref, level, snapshotData }).finally(() => reader.close());
 }
 
 async function writeSnapshot<E>(
   snapshots: SnapshotFiles,
-  { ref, level, image }: Omit<RestoredState<E>, "role">,
+  { ref, level, snapshotData }: Omit<RestoredState<E>, "role">,
 ): Promise<Result<void, StorageError | E>> {
   const writer = snapshots.create(ref, level);
   if (!writer.ok) return writer;
   try {
-    return await copy(image, writer.value);
+    return await copy(snapshotData, writer.value);
   } finally {
     writer.value.abort();
   }
 }
 
 async function copy<E>(
-  image: RestoredState<E>["image"],
+  snapshotData: RestoredState<E>["snapshotData"],
   writer: SnapshotWriter,
 ): Promise<Result<void, StorageError | E>> {
   while (true) {
-    const block = await image.next();
+    const block = await snapshotData.next();
     if (!block.ok) return block;
-    if (block.value === undefined) return await writer.finish(image.digest);
+    if (block.value === undefined) return await writer.finish(snapshotData.digest);
     const appended = await writer.append(block.value);
     if (!appended.ok) return appended;
   }

@@ -26,7 +26,7 @@ import {
 } from "../raft/mod.ts";
 import { attempt, type StorageError, storageError } from "./errors.ts";
 import { allZero, type Frame, frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
-import { identityPath, NO_ERA, readIdentity } from "./identity.ts";
+import { identityPath, NO_EPOCH, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 import {
   checkSnapshot,
@@ -49,7 +49,7 @@ import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type Salvaged = {
-  /** Without its file, the era is unknown. Without a log too, the node is unknown, and empty. */
+  /** Without its file, the epoch is unknown. Without a log too, the node is unknown, and empty. */
   readonly identity: Identity;
   readonly recovered: Recovered;
   readonly snapshots: SnapshotStore;
@@ -86,14 +86,17 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
   if (identity === undefined) return err(storageError("corrupt", path, NOTHING));
   // The log tells which snapshots are of another cluster with the same name.
   const whole = recoverLog({ disk, hash, walPath: `${path}/wal`, owner: identity });
-  const mark = whole.ok ? whole.value.replay.shape.mark : heads.at(-1)?.mark;
-  const foreign = snapshotHeads.filter(({ ref }) => mark && isOfOtherHistory(ref, mark));
+  const snapshotRef = whole.ok ? whole.value.replay.shape.snapshotRef : heads.at(-1)?.snapshotRef;
+  const foreign = snapshotHeads.filter(({ ref }) =>
+    snapshotRef && isOfOtherHistory(ref, snapshotRef)
+  );
   const positions = listed.value.positions.filter(({ index }) =>
     !foreign.some(({ ref }) => ref.position.index === index)
   );
   const snapshots = snapshotsOf(place, identity);
   const logAfter = (start: SnapshotRef) => readLog(place, { segments, owner: identity, start });
-  const origin = heads.find(({ mark }) => mark.position.index === 0)?.mark ?? NO_START;
+  const origin = heads.find(({ snapshotRef }) => snapshotRef.position.index === 0)?.snapshotRef ??
+    NO_START;
   const valid = positions.values().map((one) => checkSnapshot(one, snapshots)).find(({ ok }) => ok);
   let log = logAfter(valid?.ok ? valid.value : origin);
   let partial: Salvage["partial"];
@@ -150,14 +153,15 @@ function lostHeadOf(
   const { position, cluster, heads } = known;
   const block = validFrames(place, path).find((frame) => frame?.header.kind === "block");
   if (!block) return undefined;
-  const { membership } = heads.at(-1)?.mark ?? NO_START;
+  const { membership } = heads.at(-1)?.snapshotRef ?? NO_START;
   return { cluster, ref: { position, membership }, level: block.header.version };
 }
 
 function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefined {
   const cluster = (owner ?? snapshot)?.cluster;
   const { node = "", directory = new Uint8Array(ID_BYTES) } = owner ?? {};
-  return cluster && { cluster, node, directory, era: NO_ERA, boot: 0, formatVersion: LEVELS.min };
+  return cluster &&
+    { cluster, node, directory, epoch: NO_EPOCH, boot: 0, formatVersion: LEVELS.min };
 }
 
 function* validBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array> {
@@ -232,8 +236,8 @@ class ValidLog {
       case "hard":
         if (!this.#isAfterGap) this.#commit = Math.max(this.#commit, record.hard.commit);
         return;
-      case "mark":
-        this.end = Math.max(this.end, record.mark.position.index);
+      case "snapshotRef":
+        this.end = Math.max(this.end, record.snapshotRef.position.index);
         return;
       case "truncate":
         return this.#truncate(record.from);

@@ -59,10 +59,10 @@ export class DirectoryScrub implements Scrub {
 
   async *neededSnapshots(pause: Pause): AsyncGenerator<Damage> {
     const { wal, snapshots } = this.#options;
-    const { mark } = wal.status();
-    const latest = snapshots.latest()?.position ?? mark;
-    if (mark.index > 0) yield* this.#snapshot(mark, pause);
-    if (latest.index !== mark.index) yield* this.#snapshot(latest, pause);
+    const { snapshotRef } = wal.status();
+    const latest = snapshots.latest()?.position ?? snapshotRef;
+    if (snapshotRef.index > 0) yield* this.#snapshot(snapshotRef, pause);
+    if (latest.index !== snapshotRef.index) yield* this.#snapshot(latest, pause);
   }
 
   /** Segments that somebody has copied into the log would make the next start refuse it. */
@@ -115,15 +115,17 @@ export class DirectoryScrub implements Scrub {
     if (!wal.segments.includes(segment)) return true;
     const needed = wal.leave(segment);
     if (needed === undefined) return false;
-    const { mark } = wal.status();
-    if (mark.index < needed || snapshots.isDamaged(mark)) {
+    const { snapshotRef } = wal.status();
+    if (snapshotRef.index < needed || snapshots.isDamaged(snapshotRef)) {
       help.needSnapshot(needed);
       return false;
     }
     // Afterwards this snapshot is the only way to start, so it is read first.
-    if (mark.index > 0 && await this.#readSnapshot(mark, help.pause) !== null) return false;
-    await wal.retire(mark.index);
-    if (wal.checkPlace()) await snapshots.retire(mark.index);
+    if (snapshotRef.index > 0 && await this.#readSnapshot(snapshotRef, help.pause) !== null) {
+      return false;
+    }
+    await wal.retire(snapshotRef.index);
+    if (wal.checkPlace()) await snapshots.retire(snapshotRef.index);
     return !wal.segments.includes(segment);
   }
 
@@ -162,7 +164,8 @@ export class DirectoryScrub implements Scrub {
 
   #isNeeded({ index }: Position): boolean {
     const { wal, snapshots } = this.#options;
-    return index >= wal.status().mark.index && index <= (snapshots.latest()?.position.index ?? 0);
+    return index >= wal.status().snapshotRef.index &&
+      index <= (snapshots.latest()?.position.index ?? 0);
   }
 
   async #read(path: string, pause: Pause, check: Check): Promise<Finding> {

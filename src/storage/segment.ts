@@ -83,7 +83,7 @@ export function compareOwner(found: Owner, expected: Owner): Ownership {
 export function writeSegmentHead(writer: ByteWriter, head: SegmentHead): void {
   writeOwner(writer, head);
   writeHardState(writer, head.hard);
-  writeSnapshotRef(writer, head.mark);
+  writeSnapshotRef(writer, head.snapshotRef);
   writePosition(writer, head.last);
 }
 
@@ -91,10 +91,12 @@ export function readSegmentHead(payload: Uint8Array): Result<SegmentHead, string
   return decode(payload, (reader) => {
     const owner = readOwner(reader);
     const hard = readHardState(reader);
-    const mark = readSnapshotRef(reader);
+    const snapshotRef = readSnapshotRef(reader);
     const last = readPosition(reader);
-    if (last.index < mark.position.index) throw new DecodeError("the log ends before its mark");
-    return { ...owner, hard, mark, last };
+    if (last.index < snapshotRef.position.index) {
+      throw new DecodeError("the log ends before its mark");
+    }
+    return { ...owner, hard, snapshotRef, last };
   });
 }
 

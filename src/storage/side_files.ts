@@ -1,7 +1,7 @@
 /**
  * Small files beside the log, each replaced as a whole. A node can start without them.
  *
- * - `members`: the newest address book that this node knows. The book in the log may be older, and is
+ * - `members`: the newest member registry that this node knows. The registry in the log may be older, and is
  *   applied only when there is a leader. The node needs the addresses to find one.
  * - `peers`: the last start of each other node that this node has seen.
  * - `authority`: the newest certificate authority of the cluster that this node knows.

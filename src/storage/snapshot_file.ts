@@ -1,6 +1,6 @@
 /**
  * The format of a snapshot file: a head with cluster, position and membership, the blocks of the
- * image, and a trailer, without which the file is incomplete. The content does not depend on the
+ * snapshot data, and a trailer, without which the file is incomplete. The content does not depend on the
  * node that wrote it, so peers can copy the file as it is.
  */
 
@@ -37,7 +37,7 @@ const SNAPSHOT_NAME = /^(\d{16})-(\d+)\.snap$/;
 export type SnapshotHead = {
   readonly cluster: Uint8Array;
   readonly ref: SnapshotRef;
-  /** The level of the image, which is the format version of all frames. */
+  /** The level of the snapshot data, which is the format version of all frames. */
   readonly level: number;
 };
 export type SnapshotTrailer = {
@@ -144,12 +144,12 @@ export class SnapshotStream {
 export function* snapshotFrames(
   hash: Hash,
   head: SnapshotHead,
-  image: { blocks(): Iterable<readonly Uint8Array[]>; readonly digest: string },
+  snapshotData: { blocks(): Iterable<readonly Uint8Array[]>; readonly digest: string },
 ): Chunks {
   const file = new SnapshotStream(hash);
   yield* file.head(head);
-  yield* file.blocks(image.blocks());
-  yield* file.trailer(image.digest);
+  yield* file.blocks(snapshotData.blocks());
+  yield* file.trailer(snapshotData.digest);
 }
 
 export type ReadableFile = Pick<DiskFile, "path" | "readAt" | "size">;

@@ -1,6 +1,6 @@
 /**
  * Writes a snapshot under a temporary name, until `finish` renames it. A node syncs the file after
- * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole image.
+ * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole snapshot.
  */
 
 import { assert, concat, type DiskFile, inTurns, lengthOf, ok, type Result } from "../base/mod.ts";

@@ -1,5 +1,5 @@
 /**
- * The snapshots of a data directory. A file with its final name is durable. At a start, the mark in
+ * The snapshots of a data directory. A file with its final name is durable. At a start, the snapshot reference in
  * the log decides which one is loaded, not the newest file.
  */
 

@@ -30,13 +30,13 @@ export type StorageSettings = {
  */
 export type Identity = {
   readonly formatVersion: number;
-  /** Made from the name of the cluster and its era. */
+  /** Made from the name of the cluster and its epoch. */
   readonly cluster: Uint8Array;
   /**
    * 16 bytes that distinguish clusters of the same name, such as a cluster and its restored copy.
    * All zeros in a cluster that began without data.
    */
-  readonly era: Uint8Array;
+  readonly epoch: Uint8Array;
   readonly node: NodeId;
   readonly directory: Uint8Array;
   /** The number of starts with this directory. An old copy of the directory has a lower count. */
@@ -70,7 +70,7 @@ export type Loader = {
   /** Whether `recovered.entries` must have this entry even if it is evicted. */
   readonly needs: (entry: Entry) => boolean;
   /**
-   * Reads the marked snapshot, so that recovery need not read it too. True only if it was read to its
+   * Reads the referenced snapshot, so that recovery need not read it too. True only if it was read to its
    * end without an error. After false, recovery checks it, and may choose another one.
    */
   load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean>;
@@ -100,7 +100,7 @@ export type DataDirectory = {
   raiseLevel(level: number): void;
   /**
    * Deletes what is only needed to restart from a position before `index`: first segments, oldest
-   * first, then snapshots. Never deletes beyond the durable snapshot mark. Pass the index of the
+   * first, then snapshots. Never deletes beyond the durable snapshot reference. Pass the index of the
    * second newest snapshot, so that it can replace the newest one if that is damaged.
    */
   retire(index: Index): Promise<Result<void, StorageError>>;
@@ -184,8 +184,8 @@ export type WalStatus = {
   /** Number of segments on disk, and their total size. */
   readonly segments: number;
   readonly sizeBytes: number;
-  /** The durable snapshot mark. */
-  readonly mark: Position;
+  /** The durable snapshot reference. */
+  readonly snapshotRef: Position;
 };
 
 export interface SnapshotStore {
@@ -193,7 +193,7 @@ export interface SnapshotStore {
   latest(): SnapshotRef | undefined;
   /** Whether `scrub` has found this snapshot damaged, and it has not been replaced yet. */
   isDamaged(position: Position): boolean;
-  /** `level`: of the image that the snapshot will contain. */
+  /** `level`: of the snapshot data that the snapshot will contain. */
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
   /** The file stays on disk until the reader is closed, even if the snapshot is retired. */
   open(position: Position): Result<SnapshotReader, StorageError>;
@@ -213,7 +213,7 @@ export interface SnapshotWriter {
   /** While it is set, `append` waits for a sync only after several MiB. */
   isUrgent: boolean;
   /**
-   * Makes the snapshot durable. Only then may its mark be appended to the log. Aborts on failure.
+   * Makes the snapshot durable. Only then may a reference to it be appended to the log. Aborts on failure.
    */
   finish(digest: string): Promise<Result<void, StorageError>>;
   /** Removes the file. No effect after `finish`. */

@@ -61,7 +61,7 @@ export type WalStart = {
   readonly shape: LogShape;
   readonly hasReserve: boolean;
   /**
-   * Start with a new segment: a tail was cut off, or the mark was moved back to an older snapshot.
+   * Start with a new segment: a tail was cut off, or the snapshot reference was moved back to an older snapshot.
    */
   readonly newSegment: boolean;
 };
@@ -90,7 +90,7 @@ export class SegmentedWal implements Wal {
   /** The state of the log after all durable records. */
   #shapeStored: LogShape;
   #end: ChainEnd;
-  #markStored: Position;
+  #snapshotRefStored: Position;
   #state: WalStatus["state"] = "open";
   /** Commands are written only while there is a reserve, so that votes can always be stored. */
   #hasReserve: boolean;
@@ -127,7 +127,7 @@ export class SegmentedWal implements Wal {
     this.#shape = start.shape;
     this.#shapeStored = start.shape.copy();
     this.#hasReserve = start.hasReserve;
-    this.#markStored = start.shape.mark.position;
+    this.#snapshotRefStored = start.shape.snapshotRef.position;
     this.#rollDue = start.newSegment;
     this.#syncedAt = options.clock.now();
   }
@@ -156,8 +156,8 @@ export class SegmentedWal implements Wal {
   #fitted(write: LogWrite): LogWrite {
     const { truncateFrom, ...rest } = write;
     if (truncateFrom === undefined) return write;
-    const { mark, lastIndex } = this.#shape;
-    const from = Math.max(truncateFrom, mark.position.index + 1);
+    const { snapshotRef, lastIndex } = this.#shape;
+    const from = Math.max(truncateFrom, snapshotRef.position.index + 1);
     return from > lastIndex ? rest : { ...rest, truncateFrom: from };
   }
 
@@ -194,7 +194,7 @@ export class SegmentedWal implements Wal {
         (sum, segment) => sum + segment.sizeBytes,
         this.#roomEnd - this.#current.sizeBytes,
       ),
-      mark: this.#markStored,
+      snapshotRef: this.#snapshotRefStored,
     };
   }
 
@@ -254,11 +254,11 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Deletes the oldest segments if all their entries are covered by `index` and by the durable mark
+   * Deletes the oldest segments if all their entries are covered by `index` and by the durable snapshot reference
    * (W5). Returns the lower of the two.
    */
   async retire(index: Index): Promise<Index> {
-    const through = Math.min(index, this.#markStored.index);
+    const through = Math.min(index, this.#snapshotRefStored.index);
     this.#retiring = this.#retiring.then(() => this.#retireThrough(through));
     await this.#retiring;
     return through;
@@ -356,7 +356,7 @@ export class SegmentedWal implements Wal {
       offset,
       seed: this.#seed,
     });
-    return { ...sealed, batch, sequence, mark: this.#shape.mark.position };
+    return { ...sealed, batch, sequence, snapshotRef: this.#shape.snapshotRef.position };
   }
 
   async #write(sealed: Sealed): Promise<void> {
@@ -433,11 +433,11 @@ export class SegmentedWal implements Wal {
 
   /** The frame is durable. Updates the state and reports its writes. */
   #stored(sealed: Sealed): void {
-    const { lengthBytes, batch, sequence, check, mark } = sealed;
+    const { lengthBytes, batch, sequence, check, snapshotRef } = sealed;
     invariant("W2", sequence === this.#end.sequence + 1, () => `frame ${sequence} out of turn`);
     this.#end = { sequence, check };
     this.#shapeStored = this.#shape.copy();
-    this.#markStored = mark;
+    this.#snapshotRefStored = snapshotRef;
     const segment = this.#current;
     segment.sizeBytes += lengthBytes;
     segment.indexMax = Math.max(segment.indexMax, batch.indexMax);
@@ -569,6 +569,6 @@ export class SegmentedWal implements Wal {
 type Sealed = FramePieces & {
   readonly batch: Batch;
   readonly sequence: number;
-  /** The snapshot mark after this frame. */
-  readonly mark: Position;
+  /** The snapshot reference after this frame. */
+  readonly snapshotRef: Position;
 };

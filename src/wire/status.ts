@@ -43,7 +43,7 @@ export type NodeStatus = {
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
-  /** The revision of the address book on its disk. Absent: it has none. */
+  /** The revision of the member registry on its disk. Absent: it has none. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;

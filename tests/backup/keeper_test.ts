@@ -5,7 +5,7 @@ import { DirectoryStore } from "../../src/backup/directory_store.ts";
 import { Keeper } from "../../src/backup/mod.ts";
 import { backupName } from "../../src/backup/name.ts";
 import { concat, hex } from "../../src/base/mod.ts";
-import { storedBook } from "../../src/members/mod.ts";
+import { storedRegistry } from "../../src/members/mod.ts";
 import { clusterId } from "../../src/node/options.ts";
 import { nativeHash, systemClock } from "../../src/platform/mod.ts";
 import { MemoryLog } from "../support/memory_log.ts";
@@ -48,7 +48,7 @@ function place() {
     cluster: "sim",
     origin: () => own.origin,
     sharedId: SHARED_ID,
-    originIn: ({ head, records }) => storedBook(records, hex(head.cluster))?.origin,
+    originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
     pause: () => Promise.resolve(),
   });
   const add = (id: string, daysAgo: number, bytes: Uint8Array, suffix = "") => {

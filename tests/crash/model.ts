@@ -6,7 +6,7 @@
 import type { Entry, HardState, LogWrite, Position, Recovered } from "../../src/raft/mod.ts";
 import { recordsOf } from "../../src/storage/records.ts";
 
-type State = { hard: HardState; mark: Position; entries: readonly Entry[] };
+type State = { hard: HardState; snapshotRef: Position; entries: readonly Entry[] };
 
 export class Model {
   #state: State;
@@ -19,7 +19,7 @@ export class Model {
 
   constructor(recovered: Recovered) {
     const { hard, snapshot, entries } = recovered;
-    this.#state = { hard, mark: snapshot.position, entries };
+    this.#state = { hard, snapshotRef: snapshot.position, entries };
     this.lines = [lineOf(this.#state)];
   }
 
@@ -27,39 +27,43 @@ export class Model {
     return this.#state.hard;
   }
 
-  get mark(): Position {
-    return this.#state.mark;
+  get snapshotRef(): Position {
+    return this.#state.snapshotRef;
   }
 
   get last(): Position {
-    return this.#state.entries.at(-1) ?? this.#state.mark;
+    return this.#state.entries.at(-1) ?? this.#state.snapshotRef;
   }
 
   /** The position at `index`, if the log contains it. */
   at(index: number): Position | undefined {
-    if (index === this.mark.index) return this.mark;
-    return this.#state.entries[index - this.mark.index - 1];
+    if (index === this.snapshotRef.index) return this.snapshotRef;
+    return this.#state.entries[index - this.snapshotRef.index - 1];
   }
 
   append(write: LogWrite): void {
     for (const record of recordsOf(write)) {
-      const { hard, mark, entries } = this.#state;
+      const { hard, snapshotRef, entries } = this.#state;
       switch (record.kind) {
         case "hard":
-          this.#state = { hard: record.hard, mark, entries };
+          this.#state = { hard: record.hard, snapshotRef, entries };
           break;
         case "truncate":
-          this.#state = { hard, mark, entries: entries.filter((one) => one.index < record.from) };
+          this.#state = {
+            hard,
+            snapshotRef,
+            entries: entries.filter((one) => one.index < record.from),
+          };
           break;
-        case "mark": {
-          const { position } = record.mark;
+        case "snapshotRef": {
+          const { position } = record.snapshotRef;
           const holds = this.at(position.index)?.term === position.term;
           const kept = holds ? entries.filter(({ index }) => index > position.index) : [];
-          this.#state = { hard, mark: position, entries: kept };
+          this.#state = { hard, snapshotRef: position, entries: kept };
           break;
         }
         case "entry":
-          this.#state = { hard, mark, entries: [...entries, record.entry] };
+          this.#state = { hard, snapshotRef, entries: [...entries, record.entry] };
       }
       this.lines.push(lineOf(this.#state));
     }
@@ -72,13 +76,13 @@ export class Model {
 }
 
 export function lineOfRecovered({ hard, snapshot, entries }: Recovered): string {
-  return lineOf({ hard, mark: snapshot.position, entries });
+  return lineOf({ hard, snapshotRef: snapshot.position, entries });
 }
 
-function lineOf({ hard, mark, entries }: State): string {
+function lineOf({ hard, snapshotRef, entries }: State): string {
   const list = entries.map(({ index, term, payload }) => `${index}@${term}:${sumOf(payload)}`);
   return `term ${hard.term} vote ${hard.vote} commit ${hard.commit}, ` +
-    `mark ${mark.index}@${mark.term}, ${list.join(" ")}`;
+    `mark ${snapshotRef.index}@${snapshotRef.term}, ${list.join(" ")}`;
 }
 
 function sumOf(payload: Uint8Array): string {

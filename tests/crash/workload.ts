@@ -94,11 +94,13 @@ export class Workload {
   }
 
   #write(): void {
-    const { hard, mark, last } = this.model;
+    const { hard, snapshotRef, last } = this.model;
     const dice = this.#random.below(6);
     if (dice === 0) return this.#append({ hard: this.#nextHard() });
-    const truncated = dice === 1 && last.index > mark.index;
-    const from = truncated ? this.#random.between(mark.index + 1, last.index) : last.index + 1;
+    const truncated = dice === 1 && last.index > snapshotRef.index;
+    const from = truncated
+      ? this.#random.between(snapshotRef.index + 1, last.index)
+      : last.index + 1;
     // A truncation always follows a message from a leader of a newer term.
     const next = truncated || dice === 2 ? this.#nextHard() : undefined;
     const term = Math.max(last.term, next?.term ?? hard.term, 1);
@@ -119,7 +121,7 @@ export class Workload {
     return hardState(
       term,
       [null, "n1", "n2"][this.#random.below(3)] ?? null,
-      this.model.mark.index,
+      this.model.snapshotRef.index,
     );
   }
 
@@ -131,10 +133,10 @@ export class Workload {
 
   /** Takes a snapshot at some entry of the log, and deletes what only the one before it needed. */
   async #snapshot(): Promise<void> {
-    const { mark, last } = this.model;
-    if (last.index === mark.index) return;
+    const { snapshotRef, last } = this.model;
+    if (last.index === snapshotRef.index) return;
     await settle(); // what a snapshot holds was applied, and so it was stored before
-    const index = this.#random.between(mark.index + 1, last.index);
+    const index = this.#random.between(snapshotRef.index + 1, last.index);
     const ref = refOf(this.model.at(index) as Position);
     const created = this.#directory.snapshots.create(ref, 1);
     if (!created.ok) return;
@@ -142,14 +144,14 @@ export class Workload {
       if (!(await created.value.append(block)).ok) return created.value.abort();
     }
     if (!(await created.value.finish(digestOf(ref.position))).ok) return;
-    await this.#mark({ snapshot: ref }, mark.index);
+    await this.#snapshotRef({ snapshot: ref }, snapshotRef.index);
   }
 
   /** Receives a snapshot from a leader that is ahead. The log may contradict it. */
   async #receive(): Promise<void> {
-    const { mark, last, hard } = this.model;
+    const { snapshotRef, last, hard } = this.model;
     await settle();
-    const index = this.#random.between(mark.index + 1, last.index + 5);
+    const index = this.#random.between(snapshotRef.index + 1, last.index + 5);
     const known = this.model.at(index);
     const agrees = known !== undefined && this.#random.chance(1, 2);
     const term = agrees ? known.term : Math.max(hard.term, last.term) + 1;
@@ -164,15 +166,15 @@ export class Workload {
       if (this.#random.chance(1, 10)) return receiver.value.suspend(); // the leader is gone
     }
     if (!(await receiver.value.finish()).ok) return;
-    const truncated = !agrees && last.index > mark.index;
-    await this.#mark({
-      ...(term > hard.term && { hard: hardState(term, null, mark.index) }),
-      ...(truncated && { truncateFrom: mark.index + 1 }),
+    const truncated = !agrees && last.index > snapshotRef.index;
+    await this.#snapshotRef({
+      ...(term > hard.term && { hard: hardState(term, null, snapshotRef.index) }),
+      ...(truncated && { truncateFrom: snapshotRef.index + 1 }),
       snapshot: ref,
-    }, mark.index);
+    }, snapshotRef.index);
   }
 
-  async #mark(parts: Partial<LogWrite>, retired: number): Promise<void> {
+  async #snapshotRef(parts: Partial<LogWrite>, retired: number): Promise<void> {
     this.#append(parts);
     await settle();
     if (this.events.failures.length === 0) await this.#directory.retire(retired);

@@ -99,7 +99,7 @@ clusterTest("members: with keys and tokens, nothing is copied and nothing is ope
   }
   assert.deepEqual(events.slice(-3), ["n3 removed", "n3 joined", "n3 promoted"]);
 
-  // The others have its key only from the address book, and get the next one from there too.
+  // The others have its key only from the member registry, and get the next one from there too.
   await keygen(cluster, `${n3.data}/next`, "n3");
   Deno.renameSync(`${n3.data}/next/node.key`, `${n3.data}/node.key`);
   await n3.running.line(/own key changed/);

@@ -85,7 +85,7 @@ clusterTest(
 clusterTest("serve: warns of a configuration with fewer nodes", {}, async ({ cluster }) => {
   await cluster.start();
   const [node] = cluster.nodes as [Node];
-  await member(cluster, node, "invite", "n4"); // it is answered when the address book exists
+  await member(cluster, node, "invite", "n4"); // it is answered when the member registry exists
   await node.stop();
   const smaller = await reconfigured(cluster, withoutLastNode);
   node.run(["serve", "-c", smaller, "-i", node.name, "-w", node.data]);

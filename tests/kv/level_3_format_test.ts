@@ -1,4 +1,4 @@
-/** The bytes that level 3 adds to commands, outcomes, images and digests. */
+/** The bytes that level 3 adds to commands, outcomes, snapshot data and digests. */
 
 import assert from "node:assert/strict";
 import { concat, limits, ok, utf8 } from "../../src/base/mod.ts";
@@ -6,14 +6,14 @@ import {
   type Action,
   actionBytes,
   type ActionStep,
-  checkImage,
+  checkSnapshotData,
   decodeCommand,
   decodeOutcome,
   describeCommand,
   encodeCommand,
-  ImageLoader,
   type Item,
   outcomeBytesMax,
+  SnapshotLoader,
 } from "../../src/kv/mod.ts";
 import { ReplicatedData } from "../../src/kv/data.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -85,23 +85,23 @@ Deno.test("describeCommand() shows no value of an action", () => {
 });
 
 Deno.test("an image of level 3 has the digest of its state, whether it is loaded or checked", async () => {
-  await withLimits({ imageBlockBytes: 60 }, () =>
+  await withLimits({ snapshotBlockBytes: 60 }, () =>
     forTwins(60, async (twins) => {
       twins.raise().run(40);
       const { state } = twins;
       const [blocks, digest] = [blocksOf(state), state.digest()];
       assert.deepEqual(blocksOf(reloaded(state)), blocks);
       const source = { next: () => ok(blocks.shift()), digest };
-      valueOf(await checkImage(source, { hash, pause: () => Promise.resolve() }));
+      valueOf(await checkSnapshotData(source, { hash, pause: () => Promise.resolve() }));
     }));
 });
 
 Deno.test("an image keeps its leases and counts while the state changes", async () => {
   await forTwins(40, (twins) => {
     twins.raise().run(30);
-    const [blocks, image] = [blocksOf(twins.state), twins.state.freeze()];
+    const [blocks, snapshotData] = [blocksOf(twins.state), twins.state.freeze()];
     twins.run(30);
-    assert.deepEqual([...image.blocks().map((pieces) => concat(pieces).slice())], blocks);
+    assert.deepEqual([...snapshotData.blocks().map((pieces) => concat(pieces).slice())], blocks);
   });
 });
 
@@ -111,7 +111,7 @@ Deno.test("ImageLoader finds every flipped bit of an image of level 3", () => {
   for (const [number, block] of blocks.entries()) {
     for (let bit = 0; bit < 8 * block.length; bit++) {
       const damaged = block.map((byte, at) => at === bit >> 3 ? byte ^ 1 << bit % 8 : byte);
-      const loader = new ImageLoader(hash);
+      const loader = new SnapshotLoader(hash);
       const isRead = blocks.with(number, damaged).every((one) => loader.block(one).ok);
       assert.ok(!isRead || !loader.finish(state.digest()).ok, `bit ${bit} of block ${number}`);
     }

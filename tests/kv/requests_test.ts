@@ -5,9 +5,9 @@ import { concat, limits, utf8 } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
-  ImageLoader,
   KvState,
   type Outcome,
+  SnapshotLoader,
   stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -103,19 +103,19 @@ Deno.test("the digest and the image hold what is remembered, and that something 
 
   world.timeMs += limits.requestRetentionMs;
   world.put("r2", "two");
-  const image = world.state.freeze();
-  const loader = new ImageLoader(hash);
-  const blocks = [...image.blocks().map(concat)];
+  const snapshotData = world.state.freeze();
+  const loader = new SnapshotLoader(hash);
+  const blocks = [...snapshotData.blocks().map(concat)];
   for (const block of blocks) assert.ok(loader.block(block).ok);
-  const loaded = loader.finish(image.digest);
+  const loaded = loader.finish(snapshotData.digest);
   assert.ok(loaded.ok);
   assert.equal(loaded.value.requestsForgottenMs, 1_000_000);
   assert.deepEqual(loaded.value.request("r2"), world.state.request("r2"));
 
-  const without = new ImageLoader(hash);
+  const without = new SnapshotLoader(hash);
   for (const block of blocks.slice(0, -1)) without.block(block);
-  assert.equal(without.finish(image.digest).ok, false);
-  const twice = new ImageLoader(hash);
+  assert.equal(without.finish(snapshotData.digest).ok, false);
+  const twice = new SnapshotLoader(hash);
   const requests = blocks.find((block) => block[0] === 4) as Uint8Array;
   for (const block of blocks.slice(0, 2)) twice.block(block);
   assert.ok(twice.block(requests).ok);

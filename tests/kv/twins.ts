@@ -5,10 +5,10 @@ import { concat } from "../../src/base/mod.ts";
 import {
   type Command,
   encodeCommand,
-  ImageLoader,
   KvState,
   type Outcome,
   raiseLevelCommand,
+  SnapshotLoader,
   stampCommand,
 } from "../../src/kv/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
@@ -53,15 +53,15 @@ export class Twins {
 }
 
 export function blocksOf(state: KvState): Uint8Array[] {
-  const image = state.freeze();
-  const blocks = [...image.blocks().map((pieces) => concat(pieces).slice())];
-  image.close();
+  const snapshotData = state.freeze();
+  const blocks = [...snapshotData.blocks().map((pieces) => concat(pieces).slice())];
+  snapshotData.close();
   return blocks;
 }
 
-/** The state of a node that has loaded an image of `state`. */
+/** The state of a node that has loaded snapshot data of `state`. */
 export function reloaded(state: KvState): KvState {
-  const loader = new ImageLoader(nativeHash());
+  const loader = new SnapshotLoader(nativeHash());
   for (const block of blocksOf(state)) valueOf(loader.block(block));
   return valueOf(loader.finish(state.digest()));
 }

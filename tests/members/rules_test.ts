@@ -1,20 +1,20 @@
-/** The steps from an address book to a membership, and the records of the book. */
+/** The steps from a member registry to a membership, and the records of the registry. */
 
 import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import { encodeCommand, KvState, type Write } from "../../src/kv/mod.ts";
 import {
-  type Book,
   bootstrapCommand,
   changeCommand,
   checkRemoval,
+  type MemberRegistry,
   nextStep,
-  type StoredBook,
-  storedBook,
+  type StoredRegistry,
+  storedRegistry,
 } from "../../src/members/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import type { Member, Membership } from "../../src/raft/mod.ts";
-import { bookOf, entry } from "./samples.ts";
+import { entry, registryOf } from "./samples.ts";
 
 /** As in "ab/c": the voters a and b, and the learner c. */
 function membershipOf(text: string): Membership {
@@ -25,9 +25,13 @@ function membershipOf(text: string): Membership {
 }
 
 /** The leader is a. */
-function stepOf(book: Book, membership: string, { ready = "abcd", finishing = "" } = {}): string {
+function stepOf(
+  registry: MemberRegistry,
+  membership: string,
+  { ready = "abcd", finishing = "" } = {},
+): string {
   const step = nextStep({
-    book,
+    registry,
     membership: membershipOf(membership),
     leader: "a",
     ready: new Set(ready),
@@ -45,40 +49,43 @@ function stepOf(book: Book, membership: string, { ready = "abcd", finishing = ""
 }
 
 Deno.test("nextStep() adds a learner, and promotes it when it and a majority are ready", () => {
-  const book = bookOf({ a: "voter", b: "voter", c: "voter", d: "voter" });
-  assert.equal(stepOf(book, "abc", { ready: "" }), "abc/d");
-  assert.equal(stepOf(book, "abc/d", { ready: "abc" }), "wait");
-  assert.equal(stepOf(book, "abc/d", { ready: "ad" }), "wait");
-  assert.equal(stepOf(book, "abc/d", { ready: "abd" }), "abcd/");
-  assert.equal(stepOf(bookOf({ a: "voter", b: "spare" }), "a/b"), "wait");
+  const registry = registryOf({ a: "voter", b: "voter", c: "voter", d: "voter" });
+  assert.equal(stepOf(registry, "abc", { ready: "" }), "abc/d");
+  assert.equal(stepOf(registry, "abc/d", { ready: "abc" }), "wait");
+  assert.equal(stepOf(registry, "abc/d", { ready: "ad" }), "wait");
+  assert.equal(stepOf(registry, "abc/d", { ready: "abd" }), "abcd/");
+  assert.equal(stepOf(registryOf({ a: "voter", b: "spare" }), "a/b"), "wait");
 });
 
 Deno.test("nextStep() demotes a leaving voter, lets it finish, and then removes it", () => {
-  const book = bookOf({ a: "voter", b: "voter", c: "leaving" });
-  assert.equal(stepOf(book, "abc", { ready: "ac" }), "wait");
-  assert.equal(stepOf(book, "abc"), "ab/c");
-  assert.equal(stepOf(book, "ab/c", { finishing: "c" }), "wait");
-  assert.equal(stepOf(book, "ab/c"), "remove c");
-  assert.equal(stepOf(bookOf({ a: "voter", b: "voter" }), "ab/c"), "ab/");
-  assert.equal(stepOf(bookOf({ a: "leaving", b: "voter" }), "ab"), "to b");
+  const registry = registryOf({ a: "voter", b: "voter", c: "leaving" });
+  assert.equal(stepOf(registry, "abc", { ready: "ac" }), "wait");
+  assert.equal(stepOf(registry, "abc"), "ab/c");
+  assert.equal(stepOf(registry, "ab/c", { finishing: "c" }), "wait");
+  assert.equal(stepOf(registry, "ab/c"), "remove c");
+  assert.equal(stepOf(registryOf({ a: "voter", b: "voter" }), "ab/c"), "ab/");
+  assert.equal(stepOf(registryOf({ a: "leaving", b: "voter" }), "ab"), "to b");
 });
 
 Deno.test("nextStep() drops an old learner before it adds one of the same name", () => {
-  const book = { ...bookOf({}), entries: [entry("a"), { ...entry("b"), directory: "new" }] };
-  assert.equal(stepOf(book, "a/b"), "a/");
+  const registry = {
+    ...registryOf({}),
+    entries: [entry("a"), { ...entry("b"), directory: "new" }],
+  };
+  assert.equal(stepOf(registry, "a/b"), "a/");
 });
 
 Deno.test("checkRemoval() allows a second removal only for a voter that has failed", () => {
-  const book = bookOf({ a: "voter", b: "voter", c: "leaving" });
-  const facts = { book, membership: membershipOf("abc") };
+  const registry = registryOf({ a: "voter", b: "voter", c: "leaving" });
+  const facts = { registry, membership: membershipOf("abc") };
   assert.match(checkRemoval("b", { ...facts, problems: new Map() }) ?? "", /^c is still being/);
   assert.equal(checkRemoval("b", { ...facts, problems: new Map([["b", "is down"]]) }), null);
 });
 
-Deno.test("records: removed members are bounded, and a restored cluster replaces the book", () => {
+Deno.test("records: removed members are bounded, and a restored cluster replaces the registry", () => {
   const state = new KvState(nativeHash());
   const apply = (write: Write) => state.apply(state.applied + 1, encodeCommand(write)).kind;
-  const book = () => storedBook(state, "old") as StoredBook;
+  const registry = () => storedRegistry(state, "old") as StoredRegistry;
   apply(
     bootstrapCommand(state, {
       cluster: "old",
@@ -87,14 +94,14 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
       invitations: [],
     }),
   );
-  const first = book();
+  const first = registry();
   for (let count = 0; count < 2 * limits.removedMembersMax; count++) {
-    apply(changeCommand(book(), { entries: [entry(`gone${count}`, "removed")] }));
+    apply(changeCommand(registry(), { entries: [entry(`gone${count}`, "removed")] }));
   }
   assert.equal(apply(changeCommand(first, {})), "checkFailed");
-  apply(changeCommand(book(), {}));
-  assert.equal(book().removed.length, limits.removedMembersMax);
-  assert.equal(book().removed[0]?.id, `gone${limits.removedMembersMax}`);
+  apply(changeCommand(registry(), {}));
+  assert.equal(registry().removed.length, limits.removedMembersMax);
+  assert.equal(registry().removed[0]?.id, `gone${limits.removedMembersMax}`);
 
   const entries = Array.from({ length: limits.nodesMax }, (_, at) => entry(`new${at}`));
   const founding = bootstrapCommand(state, {
@@ -104,6 +111,6 @@ Deno.test("records: removed members are bounded, and a restored cluster replaces
     invitations: [],
   });
   assert.equal(apply(founding), "writeApplied");
-  assert.equal(storedBook(state, "new")?.origin, "2");
+  assert.equal(storedRegistry(state, "new")?.origin, "2");
   assert.equal(state.records("member").length, limits.nodesMax);
 });

@@ -277,8 +277,8 @@ Deno.test("forks: a receipt counts only with a node that has made and forgotten 
   await cluster.grow("n2", "n1");
   await cluster.clock.advance(1_000);
   const [own, foreign] = ["n1", "n2"].map((id) => {
-    const { applier, book } = cluster.node(id).parts;
-    const record = applier.kv.record("setting", `receipt/${book.self.directory}`);
+    const { applier, registry } = cluster.node(id).parts;
+    const record = applier.kv.record("setting", `receipt/${registry.self.directory}`);
     return readReceipt(new ByteReader(record?.body as Uint8Array));
   }) as [Receipt, Receipt];
   const counts = (receipt: Receipt) =>
@@ -311,11 +311,11 @@ Deno.test("forks: unused invitations do not make a grown cluster forget its grow
   assert.deepEqual([...cluster.halted.keys()], ["n1"]);
 });
 
-Deno.test("forks: a former sole voter of level 3 notices by the address book", async () => {
+Deno.test("forks: a former sole voter of level 3 notices by the member registry", async () => {
   const cluster = new SimCluster({ nodes: 1 });
   for (const id of ["n1", "n2", "n3"]) cluster.levelMax.set(id, 3);
   await cluster.start("n1");
-  await cluster.clock.until(() => cluster.node("n1").book !== null);
+  await cluster.clock.until(() => cluster.node("n1").registry !== null);
   await cluster.clock.advance(1_000);
   const old = copies(cluster, ["n1"]);
   for (const id of ["n2", "n3"]) await cluster.grow(id, "n1");

@@ -24,7 +24,7 @@ class Model {
   entries: Entry[] = [];
   base: Position = ORIGIN;
   /** The snapshot. Entries that it covers are never truncated. */
-  mark: Position = ORIGIN;
+  snapshotRef: Position = ORIGIN;
   #isMarkNew = false;
   #term = 1;
   #writeId = 0;
@@ -43,7 +43,7 @@ class Model {
 
   /** Later entries get another term, as after a change of leader. */
   truncate(count: number): void {
-    const index = Math.max(this.mark.index + 1, this.last.index - count + 1);
+    const index = Math.max(this.snapshotRef.index + 1, this.last.index - count + 1);
     if (index > this.last.index) return;
     this.#term++;
     this.entries = this.entries.filter((entry) => entry.index < index);
@@ -53,11 +53,13 @@ class Model {
   take(): void {
     const id = ++this.#writeId;
     const write = { id, ...this.log.takeUnwritten(id), thenSend: [] };
-    const snapshot = this.#isMarkNew ? { position: this.mark, membership: NOBODY } : undefined;
+    const snapshot = this.#isMarkNew
+      ? { position: this.snapshotRef, membership: NOBODY }
+      : undefined;
     this.#isMarkNew = false;
     this.disk.submit({ ...write, ...(snapshot && { snapshot }) });
     assert.equal(this.log.hasUnwritten, false);
-    const wanted = this.entries.filter(({ index }) => index > this.mark.index);
+    const wanted = this.entries.filter(({ index }) => index > this.snapshotRef.index);
     assert.deepEqual(this.disk.full.entries, wanted, "the disk will hold what memory holds");
   }
 
@@ -75,9 +77,9 @@ class Model {
 
   /** A snapshot covers a part of the log. Some of the covered entries stay. */
   compact(count: number, tail: number): void {
-    const index = Math.min(this.mark.index + count, this.last.index);
-    if (index <= this.mark.index) return;
-    this.#setMark({ index, term: this.log.term(index)! });
+    const index = Math.min(this.snapshotRef.index + count, this.last.index);
+    if (index <= this.snapshotRef.index) return;
+    this.#setSnapshotRef({ index, term: this.log.term(index)! });
     const base = Math.max(this.base.index, index - tail);
     this.base = { index: base, term: this.log.term(base)! };
     this.entries = this.entries.filter((entry) => entry.index > base);
@@ -86,15 +88,15 @@ class Model {
 
   /** A snapshot that contradicts the log. */
   reset(count: number): void {
-    const position = { index: this.mark.index + count, term: ++this.#term };
-    this.log.reset(position, this.mark.index);
-    this.#setMark(position);
+    const position = { index: this.snapshotRef.index + count, term: ++this.#term };
+    this.log.reset(position, this.snapshotRef.index);
+    this.#setSnapshotRef(position);
     this.base = position;
     this.entries = [];
   }
 
-  #setMark(position: Position): void {
-    this.mark = position;
+  #setSnapshotRef(position: Position): void {
+    this.snapshotRef = position;
     this.#isMarkNew = true;
   }
 
@@ -115,7 +117,7 @@ class Model {
     assert.ok(log.stable <= log.last.index);
     const term = log.term(log.stable);
     assert.ok(
-      log.stable <= this.mark.index || this.disk.durable.term(log.stable) === term,
+      log.stable <= this.snapshotRef.index || this.disk.durable.term(log.stable) === term,
       `${log.describe()} counts ${log.stable}@${term}, the disk ends at ` +
         `${this.disk.durable.last.index}@${this.disk.durable.last.term}`,
     );

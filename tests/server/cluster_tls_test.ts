@@ -85,7 +85,7 @@ Deno.test("an identity that is no host name is left out of the certificate", asy
   assert.deepEqual([own().name, own().hosts?.[1]], ["eu/1", "kv.example.com"]);
 });
 
-Deno.test("a node with a wildcard address takes the one in the address book", async () => {
+Deno.test("a node with a wildcard address takes the one in the member registry", async () => {
   const replica = await newCluster();
   const { start, clock } = machine();
   const { own } = await start(replica, { address: "0.0.0.0" });

@@ -7,7 +7,7 @@
  */
 
 import assert from "node:assert/strict";
-import { decodeBook, lists } from "../../src/members/mod.ts";
+import { decodeRegistry, lists } from "../../src/members/mod.ts";
 import { latestMembership } from "../../src/node/startup/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { decodeMessage } from "../../src/peers/codec.ts";
@@ -105,12 +105,12 @@ export class Audit {
     return lacking.length < majority(voters.length);
   }
 
-  /** Whether the address book on the disk of `id` has `member`. */
+  /** Whether the member registry on the disk of `id` has `member`. */
   knows(id: string, member: Member): boolean {
     const disk = this.#cluster().disk(id).afterCrash("drop");
     const file = readSideFile({ disk, hash, path: "data" }, "members");
-    const book = file.ok && file.value && decodeBook(file.value);
-    return typeof book === "object" && book.ok && lists(book.value, member);
+    const registry = file.ok && file.value && decodeRegistry(file.value);
+    return typeof registry === "object" && registry.ok && lists(registry.value, member);
   }
 
   /** Another node may take the name. */

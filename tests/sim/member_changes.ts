@@ -3,7 +3,7 @@
  * moves nodes to other ports, and replaces nodes whose disks are lost or damaged. Names are used again.
  *
  * - Every change that has begun is finished when the faults end.
- * - A new voter has data, and a majority of the new voters has an address book with it (M4).
+ * - A new voter has data, and a majority of the new voters has a member registry with it (M4).
  * - An invitation admits no more nodes than it was made for, no two members have one name, and a
  *   removed node never returns (M2).
  * - A removed node that can reach a member ends its process.
@@ -15,8 +15,8 @@ import {
   COUNT_LEVEL,
   entryOf,
   isSettled,
-  type StoredBook,
-  storedBook,
+  type StoredRegistry,
+  storedRegistry,
 } from "../../src/members/mod.ts";
 import type { Node } from "../../src/node/mod.ts";
 import { clusterId } from "../../src/node/options.ts";
@@ -62,8 +62,8 @@ export class MemberChanges {
   count = 0;
   readonly #options: MemberChangesOptions;
   readonly #asking: Asking;
-  /** The newest book that any node has applied. */
-  #newest: StoredBook | null = null;
+  /** The newest registry that any node has applied. */
+  #newest: StoredRegistry | null = null;
   #recordsVersion = 0;
   #level = 0;
   /** The data directories of members that were leaving or gone. */
@@ -103,7 +103,7 @@ export class MemberChanges {
     if (!swarm.memberChanges || this.doing === null) return;
     for (const id of cluster.running) {
       const node = cluster.node(id);
-      if (node.state.recordsVersion > this.#recordsVersion) this.#checkBook(node);
+      if (node.state.recordsVersion > this.#recordsVersion) this.#checkRegistry(node);
       const before = this.#memberships.get(node);
       if (before === node.membership) continue;
       this.#memberships.set(node, node.membership);
@@ -111,16 +111,16 @@ export class MemberChanges {
     }
   }
 
-  #checkBook({ state }: Node): void {
+  #checkRegistry({ state }: Node): void {
     this.#recordsVersion = state.recordsVersion;
     this.#level = state.level;
-    this.#newest = storedBook(state, CLUSTER);
+    this.#newest = storedRegistry(state, CLUSTER);
     if (this.#newest === null) return;
     const { entries, removed } = this.#newest;
-    assert.ok(entries.some(({ goal }) => goal === "voter"), "all voters are leaving");
+    assert.ok(entries.some(({ desiredRole }) => desiredRole === "voter"), "all voters are leaving");
     assert.equal(new Set(entries.map(({ id }) => id)).size, entries.length, "a name is used twice");
-    for (const { id, directory, goal } of [...entries, ...removed]) {
-      if (goal === "leaving" || goal === "removed") this.#leaving.add(directory);
+    for (const { id, directory, desiredRole } of [...entries, ...removed]) {
+      if (desiredRole === "leaving" || desiredRole === "removed") this.#leaving.add(directory);
       else assert.ok(!this.#leaving.has(directory), `M2: ${id} has returned`);
     }
   }
@@ -141,7 +141,7 @@ export class MemberChanges {
 
   async #run(): Promise<void> {
     const { cluster, random, swarm } = this.#options;
-    await this.#until("an address book", async () => {
+    await this.#until("a member registry", async () => {
       if (swarm.oldNodes === 0) await this.#ask(({ admin }) => admin.finishUpgrade(nobody));
       return this.#newest !== null || !this.#active;
     });
@@ -268,12 +268,12 @@ export class MemberChanges {
     });
   }
 
-  /** Waits until the voters are what the book says, and no earlier request can take effect. */
+  /** Waits until the voters are what the registry says, and no earlier request can take effect. */
   async #settle(): Promise<void> {
     const { cluster } = this.#options;
     const isDone = (id: string) =>
       cluster.isRunning(id) && cluster.node(id).consensus.role === "leader" &&
-      isSettled(this.#newest as StoredBook, cluster.node(id).membership);
+      isSettled(this.#newest as StoredRegistry, cluster.node(id).membership);
     await this.#until("the end of the change", async () => {
       const leader = cluster.running.find(isDone);
       if (leader === undefined) return false;
@@ -331,7 +331,9 @@ export class MemberChanges {
 
   #members(wanted?: "voter" | "spare"): string[] {
     const entries = this.#newest?.entries ?? [];
-    return entries.filter(({ goal }) => goal === (wanted ?? goal)).map(({ id }) => id);
+    return entries.filter(({ desiredRole }) => desiredRole === (wanted ?? desiredRole)).map((
+      { id },
+    ) => id);
   }
 
   #pick(ids: readonly string[]): string {

@@ -312,7 +312,7 @@ class Run {
     endMs = cluster.clock.now() + LIVENESS_MS;
     const isComplete = this.#nemesis.lost.size === 0;
     if (isComplete) await this.#upgrade(endMs);
-    await this.#until("an address book", endMs, () =>
+    await this.#until("a member registry", endMs, () =>
       cluster.running.every((id) => {
         const { level = 1, bookRevision } = cluster.node(id).status();
         return bookRevision !== undefined || (level === 1 && !isComplete);

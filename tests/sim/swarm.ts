@@ -44,7 +44,7 @@ export type SwarmLimits = Pick<
   | "applyWorkPerTurnMax"
   | "historyBytes"
   | "extendedHistoryBytes"
-  | "imageBlockBytes"
+  | "snapshotBlockBytes"
   | "inflightAppendsMax"
   | "logTailEntries"
   | "proposalsMax"
@@ -204,7 +204,7 @@ function drawLimits(
     appendEntriesMax: pick([1, 3, 4_096]),
     digestIntervalEntries: 32,
     applyEntriesPerTurnMax: pick([1, 10, 256]),
-    imageBlockBytes: pick([100, 2_000, 131_072]),
+    snapshotBlockBytes: pick([100, 2_000, 131_072]),
     inflightAppendsMax: pick([1, 4, 64]),
     logTailEntries: pick([1, 10, 100, 4_096]),
     proposalsMax: pick([4, 16_384]),

@@ -19,7 +19,7 @@ Deno.test("WriteQueue.take() keeps all records before the entries of a write in 
     entries: [entry(6, 2, "behind the snapshot")],
   }));
   const last = { index: 0, term: 0 };
-  const shape = new LogShape({ hard: hardState(1), mark: snapshotAt(0, 0), last });
+  const shape = new LogShape({ hard: hardState(1), snapshotRef: snapshotAt(0, 0), last });
   const frames: string[][] = [];
   while (queue.length > 0) {
     const frame = new FrameWriter(hash);
@@ -32,5 +32,5 @@ Deno.test("WriteQueue.take() keeps all records before the entries of a write in 
     });
     frames.push(kinds);
   }
-  assert.deepEqual(frames, [["entry"], ["hard", "truncate", "mark", "entry"]]);
+  assert.deepEqual(frames, [["entry"], ["hard", "truncate", "snapshotRef", "entry"]]);
 });

@@ -35,7 +35,7 @@ const members = fc.array(member, { maxLength: 4 });
 const membership: fc.Arbitrary<Membership> = fc.record({ voters: members, learners: members });
 const position = fc.record({ index: number, term: number });
 const hard = fc.record({ term: number, vote: fc.option(id), commit: number });
-const mark = fc.record({ position, membership });
+const snapshotRef = fc.record({ position, membership });
 const entry: fc.Arbitrary<Entry> = fc.record({
   index: number,
   term: number,
@@ -45,7 +45,7 @@ const entry: fc.Arbitrary<Entry> = fc.record({
 const record: fc.Arbitrary<LogRecord> = fc.oneof(
   fc.record({ kind: fc.constant("hard" as const), hard }),
   fc.record({ kind: fc.constant("truncate" as const), from: number }),
-  fc.record({ kind: fc.constant("mark" as const), mark }),
+  fc.record({ kind: fc.constant("snapshotRef" as const), snapshotRef }),
   fc.record({ kind: fc.constant("entry" as const), entry }),
 );
 const sixteen = fc.uint8Array({ minLength: 16, maxLength: 16 });
@@ -144,7 +144,12 @@ Deno.test("recordsOf() returns the parts of a write in the order in which they t
     snapshot: { position: { index: 3, term: 1 }, membership: BOOTSTRAP },
     entries: [{ index: 5, term: 1, kind: "noop", payload: new Uint8Array(0) }],
   });
-  assert.deepEqual(recordsOf(whole).map(({ kind }) => kind), ["hard", "truncate", "mark", "entry"]);
+  assert.deepEqual(recordsOf(whole).map(({ kind }) => kind), [
+    "hard",
+    "truncate",
+    "snapshotRef",
+    "entry",
+  ]);
   assert.deepEqual(recordsOf(write(1, {})), []);
 });
 
@@ -154,9 +159,9 @@ Deno.test("readSegmentHead() reads what writeSegmentHead() writes", () => {
     directory: sixteen,
     node: id,
     hard,
-    mark,
+    snapshotRef,
     last: position,
-  }).filter(({ mark, last }) => last.index >= mark.position.index); // the log includes its mark
+  }).filter(({ snapshotRef, last }) => last.index >= snapshotRef.position.index); // the log includes its snapshot reference
   fc.assert(fc.property(head, (one) => {
     const writer = new ByteWriter();
     writeSegmentHead(writer, one);

@@ -23,20 +23,20 @@ import {
 const SEGMENT_BYTES = 700;
 
 /** The expected log when the first `count` writes are durable. */
-type Promised = { hard: HardState; mark: number; entries: Entry[] };
+type Promised = { hard: HardState; snapshotRef: number; entries: Entry[] };
 
 function promisedBy(writes: readonly LogWrite[]): Promised {
-  const state: Promised = { hard: hardState(0), mark: 0, entries: [] };
+  const state: Promised = { hard: hardState(0), snapshotRef: 0, entries: [] };
   for (const one of writes) {
     if (one.hard) state.hard = one.hard;
     const { truncateFrom } = one;
     if (truncateFrom !== undefined) {
       state.entries = state.entries.filter(({ index }) => index < truncateFrom);
     }
-    if (one.snapshot) state.mark = one.snapshot.position.index;
+    if (one.snapshot) state.snapshotRef = one.snapshot.position.index;
     state.entries.push(...one.entries);
   }
-  state.entries = state.entries.filter(({ index }) => index > state.mark);
+  state.entries = state.entries.filter(({ index }) => index > state.snapshotRef);
   return state;
 }
 
@@ -93,7 +93,7 @@ async function settle(): Promise<void> {
 function check(recovered: Recovered, run: { appended: LogWrite[]; storedCount: number }): void {
   const found = describe({
     hard: recovered.hard,
-    mark: recovered.snapshot.position.index,
+    snapshotRef: recovered.snapshot.position.index,
     entries: [...recovered.entries],
   });
   const wanted: string[] = [];
@@ -105,8 +105,8 @@ function check(recovered: Recovered, run: { appended: LogWrite[]; storedCount: n
   assert.fail(`found ${found}\nwanted one of\n${wanted.join("\n")}`);
 }
 
-function describe({ hard, mark, entries }: Promised): string {
-  return `${hard.term}/${hard.vote}/${hard.commit} mark ${mark} ${shown(entries).join(" ")}`;
+function describe({ hard, snapshotRef, entries }: Promised): string {
+  return `${hard.term}/${hard.vote}/${hard.commit} mark ${snapshotRef} ${shown(entries).join(" ")}`;
 }
 
 const CRASHES: [CrashMode, number][] = [

@@ -1,4 +1,4 @@
-/** The format version of a data directory, and the era in its identity. */
+/** The format version of a data directory, and the epoch in its identity. */
 
 import assert from "node:assert/strict";
 import { bytesEqual, ok, utf8 } from "../../src/base/mod.ts";
@@ -57,15 +57,15 @@ Deno.test("a full disk keeps the old identity, and the next start can raise the 
 
 Deno.test("a directory with an era belongs to another cluster than one without", async () => {
   const disk = new SimDisk();
-  const era = utf8("era of 16 bytes!");
+  const epoch = utf8("era of 16 bytes!");
   const blocks = [utf8("state")];
-  const image = { digest: "d", next: () => Promise.resolve(ok(blocks.pop())) };
-  const state = { ref: snapshotAt(7, 3), level: 1, image };
+  const snapshotData = { digest: "d", next: () => Promise.resolve(ok(blocks.pop())) };
+  const state = { ref: snapshotAt(7, 3), level: 1, snapshotData };
   const role = () => ok({ kind: "founder", membership: state.ref.membership } as const);
-  value(await restoreDataDirectory({ ...optionsFor(disk), era }, { ...state, role }));
+  value(await restoreDataDirectory({ ...optionsFor(disk), epoch }, { ...state, role }));
   assert.equal(versionOf(disk), 2, "older versions would not know the era");
   const { identity, recovered } = await openOn(disk);
-  assert.deepEqual(identity.era, era);
+  assert.deepEqual(identity.epoch, epoch);
   assert.ok(!bytesEqual(identity.cluster, CLUSTER));
   assert.equal(recovered.snapshot.position.index, 7);
   assert.match((await refusalOn(disk, { cluster: utf8("another-16-bytes") })).reason, /process/);

@@ -226,7 +226,7 @@ Deno.test("openDataDirectory() refuses a log that starts after the snapshot", as
   for (let keep = 1; keep < names.length; keep++) {
     const copy = disk.afterCrash("keep");
     for (const name of names.slice(0, keep)) copy.remove(`${DATA}/wal/${name}`);
-    // Each segment contains the mark. As long as it covers the missing entries, the start succeeds.
+    // Each segment contains the snapshot reference. As long as it covers the missing entries, the start succeeds.
     const opened = await openOn(copy).catch(() => undefined);
     if (opened !== undefined) {
       assert.deepEqual(shown(opened.recovered.entries), shown(entries(41, 50, 1)), `${keep}`);
@@ -366,7 +366,7 @@ Deno.test("openDataDirectory(): after a fall-back, the log continues from the ol
   disk.remove(NEWEST);
   const directory = await openOn(disk);
   await appendAll(directory, [write(1, { entries: entries(51, 52, 1) })]);
-  // A snapshot between the two. The mark of the lost one must not prevent it.
+  // A snapshot between the two. The snapshot reference of the lost one must not prevent it.
   await createSnapshot(directory, snapshotAt(30, 1));
   await appendAll(directory, [write(2, { snapshot: snapshotAt(30, 1) })]);
   await directory.retire(30);

@@ -11,7 +11,7 @@ function restore(disk: Disk) {
   const state: Parameters<typeof restoreDataDirectory<never>>[1] = {
     ref: snapshotAt(7, 1),
     level: 1,
-    image: { next: () => Promise.resolve(ok(blocks.shift())), digest: "00".repeat(32) },
+    snapshotData: { next: () => Promise.resolve(ok(blocks.shift())), digest: "00".repeat(32) },
     role: () => ok({ kind: "founder", membership: BOOTSTRAP }),
   };
   return restoreDataDirectory(optionsFor(disk), state);

@@ -139,7 +139,7 @@ Deno.test("SnapshotWriter syncs after every MiB", async () => {
   const directory = await openOn(disk);
   const writer = value(directory.snapshots.create(REF, 1));
   const before = disk.syncCount;
-  const block = new Uint8Array(limits.imageBlockBytes).fill(1);
+  const block = new Uint8Array(limits.snapshotBlockBytes).fill(1);
   for (let count = 0; count < 80; count++) value(await writer.append(block));
   assert.equal(disk.syncCount - before, 10);
   value(await writer.finish("d"));

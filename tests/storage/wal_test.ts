@@ -153,7 +153,7 @@ Deno.test("Wal: a mark after the end of the log, or of another term, removes the
     [{ snapshot: snapshotAt(9, 2), entries: entries(10, 11, 2) }, ["10@2:10@2", "11@2:11@2"]],
     [{ snapshot: snapshotAt(3, 2) }, []],
     [{ snapshot: snapshotAt(3, 1) }, ["4@1:4@1", "5@1:5@1"]],
-    // Entries at or below the mark in the same write are superseded.
+    // Entries at or below the snapshot reference in the same write are superseded.
     [{ snapshot: snapshotAt(7, 1), entries: entries(6, 8, 1) }, ["8@1:8@1"]],
     [{ truncateFrom: 1, snapshot: snapshotAt(3, 2), entries: entries(4, 4, 2) }, ["4@2:4@2"]],
   ];
@@ -198,8 +198,10 @@ Deno.test("Wal rolls to a new segment, which repeats hard state, mark and last p
   await createSnapshot(directory, snapshotAt(40, 1));
   for (let id = 1; id <= 60; id++) {
     const hard = id === 1 ? { hard: hardState(1, "n2") } : {};
-    const mark = id === 45 ? { snapshot: snapshotAt(40, 1) } : {};
-    await appendAll(directory, [write(id, { ...hard, ...mark, entries: entries(id, id, 1) })]);
+    const snapshotRef = id === 45 ? { snapshot: snapshotAt(40, 1) } : {};
+    await appendAll(directory, [
+      write(id, { ...hard, ...snapshotRef, entries: entries(id, id, 1) }),
+    ]);
   }
   const status = directory.wal.status();
   assert.ok(status.segments > 3, `${status.segments} segments`);
@@ -242,7 +244,7 @@ Deno.test("DataDirectory.retire() waits for the mark to be durable", async () =>
   let id = 0;
   while (id < 30) await appendAll(directory, [write(++id, { entries: entries(id, id, 1) })]);
   const full = directory.wal.status().segments;
-  while (directory.wal.status().segments === full) { // until the mark is written to a new segment
+  while (directory.wal.status().segments === full) { // until the snapshot reference is written to a new segment
     await appendAll(directory, [write(++id, { hard: hardState(id) })]);
   }
   const before = directory.wal.status().segments;

@@ -50,7 +50,7 @@ export function fakeMetrics(status: NodeStatus): NodeMetrics {
       queuedWrites: 35,
       segments: 36,
       sizeBytes: 37,
-      mark: { index: 0, term: 0 },
+      snapshotRef: { index: 0, term: 0 },
       syncMs: latencies(0.03, 0.7, 12, 60_000),
       frameEntries: batches(0, 1, 70),
     },

@@ -120,20 +120,20 @@ export class FakeReplica implements Replica {
 
   backup(): Result<Backup, Failure> {
     this.openBackups++;
-    const image = this.state.freeze();
-    const position = { index: image.applied, term: 3 };
+    const snapshotData = this.state.freeze();
+    const position = { index: snapshotData.applied, term: 3 };
     const membership = { voters: [{ id: this.id, directory: "" }], learners: [] };
     const head = { cluster: new Uint8Array(16), ref: { position, membership }, level: 1 };
     return ok({
       cluster: "keva",
       clusterId: "00".repeat(16),
       origin: "00".repeat(16),
-      revision: image.applied,
-      frames: snapshotFrames(nativeHash(), head, image),
+      revision: snapshotData.applied,
+      frames: snapshotFrames(nativeHash(), head, snapshotData),
       pause: () => Promise.resolve(),
       close: () => {
         this.openBackups--;
-        image.close();
+        snapshotData.close();
       },
     });
   }
@@ -146,7 +146,7 @@ export class FakeReplica implements Replica {
     this.authorised = authorised;
   }
 
-  /** The members whose keys come from the address book. */
+  /** The members whose keys come from the member registry. */
   joined: readonly string[] = [];
 
   keepsTrusting(member: string): boolean {

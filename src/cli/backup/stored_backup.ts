@@ -192,9 +192,9 @@ export function backupOf(
   { ports: { hash } }: Context,
   { state, head }: Pick<LoadedBackup, "state" | "head">,
 ): RestorableBackup {
-  const image = state.freeze();
-  const chunks = ReadableStream.from(snapshotFrames(hash, head, image));
-  return { path: "the backup", chunks, digest: image.digest };
+  const snapshotData = state.freeze();
+  const chunks = ReadableStream.from(snapshotFrames(hash, head, snapshotData));
+  return { path: "the backup", chunks, digest: snapshotData.digest };
 }
 
 /**

@@ -12,7 +12,7 @@ import {
   readableText,
   type Result,
 } from "../../base/mod.ts";
-import { type ClusterConfig, type Config, isKeyed, isKeyInBook } from "../../config/mod.ts";
+import { type ClusterConfig, type Config, isKeyed, isKeyInRegistry } from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../../service/mod.ts";
 import type { Context, FileContext } from "../context.ts";
@@ -99,7 +99,7 @@ export function checkNodeKeys(context: Context, config: Config, warn: Warn): str
   const { key } = readKeyFile(context, path, warn);
   const { identity } = config.self;
   const isKnown = authorised.some((one) => one.node === identity && bytesEqual(one.key.bytes, key));
-  return isKnown || isKeyInBook(config)
+  return isKnown || isKeyInRegistry(config)
     ? []
     : [`its key in ${path} is not authorised for ${identity}, so the other nodes refuse it`];
 }

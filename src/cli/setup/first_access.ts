@@ -129,7 +129,7 @@ async function joinInvitation(
   return { text, expiresMs, location, count };
 }
 
-/** An invitation has the address from the address book, which a node corrects after its start. */
+/** An invitation has the address from the member registry, which a node corrects after its start. */
 async function untilListed({ ports: { clock } }: Context, node: FirstNode): Promise<void> {
   const { address, peerPort } = node.config.self;
   while (!isWildcard(address)) {

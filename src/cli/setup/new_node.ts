@@ -151,7 +151,7 @@ function configText(
     user_port: location.userPort,
     wait_time: values["wait_time"],
   };
-  return `${header}# Other members and all public keys are in the cluster's address book.\n` +
+  return `${header}# Other members and all public keys are in the cluster's member registry.\n` +
     `# keva.toml.example explains all settings.\n\n${stringify({ ...tables, node: [node] })}`;
 }
 

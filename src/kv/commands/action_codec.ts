@@ -22,7 +22,7 @@
  *             3 leases         count u16, then leases
  * ```
  *
- * Counts and leases are as in an image.
+ * Counts and leases are as in snapshot data.
  */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";

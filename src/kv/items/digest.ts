@@ -1,7 +1,7 @@
 /**
  * A digest of a set of items, updated in constant time per change. It consists of two 32-bit sums
  * over a hash of each item, so it does not depend on the order of changes. It detects replicas that
- * differ and damaged images, but not deliberate collisions. Nodes of different versions compare their
+ * differ and damaged snapshot data, but not deliberate collisions. Nodes of different versions compare their
  * digests, so a change here needs a new level.
  */
 

@@ -1,4 +1,4 @@
-/** The binary encoding of the parts of items, and of lists, in commands, outcomes and images. */
+/** The binary encoding of the parts of items, and of lists, in commands, outcomes and snapshot data. */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
 import { readLeaseId } from "./leases.ts";

@@ -10,7 +10,7 @@
 import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../../backup/mod.ts";
 import { hex, limits } from "../../base/mod.ts";
 import { doubtfulMs } from "../../kv/mod.ts";
-import { storedBook } from "../../members/mod.ts";
+import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
 import { BackupMaker, type MakerContext } from "./maker.ts";
@@ -86,7 +86,7 @@ export class Backups {
       cluster,
       origin: () => context.origin() as string,
       sharedId: this.#clusterId,
-      originIn: ({ head, records }) => storedBook(records, hex(head.cluster))?.origin,
+      originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
       pause,
     });
     const nowMs = () => this.#nowMs();

@@ -1,4 +1,4 @@
-/** Whether a new node may become a member, and the change of the address book that admits it. */
+/** Whether a new node may become a member, and the change of the member registry that admits it. */
 
 import {
   bytesText,
@@ -13,11 +13,11 @@ import { type KvState, QUOTA_LEVEL } from "../../kv/mod.ts";
 import {
   ANY_NAME,
   type Application,
-  type BookChange,
   type Conflict,
   entryOf,
-  type StoredBook,
+  type RegistryChange,
   type StoredInvitation,
+  type StoredRegistry,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import type { Member, NodeId } from "../../raft/mod.ts";
@@ -30,10 +30,10 @@ export function admission(
   { id, directory, host }: Called,
   invitation: StoredInvitation,
   { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
-): Required<BookChange> {
-  const goal = isSpare ? "spare" : "voter";
+): Required<RegistryChange> {
+  const desiredRole = isSpare ? "spare" : "voter";
   return {
-    entries: [{ id, directory, goal, isFounder: false, location, keys, version: "" }],
+    entries: [{ id, directory, desiredRole, isFounder: false, location, keys, version: "" }],
     invitations: [{ ...invitation, usedBy: { directory, host } }],
   };
 }
@@ -54,14 +54,19 @@ export function checkInvitation(invitation: StoredInvitation, nowMs: number): st
   return `this invitation ${ended}; ${inviteAgain(name)}`;
 }
 
-export function checkNewMember(book: StoredBook, { id: name, directory }: Member): string | null {
+export function checkNewMember(
+  registry: StoredRegistry,
+  { id: name, directory }: Member,
+): string | null {
   if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME}`;
   // The new entry would overwrite that of the owner.
-  const known = [...book.entries, ...book.removed].find((one) => one.directory === directory);
+  const known = [...registry.entries, ...registry.removed].find((one) =>
+    one.directory === directory
+  );
   if (known !== undefined) {
     return `this is the data directory of ${known.id}; name another, empty one`;
   }
-  const isFull = book.entries.filter(({ id }) => id !== name).length >= limits.nodesMax;
+  const isFull = registry.entries.filter(({ id }) => id !== name).length >= limits.nodesMax;
   return isFull ? `a cluster has at most ${limits.nodesMax} members` : null;
 }
 
@@ -79,12 +84,12 @@ export function checkQuota(
 
 /** A member that is leaving passes its name and address on to its successor. */
 export function conflictOf(
-  book: StoredBook,
+  registry: StoredRegistry,
   name: NodeId,
   { host, peerPort }: Location,
 ): { readonly what: Conflict; readonly reason: string } | null {
-  const owner = book.entries.find(({ id, goal, location }) =>
-    (id !== name || goal !== "leaving") &&
+  const owner = registry.entries.find(({ id, desiredRole, location }) =>
+    (id !== name || desiredRole !== "leaving") &&
     location.host.toLowerCase() === host.toLowerCase() && location.peerPort === peerPort
   );
   if (owner !== undefined) {
@@ -92,7 +97,7 @@ export function conflictOf(
       `one, or remove ${owner.id} first`;
     return { what: "address", reason };
   }
-  const isFree = (entryOf(book, name)?.goal ?? "leaving") === "leaving";
+  const isFree = (entryOf(registry, name)?.desiredRole ?? "leaving") === "leaving";
   return isFree ? null : { what: "name", reason: nameTaken(name) };
 }
 

@@ -1,6 +1,6 @@
 /**
  * The changes of members that operators and new nodes ask for. Any node serves them: it checks them
- * against the current address book, and writes them only if the book is still the same (M3).
+ * against the current member registry, and writes them only if the registry is still the same (M3).
  *
  * Invariant M6: a request changes no member or invitation that is newer than what its caller knew. So
  * it does no harm if it arrives late, or twice.
@@ -29,10 +29,6 @@ import {
   ANY_NAME,
   type Application,
   authorNamed,
-  type Book,
-  BOOK_LEVEL,
-  type BookChange,
-  type BookEntry,
   changeCommand,
   checkRemoval,
   type Conflict,
@@ -43,12 +39,16 @@ import {
   invitationText,
   isRevoked,
   lists,
+  type MemberRegistry,
   openInvitations,
   ORIGIN_LEVEL,
+  REGISTRY_LEVEL,
+  type RegistryChange,
+  type RegistryEntry,
   returnHash,
   SECRET_BYTES,
-  type StoredBook,
   type StoredInvitation,
+  type StoredRegistry,
 } from "../../members/mod.ts";
 import type { Called } from "../../peers/mod.ts";
 import { isVoter, type NodeId } from "../../raft/mod.ts";
@@ -76,7 +76,7 @@ import type { MemberParts } from "./parts.ts";
 import { probe } from "./probe.ts";
 
 /** Null: nothing is left to change. */
-type Plan = Result<BookChange | null, MemberError>;
+type Plan = Result<RegistryChange | null, MemberError>;
 
 const POLL_MS = 20;
 const CONTACTS_MAX = 3;
@@ -91,8 +91,8 @@ export class MemberChanges implements MemberOperations {
   }
 
   invite(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
-    return this.#invite(name, options, (book) => {
-      if (stayingEntry(book, name) === undefined) return ok(null);
+    return this.#invite(name, options, (registry) => {
+      if (stayingEntry(registry, name) === undefined) return ok(null);
       return refused(
         `${name} is a member already; choose another name, or run "keva member replace ${
           shellWord(name)
@@ -114,10 +114,10 @@ export class MemberChanges implements MemberOperations {
   }
 
   async withdraw({ deadlineAt, asOf }: MemberTerms): MemberAnswer<void> {
-    const changed = await this.#change(deadlineAt, (book) => {
-      const invitations = this.#withdrawn(book, ANY_NAME);
+    const changed = await this.#change(deadlineAt, (registry) => {
+      const invitations = this.#withdrawn(registry, ANY_NAME);
       if (invitations.length === 0) return ok(null);
-      if (!hasChangedSince(book, ANY_NAME, asOf)) return ok({ invitations });
+      if (!hasChangedSince(registry, ANY_NAME, asOf)) return ok({ invitations });
       return refused(
         'the invitation was made or used after this request; look at "keva member list" before ' +
           "you repeat it",
@@ -127,16 +127,16 @@ export class MemberChanges implements MemberOperations {
   }
 
   async replace(name: NodeId, options: MemberTerms): MemberAnswer<Invited & Removal> {
-    const invited = await this.#invite(name, options, async (book) => {
-      const entry = stayingEntry(book, name);
-      if (entry === undefined) return await this.#planRemoval(book, name);
-      if (hasChangedSince(book, name, options.asOf)) return newerThanRequest(name);
+    const invited = await this.#invite(name, options, async (registry) => {
+      const entry = stayingEntry(registry, name);
+      if (entry === undefined) return await this.#planRemoval(registry, name);
+      if (hasChangedSince(registry, name, options.asOf)) return newerThanRequest(name);
       if (await this.#isUp(name)) {
         return refused(
           `${name} is up; stop it first, or invite a node with another name and then remove ${name}`,
         );
       }
-      if (!this.#isNewSuccessor(book, entry)) return await this.#planRemoval(book, name);
+      if (!this.#isNewSuccessor(registry, entry)) return await this.#planRemoval(registry, name);
       return refused(
         `${name} was replaced already, and its successor has joined; start that node, or, if it is ` +
           `lost too, run "keva member remove ${shellWord(name)}" and "keva member invite ${
@@ -149,38 +149,41 @@ export class MemberChanges implements MemberOperations {
   }
 
   inviteAnew(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
-    return this.#invite(name, options, async (book) => {
-      if (stayingEntry(book, name) === undefined) return ok(null);
+    return this.#invite(name, options, async (registry) => {
+      if (stayingEntry(registry, name) === undefined) return ok(null);
       if (await this.#isUp(name)) return refused(`another ${name} is a member, and is up`);
-      return await this.#planRemoval(book, name);
+      return await this.#planRemoval(registry, name);
     });
   }
 
   /** A member records its version when it has all data. */
-  #isNewSuccessor({ removed }: StoredBook, { id, directory, version, goal }: BookEntry): boolean {
-    const isDue = goal === "voter" && !isVoter(this.#parts.raft.membership, id, directory);
+  #isNewSuccessor(
+    { removed }: StoredRegistry,
+    { id, directory, version, desiredRole }: RegistryEntry,
+  ): boolean {
+    const isDue = desiredRole === "voter" && !isVoter(this.#parts.raft.membership, id, directory);
     return (version === "" || isDue) && removed.some((one) => one.id === id);
   }
 
   async remove(name: NodeId, { deadlineAt, asOf }: MemberTerms): MemberAnswer<Removal> {
-    const changed = await this.#change(deadlineAt, async (book) => {
-      const invitations = this.#withdrawn(book, name);
-      const hasTarget = invitations.length > 0 || stayingEntry(book, name) !== undefined;
-      if (hasTarget && hasChangedSince(book, name, asOf)) return newerThanRequest(name);
-      return invitations.length > 0 ? ok({ invitations }) : await this.#planRemoval(book, name);
+    const changed = await this.#change(deadlineAt, async (registry) => {
+      const invitations = this.#withdrawn(registry, name);
+      const hasTarget = invitations.length > 0 || stayingEntry(registry, name) !== undefined;
+      if (hasTarget && hasChangedSince(registry, name, asOf)) return newerThanRequest(name);
+      return invitations.length > 0 ? ok({ invitations }) : await this.#planRemoval(registry, name);
     });
     return changed.ok ? ok(await this.#untilRemoved(name, deadlineAt)) : changed;
   }
 
   async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
-    const { node, book } = this.#parts;
+    const { node, registry } = this.#parts;
     // The call comes first, because the cluster may have no majority until it has found this member.
     const found = name === node.self
-      ? { ...book.self, location: ownLocation(node) }
+      ? { ...registry.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
-    const changed = await this.#change(deadlineAt, (book) => {
-      const entry = entryOf(book, name);
-      if (entry === undefined) return unknown(book, name);
+    const changed = await this.#change(deadlineAt, (registry) => {
+      const entry = entryOf(registry, name);
+      if (entry === undefined) return unknown(registry, name);
       if (found?.directory !== entry.directory) {
         const address = hostAndPort(to.host, to.peerPort);
         return refused(`${name} does not answer at ${address}; start it with that address first`);
@@ -199,13 +202,13 @@ export class MemberChanges implements MemberOperations {
   }
 
   /** Adds a new node and uses up its invitation, in one command. */
-  async admit(caller: Called, application: Application): MemberAnswer<Book> {
+  async admit(caller: Called, application: Application): MemberAnswer<MemberRegistry> {
     const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
     const { secret, location, keys, isSpare } = application;
     const hash = hex(ports.hash.sha256(secret));
-    return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (book) => {
-      const invitation = book.invitations.find((one) =>
+    return await this.#change(ports.clock.now() + limits.requestTimeoutMs, async (registry) => {
+      const invitation = registry.invitations.find((one) =>
         one.hash === hash && (one.name === id || one.name === ANY_NAME)
       );
       if (invitation === undefined) {
@@ -215,18 +218,18 @@ export class MemberChanges implements MemberOperations {
       }
       const isUnnamed = invitation.name === ANY_NAME;
       const usedHash = isUnnamed ? admissionHash(ports.hash, hash, directory) : hash;
-      const used = book.invitations.find((one) => one.hash === usedHash);
-      const isRepeated = used?.usedBy?.directory === directory && lists(book, caller);
+      const used = registry.invitations.find((one) => one.hash === usedHash);
+      const isRepeated = used?.usedBy?.directory === directory && lists(registry, caller);
       if (isRepeated) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
-        checkNewMember(book, caller) ??
+        checkNewMember(registry, caller) ??
         checkQuota(this.#parts.state(), id, application.quotaBytes);
       if (refusal !== null) return refused(refusal);
-      const conflict = conflictOf(book, id, location);
+      const conflict = conflictOf(registry, id, location);
       if (conflict !== null) {
         return refused(conflict.reason, isUnnamed ? conflict.what : undefined);
       }
-      if (entryOf(book, id) !== undefined) return busy(`the old ${id} is still being removed`);
+      if (entryOf(registry, id) !== undefined) return busy(`the old ${id} is still being removed`);
       const unreached = await probe(ports, peerAddressOf(location), directory);
       if (unreached !== null) {
         return refused(
@@ -239,25 +242,28 @@ export class MemberChanges implements MemberOperations {
       const { entries, invitations } = admission(caller, own, { location, keys, isSpare });
       const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
       // An open invitation with this name would admit a second member with it.
-      return ok({ entries, invitations: [...invitations, rest, ...this.#withdrawn(book, id)] });
+      return ok({ entries, invitations: [...invitations, rest, ...this.#withdrawn(registry, id)] });
     });
   }
 
   /** Adds a node that had joined the old cluster, and was restored from the same backup. */
-  readmit(caller: Called, { location, book: theirs }: Introduction): MemberAnswer<Book> {
+  readmit(
+    caller: Called,
+    { location, registry: theirs }: Introduction,
+  ): MemberAnswer<MemberRegistry> {
     const { node: { ports: { clock, hash }, self }, steadyTimeMs } = this.#parts;
     const { id, key } = caller;
-    return this.#change(clock.now() + limits.requestTimeoutMs, (book) => {
-      const invitation = book.invitations.find((one) => one.hash === returnHash(hash, id));
+    return this.#change(clock.now() + limits.requestTimeoutMs, (registry) => {
+      const invitation = registry.invitations.find((one) => one.hash === returnHash(hash, id));
       const isProven = key === null || invitation?.keys.some((one) => bytesEqual(one, key));
       if (invitation === undefined || !isProven) {
         return refused(`${self} does not expect ${id} with this key; ${inviteAgain(id)}`);
       }
-      if (lists(book, caller)) return ok(null); // the first answer was lost
+      if (lists(registry, caller)) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
-        checkNewMember(book, caller) ?? conflictOf(book, id, location)?.reason ?? null;
+        checkNewMember(registry, caller) ?? conflictOf(registry, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
-      const isSpare = entryOf(theirs, id)?.goal === "spare";
+      const isSpare = entryOf(theirs, id)?.desiredRole === "spare";
       return ok(
         admission(caller, invitation, { location, keys: key === null ? [] : [key], isSpare }),
       );
@@ -268,9 +274,9 @@ export class MemberChanges implements MemberOperations {
   async #invite(
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberTerms & { readonly count?: number },
-    plan: (book: StoredBook) => Plan | Promise<Plan>,
+    plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
   ): MemberAnswer<Invited> {
-    const { node, era, steadyTimeMs, state } = this.#parts;
+    const { node, epoch, steadyTimeMs, state } = this.#parts;
     const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
     const secret = random.bytes(SECRET_BYTES);
     const keys = node.keys === undefined ? [] : [node.keys.publicKeyOf(secret)];
@@ -278,17 +284,17 @@ export class MemberChanges implements MemberOperations {
     const signed = by && state().level >= ORIGIN_LEVEL && { author: by };
     const stored = { hash: hex(hash.sha256(secret)), name, keys, usedBy: null, ...signed };
     let expiresMs = 0;
-    const changed = await this.#change(deadlineAt, async (book) => {
-      const planned = await plan(book);
+    const changed = await this.#change(deadlineAt, async (registry) => {
+      const planned = await plan(registry);
       if (!planned.ok) return planned;
-      if (hasChangedSince(book, name, asOf)) {
+      if (hasChangedSince(registry, name, asOf)) {
         const whom = name === ANY_NAME ? "a number of nodes" : name;
         return failed("outdated", `The invitations for ${whom} have changed since the request`);
       }
       if (by && isRevoked(state(), by)) {
         return refused("the token or certificate of this request was revoked");
       }
-      if (this.#contacts(book).length === 0) {
+      if (this.#contacts(registry).length === 0) {
         return refused(
           "no member has an address that a new node could reach; set one in keva.toml, and put " +
             "0.0.0.0 into network.listen",
@@ -296,12 +302,12 @@ export class MemberChanges implements MemberOperations {
       }
       expiresMs = Math.floor(steadyTimeMs()) + limits.invitationMs;
       const invitation = { ...stored, expiresMs, ...count !== undefined && { count } };
-      const ended = [...planned.value?.invitations ?? [], ...this.#withdrawn(book, name)];
+      const ended = [...planned.value?.invitations ?? [], ...this.#withdrawn(registry, name)];
       return ok({ ...planned.value, invitations: [...ended, invitation] });
     });
     if (!changed.ok) return changed;
     const contacts = this.#contacts(changed.value);
-    const text = invitationText(hash, { clusterName, name, era, secret, contacts, settings });
+    const text = invitationText(hash, { clusterName, name, epoch, secret, contacts, settings });
     expiresMs += state().timeSetting.correctionMs;
     return ok({ name, invitation: new Secret(text), expiresMs });
   }
@@ -317,67 +323,75 @@ export class MemberChanges implements MemberOperations {
   }
 
   /** This node comes first, because it has the invitation already. Members that are up follow. */
-  #contacts({ entries }: Book): BookEntry[] {
+  #contacts({ entries }: MemberRegistry): RegistryEntry[] {
     const { node, links } = this.#parts;
-    const rank = ({ id }: BookEntry) => id === node.self ? 0 : links.isUp(id) ? 1 : 2;
-    return entries.filter(({ goal, location }) => goal !== "leaving" && !isWildcard(location.host))
+    const rank = ({ id }: RegistryEntry) => id === node.self ? 0 : links.isUp(id) ? 1 : 2;
+    return entries.filter(({ desiredRole, location }) =>
+      desiredRole !== "leaving" && !isWildcard(location.host)
+    )
       .sort((a, b) => rank(a) - rank(b)).slice(0, CONTACTS_MAX);
   }
 
-  #withdrawn(book: StoredBook, name: NodeId): StoredInvitation[] {
+  #withdrawn(registry: StoredRegistry, name: NodeId): StoredInvitation[] {
     // Expired ones are withdrawn too, because they may still be valid by the time that another node knows.
-    return openInvitations(book, 0).filter((one) => one.name === name)
+    return openInvitations(registry, 0).filter((one) => one.name === name)
       .map((one) => ({ ...one, expiresMs: 0 }));
   }
 
-  async #planRemoval(book: StoredBook, name: NodeId): Promise<Plan> {
+  async #planRemoval(registry: StoredRegistry, name: NodeId): Promise<Plan> {
     const { node, raft, ask } = this.#parts;
-    const entry = entryOf(book, name);
+    const entry = entryOf(registry, name);
     if (entry === undefined) {
-      const wasKnown = book.removed.some(({ id }) => id === name) ||
-        book.invitations.some((one) => one.name === name);
-      return wasKnown ? ok(null) : unknown(book, name);
+      const wasKnown = registry.removed.some(({ id }) => id === name) ||
+        registry.invitations.some((one) => one.name === name);
+      return wasKnown ? ok(null) : unknown(registry, name);
     }
-    if (entry.goal === "leaving") return ok(null);
+    if (entry.desiredRole === "leaving") return ok(null);
     // On a full disk the log, and so the membership, may be behind the state.
-    if (raft.commit < book.revision) return busy("this node could not store the latest changes");
+    if (raft.commit < registry.revision) {
+      return busy("this node could not store the latest changes");
+    }
     const problems = new Map<NodeId, string>();
-    await Promise.all(book.entries.map(async ({ id }) => {
+    await Promise.all(registry.entries.map(async ({ id }) => {
       const problem = lackOf(await ask(id), 0);
       if (problem !== null) problems.set(id, problem);
     }));
-    const refusal = checkRemoval(name, { book, membership: raft.committedMembership, problems });
+    const refusal = checkRemoval(name, {
+      registry,
+      membership: raft.committedMembership,
+      problems,
+    });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
     // The node could join again with what is left of the invitation that has admitted it.
-    const invitations = this.#withdrawn(book, ANY_NAME).filter(({ hash }) => {
+    const invitations = this.#withdrawn(registry, ANY_NAME).filter(({ hash }) => {
       const used = admissionHash(node.ports.hash, hash, entry.directory);
-      return book.invitations.some((one) => one.hash === used);
+      return registry.invitations.some((one) => one.hash === used);
     });
-    return ok({ entries: [{ ...entry, goal: "leaving" }], invitations });
+    return ok({ entries: [{ ...entry, desiredRole: "leaving" }], invitations });
   }
 
   /** The leader does the rest, also if this takes longer than the request may. */
   async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removal> {
-    const { book, raft } = this.#parts;
+    const { registry, raft } = this.#parts;
     const isComplete = await this.#until(
       deadlineAt,
       () =>
-        name === book.self.id
-          ? book.removal !== null
-          : entryOf(book.newest, name)?.goal !== "leaving",
+        name === registry.self.id
+          ? registry.removal !== null
+          : entryOf(registry.newest, name)?.desiredRole !== "leaving",
     );
     const voters = raft.membership.voters.map(({ id }) => id).filter((id) => id !== name).sort();
     return { name, isComplete, voters };
   }
 
-  /** Returns a book with the change. Plans again if another change was faster. */
+  /** Returns a registry with the change. Plans again if another change was faster. */
   async #change(
     deadlineAt: number,
-    plan: (book: StoredBook) => Plan | Promise<Plan>,
-  ): MemberAnswer<Book> {
-    const { node, book, raft, execute } = this.#parts;
+    plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
+  ): MemberAnswer<MemberRegistry> {
+    const { node, registry, raft, execute } = this.#parts;
     while (true) {
-      const current = await this.#currentBook(deadlineAt);
+      const current = await this.#currentRegistry(deadlineAt);
       if (!current.ok) return current;
       const planned = await plan(current.value);
       if (!planned.ok) return planned;
@@ -390,20 +404,22 @@ export class MemberChanges implements MemberOperations {
         return failed("recordsFull", `There are ${limits.recordsMax} records already`);
       }
       const { revision } = outcome.value;
-      const isKnown = () => (book.newest?.revision ?? 0) >= revision;
+      const isKnown = () => (registry.newest?.revision ?? 0) >= revision;
       await this.#until(deadlineAt, isKnown);
-      return isKnown() ? ok(book.newest as Book) : err(failures.timedOut(raft.leader));
+      return isKnown()
+        ? ok(registry.newest as MemberRegistry)
+        : err(failures.timedOut(raft.leader));
     }
   }
 
-  async #currentBook(deadlineAt: number): MemberAnswer<StoredBook> {
-    const { book, raft, level, linearize } = this.#parts;
+  async #currentRegistry(deadlineAt: number): MemberAnswer<StoredRegistry> {
+    const { registry, raft, level, linearize } = this.#parts;
     const confirmed = await linearize(deadlineAt);
     if (!confirmed.ok) return confirmed;
-    const isOld = () => level.min < BOOK_LEVEL && !raft.isBootstrapping;
-    // A new cluster writes its first book a moment after it has begun to serve.
-    await this.#until(deadlineAt, () => book.applied !== null || isOld());
-    if (book.applied !== null) return ok(book.applied);
+    const isOld = () => level.min < REGISTRY_LEVEL && !raft.isBootstrapping;
+    // A new cluster writes its first registry a moment after it has begun to serve.
+    await this.#until(deadlineAt, () => registry.applied !== null || isOld());
+    if (registry.applied !== null) return ok(registry.applied);
     return isOld()
       ? failed("upgradeIncomplete", 'Members can be changed only after "keva upgrade finish"')
       : busy("the cluster is still being founded");
@@ -416,9 +432,9 @@ export class MemberChanges implements MemberOperations {
   }
 }
 
-function stayingEntry(book: Book, name: NodeId): BookEntry | undefined {
-  const entry = entryOf(book, name);
-  return entry?.goal === "leaving" ? undefined : entry;
+function stayingEntry(registry: MemberRegistry, name: NodeId): RegistryEntry | undefined {
+  const entry = entryOf(registry, name);
+  return entry?.desiredRole === "leaving" ? undefined : entry;
 }
 
 function newerThanRequest(name: NodeId): Result<never, MemberError> {
@@ -428,7 +444,7 @@ function newerThanRequest(name: NodeId): Result<never, MemberError> {
   );
 }
 
-function unknown({ entries }: Book, name: NodeId): Result<never, MemberError> {
+function unknown({ entries }: MemberRegistry, name: NodeId): Result<never, MemberError> {
   const names = listText(entries.map(({ id }) => id));
   return failed("memberUnknown", `There is no member ${name}; the cluster consists of ${names}`);
 }

@@ -1,6 +1,6 @@
 /**
  * Finds members to which there is no link. This node calls them, and its seeds, and both sides tell
- * each other where they are and which address book they know. So a node that was away learns of new
+ * each other where they are and which member registry they know. So a node that was away learns of new
  * members, of new addresses, and of its own removal. Nobody becomes a member in this way.
  */
 
@@ -13,20 +13,20 @@ import {
   type Result,
 } from "../../base/mod.ts";
 import {
-  type Book,
-  BOOK_LEVEL,
   type CallMessage,
   decodeCall,
   encodeCall,
   type Introduction,
   lists,
+  type MemberRegistry,
   type Receipt,
+  REGISTRY_LEVEL,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { Called, CallTarget } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, type Member, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
-import type { ForeignBook } from "./foreign_book.ts";
+import type { ForeignRegistry } from "./foreign_registry.ts";
 import type { OtherCluster } from "./other_cluster.ts";
 import type { MemberParts } from "./parts.ts";
 import type { Receipts } from "./receipts.ts";
@@ -39,7 +39,7 @@ const PAUSE_MS_MAX = 4_000;
 /** The parts that notice lost data and second clusters. */
 type Checks = {
   readonly receipts: Receipts;
-  readonly foreignBook: ForeignBook;
+  readonly foreignRegistry: ForeignRegistry;
   readonly otherCluster: OtherCluster;
 };
 
@@ -62,7 +62,7 @@ export class Discovery {
     this.seeds = new Seeds(parts, async (peers, at) => await this.visit(peers, at) !== undefined);
   }
 
-  /** Makes the next search come soon, because a link has broken or the book has changed. */
+  /** Makes the next search come soon, because a link has broken or the registry has changed. */
   hurry(): void {
     const soon = this.#parts.node.ports.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);
@@ -70,7 +70,7 @@ export class Discovery {
   }
 
   tick(): void {
-    const { node, book, links, raft, level } = this.#parts;
+    const { node, registry, links, raft, level } = this.#parts;
     const now = node.ports.clock.now();
     // A node that begins to refuse this one may be of another cluster, which has something to say.
     const wasRefusedBy = this.#refusalCount;
@@ -78,8 +78,8 @@ export class Discovery {
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     this.#searchAt = now + this.#pauseMs;
-    if (book.newest === null && level.min < BOOK_LEVEL) return; // older nodes know no calls
-    const { peers } = book;
+    if (registry.newest === null && level.min < REGISTRY_LEVEL) return; // older nodes know no calls
+    const { peers } = registry;
     for (const [id, addresses] of peers) {
       // The leader may be a new member, which only the other nodes know.
       if (links.isConnected(id) && raft.leader !== null) continue;
@@ -93,38 +93,38 @@ export class Discovery {
     peers: readonly NodeId[],
     address: Address,
   ): Promise<Member & { readonly location: Location } | undefined> {
-    const { book, links, isStopped } = this.#parts;
+    const { registry, links, isStopped } = this.#parts;
     if (isStopped()) return undefined;
     const answer = await this.#call({ peers, address });
     if (isStopped() || !answer.ok || !links.isAuthorised(answer.value)) return undefined;
     const message = decodeCall(answer.value.body);
     if (!message.ok) return undefined;
-    if (message.value.kind === "admission") book.learn(message.value.book);
+    if (message.value.kind === "admission") registry.learn(message.value.registry);
     if (message.value.kind === "refusal") this.refusal = printableText(message.value.reason);
     if (message.value.kind !== "introduction") return undefined;
     if (this.#contradicts(answer.value, message.value)) return undefined;
-    if (message.value.book !== null) book.learn(message.value.book);
-    book.found(answer.value, address);
+    if (message.value.registry !== null) registry.learn(message.value.registry);
+    registry.found(answer.value, address);
     return { ...answer.value, location: message.value.location };
   }
 
   async #call(target: CallTarget): Promise<Result<Called, string>> {
-    const { book, links, level, isStopped } = this.#parts;
+    const { registry, links, level, isStopped } = this.#parts;
     const request = (levelMax: number, receipt?: Receipt) => {
       const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
-      return encodeCall({ ...this.#introduce(book.newest, withHistory), receipt });
+      return encodeCall({ ...this.#introduce(registry.newest, withHistory), receipt });
     };
     const answer = await links.call(target, request);
     return answer.ok || isStopped() ? answer : await this.#checks.receipts.call(target, request);
   }
 
   answer(caller: Called, introduction: Introduction): CallMessage {
-    const { book, links } = this.#parts;
-    const { location, book: theirs } = introduction;
-    const introduce = (own: Book | null) =>
+    const { registry, links } = this.#parts;
+    const { location, registry: theirs } = introduction;
+    const introduce = (own: MemberRegistry | null) =>
       this.#introduce(own, introduction.history !== undefined);
     const isAuthorised = links.isAuthorised(caller);
-    const { receipts, foreignBook, otherCluster } = this.#checks;
+    const { receipts, foreignRegistry, otherCluster } = this.#checks;
     if (theirs !== null && receipts.isOfLostDirectory(introduction.receipt, theirs)) {
       otherCluster.examine(caller, theirs);
     }
@@ -133,42 +133,44 @@ export class Discovery {
       if (theirs !== null && lists(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // A copy from below level 4 has no ids of terms, so only the book may show the contradiction.
-    if (isForgotten && theirs !== null) foreignBook.examine(theirs);
+    // A copy from below level 4 has no ids of terms, so only the registry may show the contradiction.
+    if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
     if (!isAuthorised) {
       return { kind: "refusal", isFinal: true, reason: "the key is not authorised" };
     }
-    if (theirs !== null && lists(theirs, caller) && !book.learn(theirs)) {
+    if (theirs !== null && lists(theirs, caller) && !registry.learn(theirs)) {
       otherCluster.examine(caller, theirs);
     }
     // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
-    if (caller.key !== null && !links.isUp(caller.id)) book.found(caller, peerAddressOf(location));
-    return introduce(book.newest);
+    if (caller.key !== null && !links.isUp(caller.id)) {
+      registry.found(caller, peerAddressOf(location));
+    }
+    return introduce(registry.newest);
   }
 
   /** Answers a caller with another cluster id. Null means that it is refused. */
-  answerOtherCluster(caller: Called, { book: theirs }: Introduction): CallMessage | null {
+  answerOtherCluster(caller: Called, { registry: theirs }: Introduction): CallMessage | null {
     const notice = this.#checks.otherCluster.noticeFor(caller, theirs);
     return notice === null ? null : this.#introduce(notice);
   }
 
-  #introduce(book: Book | null, withHistory = false): Introduction {
+  #introduce(registry: MemberRegistry | null, withHistory = false): Introduction {
     const { node, forks } = this.#parts;
     const history = withHistory ? forks.own : undefined;
-    return { kind: "introduction", location: ownLocation(node), book, history };
+    return { kind: "introduction", location: ownLocation(node), registry, history };
   }
 
-  /** The book of another history says nothing about this one, whatever its revision is. */
+  /** The registry of another history says nothing about this one, whatever its revision is. */
   #contradicts({ id, directory }: Member, { history }: Introduction): boolean {
     return history !== undefined &&
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
-  /** The empty book for a caller that was removed. It is not told who the members are now. */
-  #removalOf(caller: Member, theirs: Book | null): Book | null {
-    const { newest, applied } = this.#parts.book;
+  /** The empty registry for a caller that was removed. It is not told who the members are now. */
+  #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
+    const { newest, applied } = this.#parts.registry;
     if (newest === null || lists(newest, caller)) return null;
     const { origin } = newest;
     const removed = applied?.removed.find(({ directory }) => directory === caller.directory);

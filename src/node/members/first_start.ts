@@ -24,17 +24,17 @@ export class FirstStart {
 
   /** Whether the nodes that are here may bootstrap the cluster if they are a majority. */
   get #isMajorityEnough(): boolean {
-    const { node, links, book } = this.#parts;
+    const { node, links, registry } = this.#parts;
     if (!this.#acceptsMajority || node.ports.clock.now() < this.#waitUntil) return false;
-    // A refusal or an address book comes from a cluster that exists already.
-    return links.refusals.size === 0 && book.newest === null && this.#olderNodes.length === 0;
+    // A refusal or a member registry comes from a cluster that exists already.
+    return links.refusals.size === 0 && registry.newest === null && this.#olderNodes.length === 0;
   }
 
   /** What the first election waits for; null after the bootstrap. */
   get problem(): string | null {
-    const { raft, links, book, node: { self } } = this.#parts;
+    const { raft, links, registry, node: { self } } = this.#parts;
     // Elections use the last membership in the log, even if it is not known to be committed.
-    if (!isBootstrapping(raft.membership) || book.newest !== null) return null;
+    if (!isBootstrapping(raft.membership) || registry.newest !== null) return null;
     const all = memberIds(raft.membership);
     const missing = all.filter((id) => id !== self && !links.isUp(id));
     const isMajority = this.#acceptsMajority && this.#olderNodes.length === 0;
@@ -68,7 +68,7 @@ export class FirstStart {
 
   /** A missing node of a restored cluster may still run in the old one. */
   get #isRestored(): boolean {
-    return this.#parts.era.some((byte) => byte !== 0);
+    return this.#parts.epoch.some((byte) => byte !== 0);
   }
 
   /** Nodes below level 4 would take a cluster with a voter that has never run for one that still bootstraps. */

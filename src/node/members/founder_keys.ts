@@ -2,14 +2,14 @@
  * Makes the nodes that have joined follow the key files of the founders.
  *
  * Each founder tells the other members what its files say. A key of a founder is granted or revoked if
- * most of the other founders with a link say so; otherwise the address book decides. The leader deletes
- * revoked keys from the book, so that they stay revoked while no founder is heard.
+ * most of the other founders with a link say so; otherwise the member registry decides. The leader deletes
+ * revoked keys from the registry, so that they stay revoked while no founder is heard.
  */
 
 import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
-import { type BookEntry, changeCommand, entryOf } from "../../members/mod.ts";
+import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { except, type KeyVerdicts } from "./address_book.ts";
+import { except, type KeyVerdicts } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The keys of each founder, in hexadecimal. */
@@ -41,40 +41,40 @@ export class FounderKeys {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, book, links } = this.#parts;
+    const { node: { ports: { clock } }, registry, links } = this.#parts;
     if (clock.now() < this.#checkAt) return;
     this.#checkAt = clock.now() + CHECK_INTERVAL_MS;
     if (!this.#isNeeded) return;
     for (const id of this.#reports.keys()) {
-      const isHeard = links.canReceiveFrom(id) && entryOf(book.newest, id)?.isFounder;
+      const isHeard = links.canReceiveFrom(id) && entryOf(registry.newest, id)?.isFounder;
       if (!isHeard) this.#reports.delete(id);
     }
-    if (!book.hasJoined) this.#report();
+    if (!registry.hasJoined) this.#report();
     const verdicts = this.#judge();
     const text = JSON.stringify([[...verdicts.granted], [...verdicts.revoked]]);
-    if (text !== this.#verdictsText) book.setVerdicts(verdicts);
+    if (text !== this.#verdictsText) registry.setVerdicts(verdicts);
     this.#verdictsText = text;
     void this.#store(verdicts);
   }
 
   #report(): void {
-    const { node: { self }, book, links } = this.#parts;
-    const keysOf = (id: NodeId) => (book.keysInFiles.get(id) ?? []).map(hex);
+    const { node: { self }, registry, links } = this.#parts;
+    const keysOf = (id: NodeId) => (registry.keysInFiles.get(id) ?? []).map(hex);
     const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
     this.#reports.set(self, report);
     const status = utf8(JSON.stringify(report));
-    for (const { id } of book.entries) {
+    for (const { id } of registry.entries) {
       links.send(id, { kind: "statusReply", id: KEY_REPORT, status });
     }
   }
 
   get #isNeeded(): boolean {
-    const { node, book } = this.#parts;
-    return node.keys !== undefined && book.entries.some(({ isFounder }) => !isFounder);
+    const { node, registry } = this.#parts;
+    return node.keys !== undefined && registry.entries.some(({ isFounder }) => !isFounder);
   }
 
-  get #founders(): BookEntry[] {
-    return this.#parts.book.entries.filter(({ isFounder }) => isFounder);
+  get #founders(): RegistryEntry[] {
+    return this.#parts.registry.entries.filter(({ isFounder }) => isFounder);
   }
 
   #judge(): KeyVerdicts {
@@ -83,7 +83,7 @@ export class FounderKeys {
     for (const { id, keys } of this.#founders) {
       const lists = [...this.#reports].filter(([by]) => by !== id).map(([, report]) => report[id])
         .filter((list) => Array.isArray(list));
-      const own = [...keys, ...this.#parts.book.keysInFiles.get(id) ?? []].map(hex);
+      const own = [...keys, ...this.#parts.registry.keysInFiles.get(id) ?? []].map(hex);
       const all = [...new Set([...own, ...lists.flat()])].filter((key) =>
         typeof key === "string" && KEY.test(key)
       );
@@ -97,8 +97,8 @@ export class FounderKeys {
 
   /** A key that this leader still accepts stays, because its owner would put it back at once. */
   async #store({ revoked }: KeyVerdicts): Promise<void> {
-    const { node: { self, ports: { clock, log } }, book, raft, execute } = this.#parts;
-    const { applied, authorised } = book;
+    const { node: { self, ports: { clock, log } }, registry, raft, execute } = this.#parts;
+    const { applied, authorised } = registry;
     if (raft.role !== "leader" || applied === null) return;
     const entries = applied.entries.flatMap((entry) => {
       const keys = except(

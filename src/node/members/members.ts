@@ -1,5 +1,5 @@
 /**
- * The members of the cluster as one node sees them. It keeps the links in line with the address book,
+ * The members of the cluster as one node sees them. It keeps the links in line with the member registry,
  * reports changes, and runs the other parts of this folder.
  *
  * Invariant N10: a node that has taken the name of a removed member is never counted as that member.
@@ -26,7 +26,7 @@ import { twoClustersRemedy } from "./second_cluster.ts";
 import { MemberChanges } from "./changes.ts";
 import { Discovery } from "./discovery.ts";
 import { FirstStart } from "./first_start.ts";
-import { ForeignBook } from "./foreign_book.ts";
+import { ForeignRegistry } from "./foreign_registry.ts";
 import { FounderKeys } from "./founder_keys.ts";
 import { OtherCluster } from "./other_cluster.ts";
 import { OwnEntry } from "./own_entry.ts";
@@ -58,7 +58,7 @@ export class Members {
   readonly #parts: MemberParts;
   readonly #discovery: Discovery;
   readonly #firstStart: FirstStart;
-  readonly #foreignBook: ForeignBook;
+  readonly #foreignRegistry: ForeignRegistry;
   readonly #reconciler: Reconciler;
   readonly #ownEntry: OwnEntry;
   #membership: Membership;
@@ -78,13 +78,13 @@ export class Members {
   #haltAt = Infinity;
 
   constructor(parts: MemberParts) {
-    const { node, raft, book } = parts;
+    const { node, raft, registry } = parts;
     this.#parts = parts;
     this.receipts = new Receipts(parts);
-    this.#foreignBook = new ForeignBook(parts);
+    this.#foreignRegistry = new ForeignRegistry(parts);
     this.#discovery = new Discovery(parts, {
       receipts: this.receipts,
-      foreignBook: this.#foreignBook,
+      foreignRegistry: this.#foreignRegistry,
       otherCluster: new OtherCluster(parts, () => this.#giveWay()),
     });
     this.#firstStart = new FirstStart(parts);
@@ -94,16 +94,16 @@ export class Members {
     this.ownQuota = new OwnQuota(parts);
     this.operations = new MemberChanges(parts, this.#discovery);
     this.#membership = raft.membership;
-    this.#listed = book.entries.map((entry) => listedMember(entry, raft.membership));
+    this.#listed = registry.entries.map((entry) => listedMember(entry, raft.membership));
     this.#logAt = this.#compareAt = node.ports.clock.now() + GRACE_MS;
-    book.onChange = () => this.#bookChanged();
+    registry.onChange = () => this.#registryChanged();
     this.#refresh();
     this.#authorise();
   }
 
   get list(): MemberList {
-    const { node, raft, book, state, steadyTimeMs } = this.#parts;
-    const open = book.applied === null ? [] : openInvitations(book.applied, steadyTimeMs());
+    const { node, raft, registry, state, steadyTimeMs } = this.#parts;
+    const open = registry.applied === null ? [] : openInvitations(registry.applied, steadyTimeMs());
     return {
       cluster: node.clusterName,
       leader: raft.leader,
@@ -118,9 +118,9 @@ export class Members {
 
   /** The identity of the cluster. Null while it is being founded. */
   get origin(): string | null {
-    const { node, book, raft } = this.#parts;
-    if (isProvisional(book.newest)) return null;
-    return book.newest?.origin ?? originOfFounders(node.ports.hash, raft.committedMembership);
+    const { node, registry, raft } = this.#parts;
+    if (isProvisional(registry.newest)) return null;
+    return registry.newest?.origin ?? originOfFounders(node.ports.hash, raft.committedMembership);
   }
 
   get ids(): NodeId[] {
@@ -139,10 +139,10 @@ export class Members {
 
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
   get trouble(): string | null {
-    const { raft, links, book, forks, node: { self } } = this.#parts;
+    const { raft, links, registry, forks, node: { self } } = this.#parts;
     if (this.#isInSecondCluster) return secondClusterText(self);
     if (forks.trouble !== null) return forks.trouble;
-    if (isProvisional(book.newest)) {
+    if (isProvisional(registry.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
         `; all need the same backup and --after-revision, and if keys have changed since the backup, ` +
@@ -182,8 +182,8 @@ export class Members {
 
   /** Called once per turn, after entries were applied. */
   review(): void {
-    const { raft, book, state } = this.#parts;
-    book.follow(state());
+    const { raft, registry, state } = this.#parts;
+    registry.follow(state());
     this.#followMembership();
     if (raft.leader === this.#leader) return;
     this.#leader = raft.leader;
@@ -195,16 +195,16 @@ export class Members {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, book, halt } = this.#parts;
-    book.store();
-    if (book.removal !== null) {
+    const { node: { ports: { clock } }, registry, halt } = this.#parts;
+    registry.store();
+    if (registry.removal !== null) {
       this.#haltAt = Math.min(this.#haltAt, clock.now() + LINGER_MS);
-      if (clock.now() >= this.#haltAt) halt(book.removal, { isPermanent: true });
+      if (clock.now() >= this.#haltAt) halt(registry.removal, { isPermanent: true });
       return;
     }
     this.#firstStart.tick();
     this.#reconciler.tick();
-    this.#foreignBook.tick();
+    this.#foreignRegistry.tick();
     this.#discovery.tick();
     this.receipts.tick();
     this.#ownEntry.tick();
@@ -223,18 +223,18 @@ export class Members {
     const request = decoded.ok ? decoded.value : undefined;
     const invalid = { kind: "refusal", isFinal: true, reason: "the request is not valid" } as const;
     if (request?.kind !== "introduction" && request?.kind !== "application") return invalid;
-    if (caller.cluster !== this.#parts.book.cluster) {
+    if (caller.cluster !== this.#parts.registry.cluster) {
       return request.kind === "introduction" &&
           this.#discovery.answerOtherCluster(caller, request) ||
         invalid;
     }
-    if (request.kind === "introduction" && !isProvisional(request.book)) {
+    if (request.kind === "introduction" && !isProvisional(request.registry)) {
       return this.#discovery.answer(caller, request);
     }
     const admitted = request.kind === "introduction"
       ? await this.operations.readmit(caller, request)
       : await this.operations.admit(caller, request);
-    if (admitted.ok) return { kind: "admission", book: admitted.value };
+    if (admitted.ok) return { kind: "admission", registry: admitted.value };
     const { code, reason, conflict } = admitted.error;
     if (conflict !== undefined) return { kind: "conflict", what: conflict, reason };
     return { kind: "refusal", isFinal: code === "memberRefused", reason };
@@ -248,21 +248,21 @@ export class Members {
     links.review();
   }
 
-  #bookChanged(): void {
-    const { node, book, links, halt } = this.#parts;
+  #registryChanged(): void {
+    const { node, registry, links, halt } = this.#parts;
     this.#refresh();
     this.#authorise();
-    links.setPeers(book.peers);
-    book.store();
+    links.setPeers(registry.peers);
+    registry.store();
     // It halts at once, because with its vote the other old nodes may have a majority.
-    if (book.isSucceeded) return halt(book.removal as string, { isPermanent: true });
+    if (registry.isSucceeded) return halt(registry.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
   }
 
   #authorise(): void {
-    const { book, links } = this.#parts;
-    links.authorise(book.authorised, [...book.guests, ...this.receipts.guests]);
+    const { registry, links } = this.#parts;
+    links.authorise(registry.authorised, [...registry.guests, ...this.receipts.guests]);
   }
 
   /** The marker file keeps this node from serving when the other cluster does not call for a while. */
@@ -275,18 +275,20 @@ export class Members {
   }
 
   #refresh(): void {
-    const { node, book, raft: { membership } } = this.#parts;
-    const successors = book.entries.filter(({ id, directory, isFounder }) =>
+    const { node, registry, raft: { membership } } = this.#parts;
+    const successors = registry.entries.filter(({ id, directory, isFounder }) =>
       !isFounder && id !== node.self &&
       (memberOf(membership, id)?.directory ?? directory) !== directory
     );
     this.#reusedNames = new Set(successors.map(({ id }) => id));
     const wasJoining = this.#isJoining;
-    this.#isJoining = book.hasJoined && (book.applied === null || !lists(book.applied, book.self));
-    this.#isLeaving = book.removal !== null ||
-      (entryOf(book.newest, node.self)?.goal === "leaving" && !isVoter(membership, node.self));
+    this.#isJoining = registry.hasJoined &&
+      (registry.applied === null || !lists(registry.applied, registry.self));
+    this.#isLeaving = registry.removal !== null ||
+      (entryOf(registry.newest, node.self)?.desiredRole === "leaving" &&
+        !isVoter(membership, node.self));
     const before = this.#listed;
-    this.#listed = book.entries.map((entry) => listedMember(entry, membership));
+    this.#listed = registry.entries.map((entry) => listedMember(entry, membership));
     // A new node applies changes that happened before it was invited.
     const events = wasJoining && this.#isJoining ? [] : memberEvents(before, this.#listed);
     for (const { kind, id } of events) {
@@ -305,18 +307,18 @@ export class Members {
     this.#logAt = clock.now() + REPEAT_MS;
     // To wait for other nodes is an ordinary step of a first start and of a restore.
     const isWaiting = reason === this.#firstStart.problem ||
-      (isProvisional(this.#parts.book.newest) && this.#discovery.refusal === null);
+      (isProvisional(this.#parts.registry.newest) && this.#discovery.refusal === null);
     log[isWaiting && !this.#isInSecondCluster ? "warn" : "error"]("this node takes no part", {
       reason,
     });
   }
 
-  /** Waits until the book is at rest, because nodes that have moved still correct their entries. */
+  /** Waits until the registry is at rest, because nodes that have moved still correct their entries. */
   #logContradictions(): void {
-    const { node: { ports: { clock, log }, members, mayFound }, book } = this.#parts;
+    const { node: { ports: { clock, log }, members, mayFound }, registry } = this.#parts;
     if (clock.now() < this.#compareAt) return;
     this.#compareAt = Infinity;
-    const couldFound = members.length === 1 && mayFound !== false && book.entries.length > 1;
+    const couldFound = members.length === 1 && mayFound !== false && registry.entries.length > 1;
     if (couldFound && !this.#hasWarnedOfBootstrap) {
       this.#hasWarnedOfBootstrap = true;
       log.warn(
@@ -324,7 +326,7 @@ export class Members {
           "of its disk; set may_found = false under [cluster]",
       );
     }
-    const actually = book.contradictions.join("; ");
+    const actually = registry.contradictions.join("; ");
     if (actually !== "" && actually !== this.#contradictions) {
       log.warn("the nodes in the configuration are outdated and serve only as seeds", { actually });
     }

@@ -5,10 +5,10 @@
 
 import { hex } from "../../base/mod.ts";
 import {
-  type Book,
-  type BookEntry,
   entryOf,
   lists,
+  type MemberRegistry,
+  type RegistryEntry,
   REVISIONS_SKIPPED,
   successionNotice,
   votersOf,
@@ -33,7 +33,7 @@ export class OtherCluster {
   constructor(parts: MemberParts, onGiveWay: () => void) {
     this.#parts = parts;
     this.#onGiveWay = onGiveWay;
-    const { newest, inherited } = parts.book;
+    const { newest, inherited } = parts.registry;
     if (inherited !== null) this.#newUntil = parts.node.ports.clock.now() + CALLS_MS;
     else this.#newUntil = newest === null ? Infinity : -Infinity;
   }
@@ -44,23 +44,28 @@ export class OtherCluster {
    * id in its backup.
    */
   idsToTry(peers: readonly NodeId[]): Uint8Array[] {
-    const { node, book, raft } = this.#parts;
-    if (!peers.some((id) => entryOf(book.applied, id)?.isFounder)) return [];
+    const { node, registry, raft } = this.#parts;
+    if (!peers.some((id) => entryOf(registry.applied, id)?.isFounder)) return [];
     const ids = new Set([hex(clusterId(node.ports.hash, node.clusterName))]);
     // Without a leader, this cluster may be a restore that was given up in favour of its predecessor.
-    if (book.predecessor !== null && raft.leader !== null) ids.add(book.predecessor.cluster);
-    ids.delete(book.cluster);
+    if (registry.predecessor !== null && raft.leader !== null) {
+      ids.add(registry.predecessor.cluster);
+    }
+    ids.delete(registry.cluster);
     return [...ids].map((id) => Uint8Array.fromHex(id));
   }
 
   /**
-   * Examines the book of a caller with this cluster's id. The founders of a cluster that has grown may
+   * Examines the registry of a caller with this cluster's id. The founders of a cluster that has grown may
    * still be alone in their configuration, so with empty disks they bootstrap without the others.
    */
-  examine(caller: Member, theirs: Book): void {
-    const { node: { ports: { clock } }, book, raft } = this.#parts;
-    if (book.hasJoined || theirs.origin === book.newest?.origin || lists(theirs, book.self)) return;
-    if (entryOf(theirs, book.self.id) === undefined) return;
+  examine(caller: Member, theirs: MemberRegistry): void {
+    const { node: { ports: { clock } }, registry, raft } = this.#parts;
+    if (
+      registry.hasJoined || theirs.origin === registry.newest?.origin ||
+      lists(theirs, registry.self)
+    ) return;
+    if (entryOf(theirs, registry.self.id) === undefined) return;
     // A single node may be left over from a restore that was given up in favour of this node's data.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
@@ -70,10 +75,10 @@ export class OtherCluster {
 
   /**
    * Handles a caller with the cluster id in the backup from which this node was restored. Returns the
-   * book that tells it to stop, or null if it may go on.
+   * registry that tells it to stop, or null if it may go on.
    */
-  noticeFor(caller: Member, theirs: Book | null): Book | null {
-    const { predecessor } = this.#parts.book;
+  noticeFor(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
+    const { predecessor } = this.#parts.registry;
     if (theirs === null) return null;
     if (this.#isOtherRestore(theirs) || this.#hasOutgrownBackup(theirs)) {
       // Only a majority shows that the other cluster runs. Until then, no caller is told to stop.
@@ -86,8 +91,8 @@ export class OtherCluster {
   }
 
   /** Whether `theirs` is of another cluster that was restored from the old one, and expects this node. */
-  #isOtherRestore(theirs: Book): boolean {
-    const { inherited, predecessor, newest, self } = this.#parts.book;
+  #isOtherRestore(theirs: MemberRegistry): boolean {
+    const { inherited, predecessor, newest, self } = this.#parts.registry;
     return ![inherited, predecessor, newest].some((known) => known?.origin === theirs.origin) &&
       entryOf(theirs, self.id) !== undefined;
   }
@@ -96,18 +101,18 @@ export class OtherCluster {
    * Whether the old cluster has a majority with voters that joined after the backup, which this node
    * could not ask at its start. If they call at once, they were running before it.
    */
-  #hasOutgrownBackup(theirs: Book): boolean {
-    const { node: { ports: { clock } }, book: { inherited } } = this.#parts;
+  #hasOutgrownBackup(theirs: MemberRegistry): boolean {
+    const { node: { ports: { clock } }, registry: { inherited } } = this.#parts;
     if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
-    // A node that was removed before the backup has an older book, whose members the backup lacks too.
+    // A node that was removed before the backup has an older registry, whose members the backup lacks too.
     return theirs.revision > inherited.revision &&
       this.#majorityElsewhere(theirs).some((one) => !lists(inherited, one));
   }
 
   /** Counts this call. Returns whether a majority of `theirs` has called within the last seconds. */
-  #hasMajorityCalled(caller: Member, theirs: Book): boolean {
+  #hasMajorityCalled(caller: Member, theirs: MemberRegistry): boolean {
     const now = this.#parts.node.ports.clock.now();
     for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
     if (lists(theirs, caller)) this.#calledAt.set(caller.directory, now);
@@ -117,7 +122,7 @@ export class OtherCluster {
   }
 
   /** The voters of `theirs` that are no members of this cluster, or none if they are no majority. */
-  #majorityElsewhere(theirs: Book): BookEntry[] {
+  #majorityElsewhere(theirs: MemberRegistry): RegistryEntry[] {
     const ids = memberIds(this.#parts.raft.membership);
     const voters = votersOf(theirs);
     const others = voters.filter(({ id }) => !ids.includes(id));

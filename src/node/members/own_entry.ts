@@ -1,4 +1,4 @@
-/** Keeps this node's entry in the address book up to date: its address, its keys and its version. */
+/** Keeps this node's entry in the member registry up to date: its address, its keys and its version. */
 
 import {
   hex,
@@ -9,7 +9,7 @@ import {
   type PublicKeyBytes,
   sleep,
 } from "../../base/mod.ts";
-import { type BookEntry, changeCommand, entryOf } from "../../members/mod.ts";
+import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
@@ -31,15 +31,15 @@ export class OwnEntry {
   }
 
   /**
-   * Resolves when this node may use `key`. Members that take keys from the book must get it first,
+   * Resolves when this node may use `key`. Members that take keys from the registry must get it first,
    * over the links with the old key.
    */
   async announceKey(key: PublicKeyBytes): Promise<void> {
-    const { node: { ports: { clock, log } }, book, isStopped } = this.#parts;
+    const { node: { ports: { clock, log } }, registry, isStopped } = this.#parts;
     const isWaiting = this.#oldKeyUntil === Infinity;
     const keys = this.#keys = [...isWaiting ? this.#keys.slice(0, 1) : this.#keys.slice(-1), key];
     this.#oldKeyUntil = Infinity;
-    if (book.entries.some(({ isFounder }) => !isFounder)) {
+    if (registry.entries.some(({ isFounder }) => !isFounder)) {
       log.info("the old key stays in use until the cluster has stored the new one");
       await pollUntil(clock, () => this.#corrected() === null || isStopped(), { pollMs: POLL_MS });
       await sleep(clock, limits.recordChangeWaitMs); // for the other nodes to apply it
@@ -48,7 +48,8 @@ export class OwnEntry {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, book: { applied, newest }, raft, execute } = this.#parts;
+    const { node: { ports: { clock } }, registry: { applied, newest }, raft, execute } =
+      this.#parts;
     if (clock.now() < this.#updateAt) return;
     this.#updateAt = clock.now() + RETRY_MS;
     if (clock.now() >= this.#oldKeyUntil) this.#keys = this.#keys.slice(-1);
@@ -64,9 +65,9 @@ export class OwnEntry {
   }
 
   /** Null if the entry is right. */
-  #corrected(): BookEntry | null {
-    const { node, book } = this.#parts;
-    const entry = entryOf(book.newest, node.self);
+  #corrected(): RegistryEntry | null {
+    const { node, registry } = this.#parts;
+    const entry = entryOf(registry.newest, node.self);
     if (entry === undefined) return null;
     const own = ownLocation(node);
     const location = isWildcard(own.host) ? entry.location : own;

@@ -98,7 +98,7 @@ export class OwnQuota {
 
   /** The stored quotas with this node's value and without former members. Null if not known yet. */
   #corrected(): MemberQuotas | null {
-    const { book: { applied, newest, self }, state } = this.#parts;
+    const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
     if (state().level < QUOTA_LEVEL || !lists(applied, self)) return null;
     const stored = state().quotas;

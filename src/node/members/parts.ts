@@ -4,11 +4,11 @@ import type { NodeId } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
 import type { NodeContext } from "../context.ts";
 import type { Forks } from "../forks.ts";
-import type { AddressBook } from "./address_book.ts";
+import type { LocalRegistry } from "./local_registry.ts";
 
 export type MemberParts = NodeContext & {
-  readonly era: Uint8Array;
-  readonly book: AddressBook;
+  readonly epoch: Uint8Array;
+  readonly registry: LocalRegistry;
   readonly forks: Forks;
   readonly steadyTimeMs: () => number;
   /** The status of any member, also of this one. Undefined without an answer in time. */

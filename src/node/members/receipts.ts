@@ -20,11 +20,11 @@ import {
 } from "../../base/mod.ts";
 import { RecordTable, type Write } from "../../kv/mod.ts";
 import {
-  type Book,
-  bookIsAt,
   entryOf,
+  type MemberRegistry,
   readReceipt,
   type Receipt,
+  registryIsAt,
   writeReceipt,
 } from "../../members/mod.ts";
 import { call, type Called, type CallTarget, KeyedTransport } from "../../peers/mod.ts";
@@ -75,14 +75,14 @@ export class Receipts {
 
   /** Whether this node has made `receipt`, and has lost the data in which it is stored. */
   isForgotten(receipt: Receipt | undefined): boolean {
-    const { directory } = this.#parts.book.self;
+    const { directory } = this.#parts.registry.self;
     return receipt !== undefined && this.#isGenuine(receipt, directory) &&
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
   /** Whether this node has made `receipt` in another data directory, with which `theirs` lists it. */
-  isOfLostDirectory(receipt: Receipt | undefined, theirs: Book): boolean {
-    const { self } = this.#parts.book;
+  isOfLostDirectory(receipt: Receipt | undefined, theirs: MemberRegistry): boolean {
+    const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;
     return receipt !== undefined && directory !== self.directory &&
       this.#isGenuine(receipt, directory);
@@ -103,12 +103,12 @@ export class Receipts {
     { peers, address, self: identity }: CallTarget,
     request: (levelMax: number, receipt: Receipt) => Uint8Array,
   ): Promise<Result<Called, string>> {
-    const { node: { ports, self, keys }, book, links } = this.#parts;
+    const { node: { ports, self, keys }, registry, links } = this.#parts;
     for (const peer of peers) {
-      const stored = this.#stored(entryOf(book.newest, peer)?.directory ?? "");
+      const stored = this.#stored(entryOf(registry.newest, peer)?.directory ?? "");
       if (keys === undefined || stored === undefined) continue;
       const endpoint = keys.endpointOf(stored.callerSecret);
-      const transport = new KeyedTransport({ endpoint, self, authorised: book.authorised });
+      const transport = new KeyedTransport({ endpoint, self, authorised: registry.authorised });
       try {
         const dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
         const side = { ports, self: identity ?? links.self };
@@ -137,7 +137,7 @@ export class Receipts {
 
   /** The command that stores a new receipt and deletes those of former members. Null if none is needed. */
   #nextReceipt(): Write | null {
-    const { book: { applied, self }, raft, state } = this.#parts;
+    const { registry: { applied, self }, raft, state } = this.#parts;
     if (applied === null || state().level < HISTORY_LEVEL) return null;
     const stored = this.#stored(self.directory);
     const isNeeded = isVoter(raft.membership, self.id, self.directory) &&
@@ -151,7 +151,7 @@ export class Receipts {
     const own = { directory: self.directory, receipt, callerSecret: this.#callerSecret, stamp };
     const former = RECEIPTS.names(state()).filter((one) => !directories.includes(one));
     return {
-      checks: [RECEIPTS.unchanged(state(), self.directory), bookIsAt(applied.revision)],
+      checks: [RECEIPTS.unchanged(state(), self.directory), registryIsAt(applied.revision)],
       mutations: [...former.map((one) => RECEIPTS.delete(one)), RECEIPTS.set(own)],
     };
   }
@@ -161,7 +161,7 @@ export class Receipts {
   }
 
   /** Bytes that only this node can compute. The outer hash keeps others from extending the text. */
-  #derive(purpose: string, directory = this.#parts.book.self.directory): Uint8Array {
+  #derive(purpose: string, directory = this.#parts.registry.self.directory): Uint8Array {
     const { keys, ports: { hash } } = this.#parts.node;
     const text = utf8(`${keys?.privateKey()} ${directory} ${purpose}`);
     return hash.sha256(hash.sha256(text));

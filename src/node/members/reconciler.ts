@@ -1,27 +1,27 @@
 /**
- * What the leader does about members. It founds the cluster, adapts Raft's membership to the address
- * book, and replaces silent voters by spares. Each step follows from committed state alone, so the
+ * What the leader does about members. It founds the cluster, adapts Raft's membership to the member
+ * registry, and replaces silent voters by spares. Each step follows from committed state alone, so the
  * next leader continues where this one stops.
  */
 
 import { limits } from "../../base/mod.ts";
 import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
-  BOOK_LEVEL,
-  type BookEntry,
   bootstrapCommand,
   changeCommand,
   continues,
-  inheritedBook,
+  inheritedRegistry,
   isSettled,
   nextStep,
   ORIGIN_LEVEL,
   originOfFounders,
   PREDECESSOR,
+  REGISTRY_LEVEL,
+  type RegistryEntry,
   returnHash,
   returningTo,
   type Step,
-  type StoredBook,
+  type StoredRegistry,
 } from "../../members/mod.ts";
 import {
   type Index,
@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
-/** The first book takes only so many keys of a founder, which is more than it can have in use. */
+/** The first registry takes only so many keys of a founder, which is more than it can have in use. */
 const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
@@ -71,11 +71,15 @@ export class Reconciler {
   }
 
   #work(): Promise<void> | null {
-    const { book: { applied: book }, raft, state } = this.#parts;
-    if (book === null) return state().level < BOOK_LEVEL ? null : this.#writeFirstBook();
-    const binding = this.#bindLate(book);
+    const { registry: { applied: registry }, raft, state } = this.#parts;
+    if (registry === null) {
+      return state().level < REGISTRY_LEVEL ? null : this.#writeFirstRegistry();
+    }
+    const binding = this.#bindLate(registry);
     if (binding !== null) return binding;
-    if (!isSettled(book, raft.membership) || this.#overdueVoter(book)) return this.#advance(book);
+    if (!isSettled(registry, raft.membership) || this.#overdueVoter(registry)) {
+      return this.#advance(registry);
+    }
     this.#finishingSince.clear();
     return null;
   }
@@ -125,22 +129,22 @@ export class Reconciler {
 
   /** A node counts only when it follows, because it may have the data of another cluster. */
   #bound(member: Member): Member {
-    const { book: { self }, links, raft } = this.#parts;
+    const { registry: { self }, links, raft } = this.#parts;
     if (member.directory !== "") return member;
     if (member.id === self.id) return { ...member, directory: self.directory };
     const follows = (raft.matched.get(member.id) ?? 0) > 0;
     return { ...member, directory: follows && links.directoryOf(member.id) || "" };
   }
 
-  /** Binds a founder that has missed the bootstrap: first in Raft's membership, then in the book. */
-  #bindLate(book: StoredBook): Promise<void> | null {
+  /** Binds a founder that has missed the bootstrap: first in Raft's membership, then in the registry. */
+  #bindLate(registry: StoredRegistry): Promise<void> | null {
     const { raft, input } = this.#parts;
     const { voters, learners } = raft.membership;
-    for (const entry of book.entries.filter(({ directory }) => directory === "")) {
+    for (const entry of registry.entries.filter(({ directory }) => directory === "")) {
       const member = voters.find(({ id }) => id === entry.id);
       if (member === undefined) continue;
       if (member.directory !== "") {
-        return this.#execute(changeCommand(book, { entries: [{ ...entry, ...member }] }));
+        return this.#execute(changeCommand(registry, { entries: [{ ...entry, ...member }] }));
       }
       const bound = this.#bound(member);
       if (bound.directory === "") continue;
@@ -151,9 +155,9 @@ export class Reconciler {
     return null;
   }
 
-  /** The book is made from the configuration of this node. Each member corrects its own entry afterwards. */
-  #writeFirstBook(): Promise<void> {
-    const { node, book: { cluster, entries: configured }, raft, level, state } = this.#parts;
+  /** The registry is made from the configuration of this node. Each member corrects its own entry afterwards. */
+  #writeFirstRegistry(): Promise<void> {
+    const { node, registry: { cluster, entries: configured }, raft, level, state } = this.#parts;
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = memberOf(raft.membership, entry.id);
@@ -164,7 +168,7 @@ export class Reconciler {
       return member === undefined ? [] : [{ ...entry, ...member, keys, version }];
     });
     const founders = entries.map(({ id }) => id);
-    const old = inheritedBook(state(), cluster);
+    const old = inheritedRegistry(state(), cluster);
     const expiresMs = Math.floor(this.#parts.steadyTimeMs()) + limits.returnMs;
     const invitations = returningTo(founders, old).map(({ id, keys }) => {
       const inFiles = configured.find((one) => one.id === id)?.keys.slice(-FOUNDER_KEYS_MAX) ?? [];
@@ -183,42 +187,42 @@ export class Reconciler {
 
   // --- Changes ----------------------------------------------------------------------------------
 
-  async #advance(book: StoredBook): Promise<void> {
+  async #advance(registry: StoredRegistry): Promise<void> {
     const { node, raft, ask } = this.#parts;
     if (this.#now >= this.#target.until) {
       this.#target = { index: raft.commit, until: this.#now + node.timing.electionTimeoutMs };
     }
-    const statuses = await Promise.all(book.entries.map(({ id }) => ask(id)));
-    if (!this.#isCurrent || this.#parts.book.applied?.revision !== book.revision) return;
-    const idsWhere = (holds: (entry: BookEntry, status: NodeStatus) => boolean) =>
-      new Set(book.entries.flatMap((entry, at) => {
+    const statuses = await Promise.all(registry.entries.map(({ id }) => ask(id)));
+    if (!this.#isCurrent || this.#parts.registry.applied?.revision !== registry.revision) return;
+    const idsWhere = (holds: (entry: RegistryEntry, status: NodeStatus) => boolean) =>
+      new Set(registry.entries.flatMap((entry, at) => {
         const status = statuses[at];
         return status !== undefined && holds(entry, status) ? [entry.id] : [];
       }));
-    const ready = idsWhere(({ id }, status) => this.#isReady(id, status, book));
+    const ready = idsWhere(({ id }, status) => this.#isReady(id, status, registry));
     const finishing = idsWhere((entry, status) => this.#isFinishing(entry, status));
     const { membership } = raft;
-    const step = nextStep({ book, membership, leader: node.self, ready, finishing });
-    await (step === null ? this.#replaceSilent(book, ready) : this.#take(step, book));
+    const step = nextStep({ registry, membership, leader: node.self, ready, finishing });
+    await (step === null ? this.#replaceSilent(registry, ready) : this.#take(step, registry));
   }
 
-  #isReady(id: NodeId, status: NodeStatus, book: StoredBook): boolean {
+  #isReady(id: NodeId, status: NodeStatus, registry: StoredRegistry): boolean {
     const { node, raft } = this.#parts;
     const { index } = this.#target;
     const isStored = id === node.self || (raft.matched.get(id) ?? 0) >= index;
     return isStored && lackOf(status, index) === null &&
-      (status.bookRevision ?? 0) >= book.revision;
+      (status.bookRevision ?? 0) >= registry.revision;
   }
 
   /** The requests of a leaving member end by their timeouts, so the leader does not wait longer than those. */
-  #isFinishing({ id, directory, goal }: BookEntry, status: NodeStatus): boolean {
-    if (goal !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
+  #isFinishing({ id, directory, desiredRole }: RegistryEntry, status: NodeStatus): boolean {
+    if (desiredRole !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;
     this.#finishingSince.set(directory, since);
     return status.hasLeft !== true && this.#now < since + limits.requestTimeoutMs;
   }
 
-  async #take(step: Step, book: StoredBook): Promise<void> {
+  async #take(step: Step, registry: StoredRegistry): Promise<void> {
     const { raft, input } = this.#parts;
     switch (step.kind) {
       case "change":
@@ -228,7 +232,9 @@ export class Reconciler {
         return input(() => raft.transfer(new Set(unfit)));
       }
       case "remove":
-        await this.#execute(changeCommand(book, { entries: [{ ...step.entry, goal: "removed" }] }));
+        await this.#execute(
+          changeCommand(registry, { entries: [{ ...step.entry, desiredRole: "removed" }] }),
+        );
     }
   }
 
@@ -247,22 +253,28 @@ export class Reconciler {
   }
 
   /** A voter that has been silent for too long, if there is a spare and nobody else is leaving. */
-  #overdueVoter({ entries }: StoredBook): BookEntry | undefined {
+  #overdueVoter({ entries }: StoredRegistry): RegistryEntry | undefined {
     const { replaceAfterMs = Infinity } = this.#parts.node;
-    const has = (goal: BookEntry["goal"]) => entries.some((entry) => entry.goal === goal);
+    const has = (desiredRole: RegistryEntry["desiredRole"]) =>
+      entries.some((entry) => entry.desiredRole === desiredRole);
     if (!has("spare") || has("leaving")) return undefined;
     const before = this.#now - replaceAfterMs;
     return entries.find(({ id }) => (this.#silentSince.get(id) ?? Infinity) <= before);
   }
 
-  async #replaceSilent(book: StoredBook, ready: ReadonlySet<NodeId>): Promise<void> {
-    const voter = this.#overdueVoter(book);
-    const spare = book.entries.find(({ id, goal }) => goal === "spare" && ready.has(id));
+  async #replaceSilent(registry: StoredRegistry, ready: ReadonlySet<NodeId>): Promise<void> {
+    const voter = this.#overdueVoter(registry);
+    const spare = registry.entries.find(({ id, desiredRole }) =>
+      desiredRole === "spare" && ready.has(id)
+    );
     if (voter === undefined || spare === undefined) return;
     const { log } = this.#parts.node.ports;
     log.warn("a spare replaces a silent voter", { spare: spare.id, voter: voter.id });
-    const entries = [{ ...spare, goal: "voter" }, { ...voter, goal: "leaving" }] as const;
-    await this.#execute(changeCommand(book, { entries }));
+    const entries = [{ ...spare, desiredRole: "voter" }, {
+      ...voter,
+      desiredRole: "leaving",
+    }] as const;
+    await this.#execute(changeCommand(registry, { entries }));
   }
 
   async #execute(command: Command): Promise<void> {

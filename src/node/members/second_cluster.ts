@@ -11,11 +11,11 @@ import {
   shellWord,
 } from "../../base/mod.ts";
 import {
-  BOOK_LEVEL,
-  type BookEntry,
   encodeCall,
   entryOf,
-  type StoredBook,
+  REGISTRY_LEVEL,
+  type RegistryEntry,
+  type StoredRegistry,
   votersOf,
 } from "../../members/mod.ts";
 import { call, KeyedTransport, PlainTransport } from "../../peers/mod.ts";
@@ -43,7 +43,7 @@ export function refuseBootstrap({ self, members, keys, mayFound }: NodeOptions):
 export async function refuseSuccession(
   node: NodeOptions,
   { old, identity, founders }: {
-    readonly old: StoredBook;
+    readonly old: StoredRegistry;
     readonly identity: Identity;
     readonly founders: Membership;
   },
@@ -73,8 +73,8 @@ export function twoClustersRemedy(self: NodeId): string {
 
 /** Calls a member as a node of the old cluster. */
 async function callOldMember(
-  { id, location, keys: theirKeys }: BookEntry,
-  { node, old, identity }: { node: NodeOptions; old: StoredBook; identity: Identity },
+  { id, location, keys: theirKeys }: RegistryEntry,
+  { node, old, identity }: { node: NodeOptions; old: StoredRegistry; identity: Identity },
 ): Promise<"running" | "silent" | "gone"> {
   const { ports, self, keys } = node;
   const transport = keys === undefined || theirKeys.length === 0
@@ -82,9 +82,13 @@ async function callOldMember(
     : new KeyedTransport({ ...keys, self, authorised: new Map([[id, theirKeys]]) });
   try {
     const dialed = await transport.dial([id], peerAddressOf(location), limits.dialTimeoutMs);
-    const levels = { min: BOOK_LEVEL, max: LEVELS.max };
+    const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
     const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
-    const request = encodeCall({ kind: "introduction", location: ownLocation(node), book: null });
+    const request = encodeCall({
+      kind: "introduction",
+      location: ownLocation(node),
+      registry: null,
+    });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
     // If this node has lost its key, the member proves its own and then hangs up.

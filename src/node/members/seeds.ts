@@ -62,8 +62,8 @@ export class Seeds {
   }
 
   search(): void {
-    const { book, links, node } = this.#parts;
-    const missing = [...book.peers.keys()].filter((id) => !links.isUp(id));
+    const { registry, links, node } = this.#parts;
+    const missing = [...registry.peers.keys()].filter((id) => !links.isUp(id));
     for (const state of this.#states) {
       const isDue = missing.length > 0 || node.ports.clock.now() >= state.checkAt;
       if (state.isBusy || !isDue) continue;
@@ -74,7 +74,7 @@ export class Seeds {
 
   /** Returns the problem of the seed, or null. A seed for this node alone has none. */
   async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
-    const { book: { peers }, links, node } = this.#parts;
+    const { registry: { peers }, links, node } = this.#parts;
     const own = peerAddressOf(ownLocation(node));
     const found = await resolveSeed(node.ports.network, seed, own.port);
     if (!found.ok) return found.error;

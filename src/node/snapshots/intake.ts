@@ -97,7 +97,7 @@ export class SnapshotIntake {
     const finished = await transfer.receiver.finish();
     if (this.#transfer === transfer) this.#transfer = null;
     if (!finished.ok) return this.#failed(from, chunk, finished.error);
-    // The mark of this snapshot will be appended to the log, so older versions must be excluded first.
+    // A reference to this snapshot will be appended to the log, so older versions must be excluded first.
     if (this.#context.level.raise(finished.value.level)) this.#context.onLevelRaised();
     if (transfer.inMemory) {
       this.#context.applier.restore(chunk.snapshot);

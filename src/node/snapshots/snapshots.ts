@@ -45,9 +45,9 @@ export class Snapshots {
   readonly #snapshotter: Snapshotter;
   readonly #sender: SnapshotSender;
   readonly #intake: SnapshotIntake;
-  /** Index of the newest marked snapshot. Older ones are deleted when the next one is marked. */
+  /** Index of the newest snapshot that the log refers to. Older ones are deleted when it refers to the next. */
   #newest: Index;
-  /** Size of the newest marked snapshot. */
+  /** Size of the newest snapshot that the log refers to. */
   #bytes: number;
   /** Size of the log between it and the next one. */
   #logBytes = 0;
@@ -123,8 +123,8 @@ export class Snapshots {
    */
   renew(index: Index): void {
     const { applier, raft, directory } = this.#context;
-    const isMarkPending = raft.status.snapshot.index > directory.wal.status().mark.index;
-    if (applier.applied >= Math.max(index, 1) && !isMarkPending && this.#mayTake()) {
+    const isRefPending = raft.status.snapshot.index > directory.wal.status().snapshotRef.index;
+    if (applier.applied >= Math.max(index, 1) && !isRefPending && this.#mayTake()) {
       void this.#take();
     }
   }
@@ -163,15 +163,15 @@ export class Snapshots {
     if (!this.#hasPlace()) return null;
     const { applier, clock, directory, node, raft } = this.#context;
     const ref = raft.snapshotAt(applier.applied);
-    const image = applier.kv.freeze();
-    const head = { cluster: directory.identity.cluster, ref, level: image.level };
+    const snapshotData = applier.kv.freeze();
+    const head = { cluster: directory.identity.cluster, ref, level: snapshotData.level };
     return {
       cluster: node.clusterName,
       clusterId: hex(head.cluster),
-      revision: image.applied,
-      frames: snapshotFrames(node.ports.hash, head, image),
+      revision: snapshotData.applied,
+      frames: snapshotFrames(node.ports.hash, head, snapshotData),
       pause: pauseWhenBusy(clock, () => applier.applied),
-      close: () => image.close(),
+      close: () => snapshotData.close(),
     };
   }
 
@@ -202,7 +202,7 @@ export class Snapshots {
   }
 
   /**
-   * The mark of the snapshot at `index` is durable. Deletes what is older than the one before it.
+   * The reference to the snapshot at `index` is durable. Deletes what is older than the one before it.
    */
   async marked(index: Index): Promise<void> {
     assert(index >= this.#newest, "snapshots are marked in order");
@@ -299,9 +299,9 @@ export class Snapshots {
     const { raft, applier, input } = this.#context;
     this.#logBytes = applier.sinceSnapshot.bytes;
     const ref = raft.snapshotAt(applier.applied);
-    const image = applier.kv.freeze();
+    const snapshotData = applier.kv.freeze();
     applier.snapshotStarted();
-    const durable = await this.#snapshotter.take(ref, image);
+    const durable = await this.#snapshotter.take(ref, snapshotData);
     if (durable) input(() => raft.compact(ref));
     return durable;
   }

@@ -1,10 +1,10 @@
 /**
- * Takes snapshots of this node's own state. A frozen image of the state machine is written block by
+ * Takes snapshots of this node's own state. A frozen view of the state machine is written block by
  * block while the node continues to work.
  */
 
 import { type Clock, err, Histogram, lengthOf, type Log, ok, type Result } from "../../base/mod.ts";
-import type { Image } from "../../kv/mod.ts";
+import type { SnapshotData } from "../../kv/mod.ts";
 import type { SnapshotRef } from "../../raft/mod.ts";
 import {
   describeFault,
@@ -16,7 +16,7 @@ import type { SnapshotMetrics } from "../types.ts";
 import { Pace } from "./pace.ts";
 
 /**
- * An image keeps a copy of each item that is overwritten before it is written. So the more clients
+ * Snapshot data keeps a copy of each item that is overwritten before it is written. So the more clients
  * overwrite, the faster it must be written. Copies of this share of the written bytes are normal.
  */
 const KEPT_SHARE = 1 / 32;
@@ -54,15 +54,15 @@ export class Snapshotter {
   }
 
   /**
-   * Writes `image` as the snapshot `ref`, and closes it. Returns true when the snapshot is durable.
+   * Writes `snapshotData` as the snapshot `ref`, and closes it. Returns true when the snapshot is durable.
    * A failure is only logged, because the log still contains everything. A later attempt may
    * succeed.
    */
-  async take(ref: SnapshotRef, image: Image): Promise<boolean> {
+  async take(ref: SnapshotRef, snapshotData: SnapshotData): Promise<boolean> {
     const startedAt = this.#clock.now();
-    const writing = this.#writing = this.#write(ref, image);
+    const writing = this.#writing = this.#write(ref, snapshotData);
     const written = await writing;
-    image.close();
+    snapshotData.close();
     this.#writing = undefined;
     if (written === null) return false;
     const { index } = ref.position;
@@ -86,30 +86,33 @@ export class Snapshotter {
   }
 
   /** Returns the size of the snapshot, or null if it was given up. */
-  async #write(ref: SnapshotRef, image: Image): Promise<Result<number, StorageError> | null> {
-    const created = this.#store.create(ref, image.level);
+  async #write(
+    ref: SnapshotRef,
+    snapshotData: SnapshotData,
+  ): Promise<Result<number, StorageError> | null> {
+    const created = this.#store.create(ref, snapshotData.level);
     if (!created.ok) return created;
-    const bytes = await this.#writeBlocks(created.value, image);
+    const bytes = await this.#writeBlocks(created.value, snapshotData);
     if (!bytes?.ok) {
       created.value.abort();
       return bytes;
     }
-    const finished = await created.value.finish(image.digest);
+    const finished = await created.value.finish(snapshotData.digest);
     return finished.ok ? bytes : err(finished.error);
   }
 
   async #writeBlocks(
     writer: SnapshotWriter,
-    image: Image,
+    snapshotData: SnapshotData,
   ): Promise<Result<number, StorageError> | null> {
     let bytes = 0;
     const pace = new Pace(this.#clock);
-    for (const block of image.blocks()) {
+    for (const block of snapshotData.blocks()) {
       if (this.#isClosed) return null;
       const appended = await writer.append(...block);
       if (!appended.ok) return appended;
       bytes += lengthOf(block);
-      const excessBytes = image.keptBytes - KEPT_SHARE * bytes;
+      const excessBytes = snapshotData.keptBytes - KEPT_SHARE * bytes;
       writer.isUrgent = excessBytes >= URGENT_FROM_BYTES;
       if (excessBytes < NO_PAUSES_FROM_BYTES) await pace.pause();
       else {

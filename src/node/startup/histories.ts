@@ -30,7 +30,7 @@ export type LogOutline = {
   readonly checks: Uint32Array;
   /** The committed memberships in hexadecimal, beginning with that of the snapshot. */
   readonly memberships: readonly { readonly index: Index; readonly members: string }[];
-  /** The revision of the address book; 0 without one. */
+  /** The revision of the member registry; 0 without one. */
   readonly bookRevision: number;
 };
 

@@ -22,14 +22,14 @@ import {
 } from "../../base/mod.ts";
 import { QUOTA_LEVEL } from "../../kv/mod.ts";
 import {
-  type Book,
-  BOOK_LEVEL,
   type Conflict,
   decodeCall,
-  encodeBook,
   encodeCall,
+  encodeRegistry,
   type Invitation,
   lists,
+  type MemberRegistry,
+  REGISTRY_LEVEL,
 } from "../../members/mod.ts";
 import {
   call,
@@ -90,13 +90,13 @@ const RETRY_MS = 250;
 
 /** Succeeds at once if this node has joined with this invitation, so that a command can be repeated. */
 export async function joinCluster(options: JoinOptions): Promise<Result<void, JoinError>> {
-  const { ports, directory: path, invitation: { clusterName, era, name: node } } = options;
+  const { ports, directory: path, invitation: { clusterName, epoch, name: node } } = options;
   const cluster = clusterId(ports.hash, clusterName);
-  const place = { ...ports, path, cluster, era, node, level: BOOK_LEVEL };
+  const place = { ...ports, path, cluster, epoch, node, level: REGISTRY_LEVEL };
   const opened = await openJoiningDirectory(place, ports.hash.sha256(options.invitation.secret));
   if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
   const directory = opened.value;
-  const levels = { min: BOOK_LEVEL, max: LEVELS.max };
+  const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
   const self = { id: node, cluster: clusterOf(place), directory: directory.id, boot: 0, levels };
   try {
     return directory.isComplete ? ok() : await join(options, self, directory);
@@ -112,7 +112,7 @@ async function join(
 ): Promise<Result<void, JoinError>> {
   const admitted = await whileListening(options, self, () => askAll(options, self));
   if (admitted.ok) {
-    const made = await directory.complete(encodeBook(admitted.value));
+    const made = await directory.complete(encodeRegistry(admitted.value));
     return made.ok ? ok() : err({ reason: describeStorageError(made.error) });
   }
   const { reason, isSent, conflict } = admitted.error;
@@ -124,8 +124,8 @@ async function join(
 async function whileListening(
   { ports, location, listen = peerAddressOf(location) }: JoinOptions,
   self: SelfIdentity,
-  work: () => Promise<Result<Book, Miss>>,
-): Promise<Result<Book, Miss>> {
+  work: () => Promise<Result<MemberRegistry, Miss>>,
+): Promise<Result<MemberRegistry, Miss>> {
   try {
     const listener = await answerProbes(ports, listen, self.directory);
     return await work().finally(() => listener.close());
@@ -138,7 +138,10 @@ async function whileListening(
 }
 
 /** Asks one member after the other, until one has decided or the time is over. */
-async function askAll(options: JoinOptions, self: SelfIdentity): Promise<Result<Book, Miss>> {
+async function askAll(
+  options: JoinOptions,
+  self: SelfIdentity,
+): Promise<Result<MemberRegistry, Miss>> {
   const { ports: { clock }, invitation: { clusterName }, timeoutMs } = options;
   const giveUpAt = clock.now() + timeoutMs;
   const unresolved = new Set<string>();
@@ -210,7 +213,7 @@ async function ask(
   options: JoinOptions,
   self: SelfIdentity,
   contact: Contact,
-): Promise<Result<Book, Miss>> {
+): Promise<Result<MemberRegistry, Miss>> {
   const { ports, invitation: { secret }, location, version, isSpare } = options;
   const where = hostAndPort(contact.address.host, contact.address.port);
   const stranger = `the node at ${where} is not of the cluster that this invitation is for`;
@@ -243,7 +246,7 @@ async function ask(
     return err({ reason, isFinal: true, isSent: true, conflict: message.what });
   }
   const own = { id: self.id, directory: hex(self.directory) };
-  if (message?.kind === "admission" && lists(message.book, own)) return ok(message.book);
+  if (message?.kind === "admission" && lists(message.registry, own)) return ok(message.registry);
   return err({ reason: `${where} gave no valid answer`, isFinal: false, isSent: true });
 }
 

@@ -9,8 +9,8 @@
  */
 
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
-import { ImageLoader, type KvState } from "../../kv/mod.ts";
-import { decodeBook, hasChangedMembers, storedBook } from "../../members/mod.ts";
+import { type KvState, SnapshotLoader } from "../../kv/mod.ts";
+import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
 import type { Start } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
@@ -110,8 +110,8 @@ type Opened = {
   readonly node: FoundNode;
   readonly cluster: Uint8Array;
   /** Undefined: the identity file is lost. */
-  readonly era: Uint8Array | undefined;
-  /** Undefined: the directory has no address book. */
+  readonly epoch: Uint8Array | undefined;
+  /** Undefined: the directory has no member registry. */
   readonly origin: string | undefined;
   /** The id of the data directory, and those of the voters in its log, in hexadecimal. */
   readonly id: string;
@@ -199,14 +199,14 @@ function openWithout(
       if (opened.some(({ log }) => log.commit > used.last.index)) return false;
       const lacking = missingIn(trusted, directory).length;
       if (2 * lacking !== voters.length) return lacking < majority(voters.length);
-      const book = storedBook(state, hex(cluster));
-      return voters.length > 0 && (book === null || !hasChangedMembers(book));
+      const registry = storedRegistry(state, hex(cluster));
+      return voters.length > 0 && (registry === null || !hasChangedMembers(registry));
     },
     isNamed: (name) => {
-      const era = opened.find(({ era }) => era !== undefined)?.era;
+      const epoch = opened.find(({ epoch }) => epoch !== undefined)?.epoch;
       const { hash } = ports;
-      return era === undefined ||
-        bytesEqual(clusterOf({ hash, cluster: clusterId(hash, name), era }), cluster);
+      return epoch === undefined ||
+        bytesEqual(clusterOf({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
@@ -257,7 +257,7 @@ function describe(
 ): Opened {
   const { identity, halted, isDiverged, salvage, release } = directory;
   const file = readSideFile(place, "members");
-  const book = file.ok && file.value !== undefined ? decodeBook(file.value) : undefined;
+  const registry = file.ok && file.value !== undefined ? decodeRegistry(file.value) : undefined;
   const last = lastOf(directory);
   const isHalted = halted !== undefined;
   const hasLoss = salvage !== undefined &&
@@ -284,19 +284,19 @@ function describe(
       ...damage && { damage },
     },
     cluster: identity.cluster,
-    era: salvage?.hasIdentity === false ? undefined : identity.era,
-    origin: book?.ok ? book.value.origin : undefined,
+    epoch: salvage?.hasIdentity === false ? undefined : identity.epoch,
+    origin: registry?.ok ? registry.value.origin : undefined,
     id: hex(identity.directory),
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
     log: outlineOf(directory.recovered, {
       hash: place.hash,
-      bookRevision: book?.ok ? book.value.revision : 0,
+      bookRevision: registry?.ok ? registry.value.revision : 0,
     }),
     release,
   };
 }
 
-/** Clusters of one name have the same id. Without address books, their members tell them apart. */
+/** Clusters of one name have the same id. Without member registries, their members tell them apart. */
 function isSameCluster(one: Opened, other: Opened): boolean {
   if (!bytesEqual(one.cluster, other.cluster)) return false;
   if (one.origin !== undefined && other.origin !== undefined) return one.origin === other.origin;
@@ -340,7 +340,7 @@ async function loadStart(
     const state = await loadSnapshot(snapshots, snapshot, options);
     return state.ok ? ok({ state: state.value }) : state;
   }
-  const saved = await ImageLoader.salvage(salvage.partial, options);
+  const saved = await SnapshotLoader.salvage(salvage.partial, options);
   return saved !== undefined ? ok(saved) : err(
     `${describeFault(salvage.fault)}; the snapshot has lost its first block, so restore a backup`,
   );

@@ -13,14 +13,14 @@ import {
 } from "../../backup/mod.ts";
 import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../base/mod.ts";
 import {
-  type Book,
   type Configured,
-  encodeBook,
-  provisionalBook,
+  encodeRegistry,
+  type MemberRegistry,
+  provisionalRegistry,
   type RestoredMembers,
   restoredMembers,
   REVISIONS_SKIPPED,
-  storedBook,
+  storedRegistry,
 } from "../../members/mod.ts";
 import {
   type BackupReader,
@@ -69,29 +69,34 @@ export async function restoreNode(
       return refused(`revision ${last} is too high to continue from; use keva import`);
     }
     const cluster = clusterId(hash, clusterName);
-    const era = eraOf(hash, reader, { digest: backup.digest, last });
-    const place = { ...ports, path: directory, cluster, era, node: self };
+    const epoch = epochOf(hash, reader, { digest: backup.digest, last });
+    const place = { ...ports, path: directory, cluster, epoch, node: self };
     const ref = { position: { index: revision, term }, membership: bootstrapMembership(members) };
-    const image = new BackupCopy(reader, { backup, revision, hash, pause });
-    const oldBook = () =>
-      image.records ? storedBook(image.records, hex(reader.head.cluster)) : null;
+    const snapshotData = new BackupCopy(reader, { backup, revision, hash, pause });
+    const oldRegistry = () =>
+      snapshotData.records ? storedRegistry(snapshotData.records, hex(reader.head.cluster)) : null;
     const restored = await restoreDataDirectory(place, {
       ref,
       level: reader.head.level,
-      image,
+      snapshotData,
       onLeft,
-      role: () => roleOf(options, oldBook()),
+      role: () => roleOf(options, oldRegistry()),
     });
     if (restored.ok) {
-      const known = restoredMembers(oldBook(), options);
-      return known.ok ? ok({ ...known.value, size: image.size, revision }) : refused(known.error);
+      const known = restoredMembers(oldRegistry(), options);
+      return known.ok
+        ? ok({ ...known.value, size: snapshotData.size, revision })
+        : refused(known.error);
     }
     const { error } = restored;
     return "isDamaged" in error ? err(error) : refused(describeStorageError(error));
   }, hash);
 }
 
-function roleOf(options: RestoreOptions, old: Book | null): Result<RestoredRole, BackupFault> {
+function roleOf(
+  options: RestoreOptions,
+  old: MemberRegistry | null,
+): Result<RestoredRole, BackupFault> {
   const { self, ports: { random } } = options;
   const members = restoredMembers(old, options);
   if (!members.ok) return refused(members.error);
@@ -100,8 +105,10 @@ function roleOf(options: RestoreOptions, old: Book | null): Result<RestoredRole,
     return ok({ kind: "founder", membership: bootstrapMembership(founders.map((id) => ({ id }))) });
   }
   const id = random.bytes(ID_BYTES);
-  const book = encodeBook(provisionalBook(old, { id: self, directory: hex(id) }, options));
-  return ok({ kind: "joiner", joined: { id, book } });
+  const registry = encodeRegistry(
+    provisionalRegistry(old, { id: self, directory: hex(id) }, options),
+  );
+  return ok({ kind: "joiner", joined: { id, registry } });
 }
 
 function refused(reason: string): Result<never, BackupFault> {
@@ -109,11 +116,11 @@ function refused(reason: string): Result<never, BackupFault> {
 }
 
 /**
- * The era keeps nodes of the old cluster out of the new one, even if both have the same name. It is
- * made from the backup, so all nodes that are restored from one backup have the same era,
+ * The epoch keeps nodes of the old cluster out of the new one, even if both have the same name. It is
+ * made from the backup, so all nodes that are restored from one backup have the same epoch,
  * unless they continue after different revisions.
  */
-function eraOf(
+function epochOf(
   hash: Hash,
   { head }: BackupReader,
   { digest, last }: { readonly digest: string; readonly last: number },

@@ -13,7 +13,12 @@ import {
   type Result,
   shellWord,
 } from "../../base/mod.ts";
-import { BOOK_LEVEL, entryOf, inheritedBook, type StoredBook } from "../../members/mod.ts";
+import {
+  entryOf,
+  inheritedRegistry,
+  REGISTRY_LEVEL,
+  type StoredRegistry,
+} from "../../members/mod.ts";
 import { KeyedTransport, Links, PlainTransport, type Transport } from "../../peers/mod.ts";
 import {
   decodeMembership,
@@ -29,7 +34,7 @@ import {
   writeMarkerFile,
 } from "../../storage/mod.ts";
 import { ClusterLevel, levelMismatch } from "../cluster_level.ts";
-import { AddressBook } from "../members/address_book.ts";
+import { LocalRegistry } from "../members/local_registry.ts";
 import { Node } from "../node.ts";
 import type { Started } from "../parts.ts";
 import { clusterId, type NodeOptions, ownLocation, type Permanence } from "../options.ts";
@@ -72,7 +77,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return found;
   }
-  const { kv, level, book } = found.value;
+  const { kv, level, registry } = found.value;
   directory.raiseLevel(level.min); // the last start may have ended before this
   const recovered = latestMembership(directory);
   const starts = new PeerStarts(options);
@@ -88,21 +93,22 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
       levels: level,
     },
     listen: options.listen ?? peerAddressOf(ownLocation(options)),
-    peers: book.peers,
+    peers: registry.peers,
     starts,
-    checkMember: (id, directory) => book.refuse({ id, directory }, node?.membership ?? recovered),
+    checkMember: (id, directory) =>
+      registry.refuse({ id, directory }, node?.membership ?? recovered),
     isUnbound: (id) => {
       const membership = node?.membership ?? recovered;
       return !isBootstrapping(membership) && isVoter(membership, id, "");
     },
     onCall: (request) => node?.inbox.onCall(request) ?? Promise.resolve(EMPTY),
     onMessage: (from, message) => node?.inbox.onMessage(from, message),
-    isPredecessor: (cluster) => cluster === (book.inherited ?? book.predecessor)?.cluster,
+    isPredecessor: (cluster) => cluster === (registry.inherited ?? registry.predecessor)?.cluster,
     answers: (peer) => node?.inbox.answers(peer) ?? Promise.resolve(false),
     onUp: (peer) => node?.inbox.onPeerUp(peer),
     onDown: (peer) => node?.inbox.onPeerDown(peer),
   });
-  links.authorise(book.authorised, book.guests);
+  links.authorise(registry.authorised, registry.guests);
   try {
     await links.start();
   } catch (error) {
@@ -110,7 +116,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     await directory.release();
     return err({ reason: `cannot listen for the other nodes: ${error.reason}` });
   }
-  node = new Node(options, { directory, links, starts, book, kv, level });
+  node = new Node(options, { directory, links, starts, registry, kv, level });
   return ok(node);
 }
 
@@ -130,34 +136,34 @@ async function initialState(
   directory: DataDirectory,
   loader: StateLoader,
   options: NodeOptions,
-): Promise<Result<Pick<Started, "kv" | "level" | "book">, StartError>> {
+): Promise<Result<Pick<Started, "kv" | "level" | "registry">, StartError>> {
   const { levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
   const kv = await loader.take(directory.snapshots, snapshot);
   if (!kv.ok) return err({ reason: kv.error });
   const level = new ClusterLevel(levelMax, kv.value, entries);
-  const book = new AddressBook(options, directory.identity, kv.value);
-  if (book.newest !== null) level.raise(BOOK_LEVEL); // the log of a new member does not show it yet
-  if (book.removal !== null) return err({ reason: book.removal, isPermanent: true });
-  const old = inheritedBook(kv.value, book.cluster);
+  const registry = new LocalRegistry(options, directory.identity, kv.value);
+  if (registry.newest !== null) level.raise(REGISTRY_LEVEL); // the log of a new member does not show it yet
+  if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
+  const old = inheritedRegistry(kv.value, registry.cluster);
   const mismatch = levelMismatch(level) ??
-    (book.newest === null ? membershipMismatch(directory, options, old) : null);
+    (registry.newest === null ? membershipMismatch(directory, options, old) : null);
   if (mismatch !== null) return err({ reason: mismatch });
   const founders = latestMembership(directory);
-  const reason = old !== null && book.newest === null && isBootstrapping(founders)
+  const reason = old !== null && registry.newest === null && isBootstrapping(founders)
     ? await refuseSuccession(options, { old, identity: directory.identity, founders })
     : null;
-  if (reason === null) return ok({ kv: kv.value, level, book });
+  if (reason === null) return ok({ kv: kv.value, level, registry });
   // Otherwise a later start, while the old cluster is down for a moment, would replace it.
   await writeMarkerFile({ disk: options.ports.disk, path: options.directory }, "halted", reason);
   return err({ reason, isPermanent: true });
 }
 
-/** Without an address book, only the configuration has the addresses of the members. */
+/** Without a member registry, only the configuration has the addresses of the members. */
 function membershipMismatch(
   directory: DataDirectory,
   { self, members, keys }: NodeOptions,
-  old: StoredBook | null,
+  old: StoredRegistry | null,
 ): string | null {
   if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
     return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
@@ -166,7 +172,7 @@ function membershipMismatch(
       }"`;
   }
   const recovered = latestMembership(directory);
-  // Then there is a book in the log or on other nodes, and only its file is missing.
+  // Then there is a registry in the log or on other nodes, and only its file is missing.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
   // After a restore, founders that had been replaced are admitted later.

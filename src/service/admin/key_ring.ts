@@ -37,8 +37,8 @@ export type NodeKeys = OwnKey & {
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
-  /** The address book has the key of this node although it has not joined, so no file needs to list it. */
-  readonly isKeyInBook?: boolean;
+  /** The member registry has the key of this node although it has not joined, so no file needs to list it. */
+  readonly isKeyInRegistry?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
   readonly replica: Replica;
   readonly hash: Hash;
@@ -90,7 +90,7 @@ export class KeyRing {
     const nodes = [...new Set(this.#stillTrusted.map(({ node }) => node))];
     if (nodes.length === 0) return ok();
     const reason = `the key of ${listText(nodes)} is not in the files any more, but the cluster ` +
-      "takes it from its address book; put it back if that was a mistake, or remove the node " +
+      "takes it from its member registry; put it back if that was a mistake, or remove the node " +
       `for good with "keva member remove ${nodes.map(shellWord).join(" ")}"`;
     this.#options.log.error("key not revoked", { reason });
     return err(refusal("keysInvalid", `${reason}.`));
@@ -131,7 +131,7 @@ export class KeyRing {
     const inUse = [...authorised].flatMap(([node, keys]: [string, readonly Uint8Array[]]) =>
       keys.map((bytes) => ({ node, key: { bytes, comment: node } }))
     );
-    const own = this.#options.isKeyInBook ? [{ node: replica.id, key: this.#own }] : [];
+    const own = this.#options.isKeyInRegistry ? [{ node: replica.id, key: this.#own }] : [];
     const inFiles = replica.hasJoined
       ? []
       : [...without(own, this.#authorised), ...this.#authorised];
@@ -167,8 +167,8 @@ export class KeyRing {
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
     const { id, hasJoined } = this.#options.replica;
-    // The others take its key from the address book.
-    if (hasJoined || this.#options.isKeyInBook) return true;
+    // The others take its key from the member registry.
+    if (hasJoined || this.#options.isKeyInRegistry) return true;
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }
 

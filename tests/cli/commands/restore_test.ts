@@ -92,8 +92,8 @@ function withDigest(digest: string): Uint8Array {
   const hash = nativeHash();
   const ref = { position: { index: 0, term: 1 }, membership: { voters: [], learners: [] } };
   const head = { cluster: new Uint8Array(16), ref, level: 1 };
-  const image = new KvState(hash).freeze();
-  const frames = snapshotFrames(hash, head, { digest, blocks: () => image.blocks() });
+  const snapshotData = new KvState(hash).freeze();
+  const frames = snapshotFrames(hash, head, { digest, blocks: () => snapshotData.blocks() });
   return concat([...frames.map((frame) => frame.slice())]);
 }
 

@@ -45,7 +45,7 @@ export class Visitor {
       "an invitation",
       () => this.#client.inviteMember(node.name),
     );
-    // The other nodes are not at their addresses in the book: see `ClusterOptions.dialed`.
+    // The other nodes are not at their addresses in the registry: see `ClusterOptions.dialed`.
     const seeds = this.#cluster.nodes.map(({ address, peerPort }) =>
       `--seed=${address}:${peerPort}`
     );

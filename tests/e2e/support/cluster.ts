@@ -42,7 +42,7 @@ export type ClusterOptions = {
   readonly dataOf?: Readonly<Record<string, string>>;
   /**
    * Returns the port of a proxy through which `from` connects to `to`. So that no link avoids its
-   * proxy, each node puts an address into the address book at which it does not listen.
+   * proxy, each node puts an address into the member registry at which it does not listen.
    */
   readonly dialed?: (from: Node, to: Node) => number;
   /** The limit of open files for each node. By default it is that of this process. */

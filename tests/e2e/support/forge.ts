@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { latin1Bytes, latin1Text } from "../../../src/base/mod.ts";
-import { ImageLoader } from "../../../src/kv/snapshot/image_loader.ts";
+import { SnapshotLoader } from "../../../src/kv/snapshot/loader.ts";
 import { nativeDisk, nativeHash } from "../../../src/platform/mod.ts";
 import { snapshotFrames } from "../../../src/storage/mod.ts";
 import { SnapshotFileReader } from "../../../src/storage/snapshot_reader.ts";
@@ -36,7 +36,7 @@ function forgeFile(path: string, from: string, to: string): void {
 
 /** Only the error for a wrong digest says what the right one is. */
 function digestOf(blocks: readonly Uint8Array[]): string {
-  const loader = new ImageLoader(nativeHash());
+  const loader = new SnapshotLoader(nativeHash());
   for (const block of blocks) assert.ok(loader.block(block).ok);
   const loaded = loader.finish("wrong");
   return /has (\w+)$/.exec(loaded.ok ? "" : loaded.error)?.[1] ?? assert.fail();

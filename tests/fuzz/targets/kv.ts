@@ -1,4 +1,4 @@
-/** Commands, outcomes, images, and replies of the leader. */
+/** Commands, outcomes, snapshot data, and replies of the leader. */
 
 import { ByteWriter, concat, hex, type Result, utf8, V8_TYPE } from "../../../src/base/mod.ts";
 import {
@@ -7,8 +7,8 @@ import {
   decodeOutcome,
   describeCommand,
   encodeCommand,
-  ImageLoader,
   KvState,
+  SnapshotLoader,
   stampCommand,
 } from "../../../src/kv/mod.ts";
 import { decodeReply, encodeReplies, type Reply } from "../../../src/node/writes/reply.ts";
@@ -121,7 +121,7 @@ export const commands: Target = {
 export const actions: Target = {
   name: "actions",
   smokeCases: 2_500,
-  allocationBytesBase: 8 * 1024 * 1024, // Two states and an image have buffers of fixed size.
+  allocationBytesBase: 8 * 1024 * 1024, // Two states and snapshot data have buffers of fixed size.
   seeds: () => LEVEL_3_COMMANDS.map(encodeCommand),
   run(input) {
     const decoded = decodeCommand(input);
@@ -130,7 +130,7 @@ export const actions: Target = {
     const { state } = level3Run();
     const outcome = state.apply(state.applied + 1, input);
     expect(decodeOutcome(encodeOutcome(outcome)).ok, () => "the outcome cannot be decoded");
-    const again = loadImage(packed(state), state.digest());
+    const again = loadSnapshotData(packed(state), state.digest());
     expect(again.ok, () => `the image cannot be loaded: ${again.ok || again.error}`);
     return `${
       "reason" in outcome ? outcome.reason : outcome.kind
@@ -220,16 +220,16 @@ export const memberships: Target = {
 };
 
 /** Images of the state. Each block follows its length. */
-export const images: Target = {
-  name: "images",
+export const snapshotData: Target = {
+  name: "snapshot-data",
   smokeCases: 5_000,
   allocationBytesBase: 4 * 1024 * 1024, // Blocks are written into buffers of fixed size.
   seeds: () => [...[[], ["a"], ["a", "b", "colour"]].map(stateOf), level3Run().state].map(packed),
   run(input) {
-    const loaded = loadImage(input);
+    const loaded = loadSnapshotData(input);
     if (!loaded.ok) return loaded.error;
     const state = loaded.value;
-    const again = loadImage(packed(state), state.digest());
+    const again = loadSnapshotData(packed(state), state.digest());
     expect(again.ok, () => `the written image cannot be loaded: ${again.ok || again.error}`);
     expect(state.size * 18 <= input.length, () => `${state.size} items`);
     return "loaded";
@@ -259,8 +259,8 @@ function packed(state: KvState): Uint8Array {
 }
 
 /** By default it expects the digest of the content, so that a wrong digest does not hide other faults. */
-function loadImage(input: Uint8Array, digest?: string): Result<KvState, string> {
-  const loader = new ImageLoader(hash);
+function loadSnapshotData(input: Uint8Array, digest?: string): Result<KvState, string> {
+  const loader = new SnapshotLoader(hash);
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   for (let at = 0; at + 4 <= input.length;) {
     const end = Math.min(input.length, at + 4 + view.getUint32(at, true));

@@ -1,4 +1,4 @@
-/** Calls between nodes, which contain address books, and invitations. */
+/** Calls between nodes, which contain member registries, and invitations. */
 
 import assert from "node:assert/strict";
 import { latin1Text, setU32At } from "../../../src/base/mod.ts";
@@ -9,7 +9,7 @@ import {
   parseInvitation,
 } from "../../../src/members/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
-import { bookOf, entry, INVITATION } from "../../members/samples.ts";
+import { entry, INVITATION, registryOf } from "../../members/samples.ts";
 import type { Target } from "../target.ts";
 
 const hash = nativeHash();
@@ -19,14 +19,14 @@ export const calls: Target = {
   name: "calls",
   smokeCases: 1_500,
   seeds: () => {
-    const book = bookOf({ a: "voter", b: "spare" });
+    const registry = registryOf({ a: "voter", b: "spare" });
     const { location, keys, version } = entry("c");
     const { secret } = INVITATION;
     return [
-      encodeCall({ kind: "introduction", location, book }),
-      encodeCall({ kind: "introduction", location, book: null }),
+      encodeCall({ kind: "introduction", location, registry }),
+      encodeCall({ kind: "introduction", location, registry: null }),
       encodeCall({ kind: "application", secret, location, keys, version, isSpare: true }),
-      encodeCall({ kind: "admission", book }),
+      encodeCall({ kind: "admission", registry }),
       encodeCall({ kind: "refusal", isFinal: true, reason: "no" }),
       encodeCall({ kind: "conflict", what: "address", reason: "no" }),
     ];

@@ -6,7 +6,7 @@ import { etcdJson, etcdMessages } from "./etcd.ts";
 import { requests, targets } from "./http.ts";
 import { headerBlocks, http2Frames, protobuf } from "./http2.ts";
 import { authorisedKeys, privateKeys } from "./keys.ts";
-import { actions, commands, images, memberships, outcomes, replies } from "./kv.ts";
+import { actions, commands, memberships, outcomes, replies, snapshotData } from "./kv.ts";
 import { calls, invitations } from "./members.ts";
 import { greetings, peerFrames, peerMessages } from "./peers.ts";
 import { policies } from "./policies.ts";
@@ -18,7 +18,7 @@ export const TARGETS: readonly Target[] = [
   commands,
   actions,
   outcomes,
-  images,
+  snapshotData,
   wal,
   snapshots,
   directory,

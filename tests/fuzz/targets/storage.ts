@@ -51,9 +51,9 @@ export const wal: Target = {
       return `${found.error.code} ${found.error.reason}`;
     }
     const { replay, end, segments, decisions, lastFrame } = found.value;
-    const { startIndex, lastIndex, mark } = replay.shape;
+    const { startIndex, lastIndex, snapshotRef } = replay.shape;
     const kept = replay.after(0).entries;
-    expect(lastIndex >= mark.position.index, () => `ends at ${lastIndex}, below its mark`);
+    expect(lastIndex >= snapshotRef.position.index, () => `ends at ${lastIndex}, below its mark`);
     expect(lastFrame.bytes.length > 0 && end.sequence > 0, () => "there is no last frame");
     const sizeBytes = kept.reduce((sum, { payload }) => sum + payload.length + 22, 0);
     expect(sizeBytes <= input.length, () => `${sizeBytes} bytes of entries`);

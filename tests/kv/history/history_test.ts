@@ -6,10 +6,10 @@ import {
   type Change,
   type Cursor,
   encodeCommand,
-  ImageLoader,
   type Item,
   KvState,
   type Mutation,
+  SnapshotLoader,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { fc } from "../../support/property.ts";
@@ -113,10 +113,10 @@ Deno.test("History is bounded in bytes, of new and previous values", () => {
 Deno.test("History of a state that an image gave begins behind the image", () => {
   const state = new KvState(hash);
   apply(state, put("a", utf8("1")));
-  const image = state.freeze();
-  const loader = new ImageLoader(hash);
-  for (const block of image.blocks().map(concat)) assert.ok(loader.block(block).ok);
-  const loaded = loader.finish(image.digest);
+  const snapshotData = state.freeze();
+  const loader = new SnapshotLoader(hash);
+  for (const block of snapshotData.blocks().map(concat)) assert.ok(loader.block(block).ok);
+  const loaded = loader.finish(snapshotData.digest);
   assert.ok(loaded.ok);
   assert.deepEqual(all(loaded.value, loaded.value.now), []);
   assert.equal(loaded.value.history.since({ revision: 0, position: Infinity }, UNBOUNDED), null);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { concat, latin1Text, utf8 } from "../../../src/base/mod.ts";
 import { Items } from "../../../src/kv/items/items.ts";
-import { encodeCommand, ImageLoader, KvState, type Mutation } from "../../../src/kv/mod.ts";
+import { encodeCommand, KvState, type Mutation, SnapshotLoader } from "../../../src/kv/mod.ts";
 import type { Slab } from "../../../src/kv/items/slabs.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { fc } from "../../support/property.ts";
@@ -87,13 +87,13 @@ const READERS: Record<string, (world: World) => () => void> = {
     return () => [...view.items(new Uint8Array())].forEach(([key, item]) => check(key, item));
   },
   "an image that is read between writes": (world) => {
-    const image = world.state.freeze();
-    const loader = new ImageLoader(hash);
-    for (const block of image.blocks()) {
+    const snapshotData = world.state.freeze();
+    const loader = new SnapshotLoader(hash);
+    for (const block of snapshotData.blocks()) {
       assert.ok(loader.block(concat(block)).ok);
       world.write(KEYS / 2);
     }
-    return () => assert.ok(loader.finish(image.digest).ok);
+    return () => assert.ok(loader.finish(snapshotData.digest).ok);
   },
 };
 

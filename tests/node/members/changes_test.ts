@@ -365,7 +365,7 @@ Deno.test("member changes: the emptied first node of a grown cluster serves nobo
   await operator.writes("n2");
 });
 
-Deno.test("member changes: a damaged file of the address book is replaced", async () => {
+Deno.test("member changes: a damaged file of the member registry is replaced", async () => {
   const operator = await Operator.of({ nodes: 2 });
   const { cluster } = operator;
   await operator.add("n3");
@@ -379,7 +379,7 @@ Deno.test("member changes: a damaged file of the address book is replaced", asyn
   }
 });
 
-Deno.test("member changes: a new key is in the book before it is used, then the old goes", async () => {
+Deno.test("member changes: a new key is in the registry before it is used, then the old goes", async () => {
   const operator = await Operator.of({ nodes: 1, isKeyed: true });
   const { cluster } = operator;
   await operator.add("n2", { isSpare: true });

@@ -16,9 +16,9 @@ async function begun(count: number, options: Partial<SimClusterOptions> = {}): P
 }
 
 function isBound(cluster: SimCluster, id: string): boolean {
-  const { book, membership, parts } = cluster.node(id);
-  const isOwn = (one: { directory: string }) => one.directory === parts.book.self.directory;
-  return membership.voters.some(isOwn) && book?.entries.some(isOwn) === true;
+  const { registry, membership, parts } = cluster.node(id);
+  const isOwn = (one: { directory: string }) => one.directory === parts.registry.self.directory;
+  return membership.voters.some(isOwn) && registry?.entries.some(isOwn) === true;
 }
 
 for (const isKeyed of [false, true]) {
@@ -32,7 +32,7 @@ for (const isKeyed of [false, true]) {
       await cluster.clock.until(() => isBound(cluster, id));
       assert.equal(cluster.node(id).origin, origin);
     }
-    assert.deepEqual(cluster.node("n5").book?.entries.map(({ id }) => id), cluster.ids);
+    assert.deepEqual(cluster.node("n5").registry?.entries.map(({ id }) => id), cluster.ids);
     for (const id of ["n1", "n2"]) cluster.crash(id);
     await cluster.ready();
     assert.ok((await cluster.put("n5", "key", "second", LONG_MS)).ok);
@@ -65,7 +65,7 @@ Deno.test("first start: an emptied node that a stale one takes for late is not t
   for (const id of ["n1", "n3"]) cluster.crash(id);
   cluster.wipe("n3");
   for (const id of ["n2", "n3"]) await cluster.start(id);
-  await cluster.clock.until(() => cluster.node("n3").parts.book.newest !== null);
+  await cluster.clock.until(() => cluster.node("n3").parts.registry.newest !== null);
   cluster.crash("n2");
   await cluster.start("n1");
   await cluster.clock.advance(LONG_MS);

@@ -76,7 +76,7 @@ for (const isKeyed of [false, true]) {
     await assertOneCluster(cluster);
   });
 
-  Deno.test(`a restored founder does not take the book of a returning node, ${kind}`, async () => {
+  Deno.test(`a restored founder does not take the registry of a returning node, ${kind}`, async () => {
     const cluster = await grown({ nodes: 3, isKeyed }, []);
     cluster.scrap("n3");
     await cluster.clock.advance(limits.linkSilenceMsMax);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Log, ok, sleep } from "../../../src/base/mod.ts";
-import type { Image } from "../../../src/kv/mod.ts";
+import type { SnapshotData } from "../../../src/kv/mod.ts";
 import { Snapshotter } from "../../../src/node/snapshots/snapshotter.ts";
 import type { SnapshotStore } from "../../../src/storage/mod.ts";
 import { snapshotAt } from "../../storage/support.ts";
@@ -18,9 +18,11 @@ Deno.test("Snapshotter pauses for clients, unless its image keeps much memory", 
   });
   const secondsWith = async (keptBytes: number) => {
     const startedAt = clock.now();
-    const image = { keptBytes, blocks: () => Array(100).fill([]), close: () => {} };
+    const snapshotData = { keptBytes, blocks: () => Array(100).fill([]), close: () => {} };
     let isDurable = false;
-    void snapshotter.take(snapshotAt(1, 1), image as unknown as Image).then((is) => isDurable = is);
+    void snapshotter.take(snapshotAt(1, 1), snapshotData as unknown as SnapshotData).then((is) =>
+      isDurable = is
+    );
     await clock.until(() => isDurable);
     return Math.round((clock.now() - startedAt) / 1_000);
   };
@@ -41,9 +43,15 @@ Deno.test("Snapshotter lets clients wait while its image keeps more than its pro
     store: { create: () => ok(writer) } as unknown as SnapshotStore,
   });
   const block = [new Uint8Array(2 ** 20)];
-  const image = { keptBytes: 33 * 2 ** 20, blocks: () => Array(100).fill(block), close: () => {} };
+  const snapshotData = {
+    keptBytes: 33 * 2 ** 20,
+    blocks: () => Array(100).fill(block),
+    close: () => {},
+  };
   let isDurable = false;
-  void snapshotter.take(snapshotAt(1, 1), image as unknown as Image).then((is) => isDurable = is);
+  void snapshotter.take(snapshotAt(1, 1), snapshotData as unknown as SnapshotData).then((is) =>
+    isDurable = is
+  );
   await clock.until(() => isDurable);
   assert.deepEqual([urgent.indexOf(true), urgent.lastIndexOf(true), urgent.length], [1, 32, 100]);
 });

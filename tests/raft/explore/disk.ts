@@ -32,9 +32,9 @@ export class Replay {
     if (write.truncateFrom !== undefined) this.#keep((entry) => entry.index < write.truncateFrom!);
     if (write.snapshot) {
       this.snapshot = write.snapshot;
-      const mark = write.snapshot.position.index;
-      if (this.entries.length > 0 && this.entries[0]!.index <= mark) {
-        this.#keep((entry) => entry.index > mark);
+      const snapshotRef = write.snapshot.position.index;
+      if (this.entries.length > 0 && this.entries[0]!.index <= snapshotRef) {
+        this.#keep((entry) => entry.index > snapshotRef);
       }
     }
     for (const entry of write.entries) {

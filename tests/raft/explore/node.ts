@@ -25,8 +25,8 @@ export type State = { index: Index; digest: number };
 
 export class Node {
   readonly disk: Disk;
-  /** Durable images by index, as digests. */
-  readonly images = new Map<Index, number>([[0, 0]]);
+  /** Durable snapshot data by index, as digests. */
+  readonly snapshots = new Map<Index, number>([[0, 0]]);
   raft: Raft | null = null;
   incarnation = 0;
   paused = false;
@@ -62,7 +62,7 @@ export class Node {
     });
     this.incarnation++;
     const { index } = recovered.snapshot.position;
-    const digest = this.images.get(index);
+    const digest = this.snapshots.get(index);
     if (digest === undefined) throw new Error(`${this.id} has no image of ${index}`);
     this.state = { index, digest };
     this.commit = index;
@@ -101,8 +101,8 @@ export class Node {
     const status = this.raft?.status;
     if (!status) return `${this.id} down`;
     const { role, term, last, commit, stable } = status;
-    const mark = role === "leader" ? "*" : role === "candidate" ? "?" : "";
-    return `${this.id}@${term}${mark} last ${last.index}@${last.term} stable ${stable} ` +
+    const snapshotRef = role === "leader" ? "*" : role === "candidate" ? "?" : "";
+    return `${this.id}@${term}${snapshotRef} last ${last.index}@${last.term} stable ${stable} ` +
       `commit ${commit}`;
   }
 }

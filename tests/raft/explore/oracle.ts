@@ -205,9 +205,9 @@ export class Oracle {
         () => `${node.id} stores vote ${hard.vote} in ${hard.term} over ${full.hard.vote}`,
       );
     }
-    const mark = snapshot?.position.index ?? 0;
+    const snapshotRef = snapshot?.position.index ?? 0;
     if (truncateFrom !== undefined) {
-      const safe = Math.max(mark, full.snapshot.position.index, truncateFrom - 1) + 1;
+      const safe = Math.max(snapshotRef, full.snapshot.position.index, truncateFrom - 1) + 1;
       const lost = this.#committed[safe - 1];
       check(
         lost === undefined || full.term(safe) !== lost.entry.term,
@@ -216,8 +216,8 @@ export class Oracle {
     }
     if (snapshot) {
       check(
-        mark > full.snapshot.position.index,
-        () => `${node.id} marks ${mark} after ${full.snapshot.position.index}`,
+        snapshotRef > full.snapshot.position.index,
+        () => `${node.id} marks ${snapshotRef} after ${full.snapshot.position.index}`,
       );
       this.checkSnapshot(node, snapshot.position, snapshot.membership);
     }
@@ -238,7 +238,10 @@ export class Oracle {
 
   checkSnapshot(node: Node, position: Position, membership: Membership): void {
     const { index } = position;
-    check(node.images.has(index), () => `${node.id} refers to snapshot ${index} without an image`);
+    check(
+      node.snapshots.has(index),
+      () => `${node.id} refers to snapshot ${index} without an image`,
+    );
     check(
       this.#at(index).entry.term === position.term &&
         showMembership(membership) === showMembership(this.membership(index)),

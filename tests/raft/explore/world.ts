@@ -140,7 +140,7 @@ export class World {
     this.oracle.observe(node, before, raft.status);
     if (ready.restore) {
       const { index } = ready.restore.position;
-      node.state = { index, digest: node.images.get(index)! };
+      node.state = { index, digest: node.snapshots.get(index)! };
       this.oracle.applied(node);
     }
     if (ready.write) this.#write(node, ready.write);
@@ -207,7 +207,7 @@ export class World {
     raft.applied(node.state.index);
   }
 
-  /** Takes an image of the applied state, which is durable a little later. */
+  /** Takes snapshot data of the applied state, which is durable a little later. */
   compact(node: Node): void {
     const { index, digest } = node.state;
     const raft = node.raft!;
@@ -217,7 +217,7 @@ export class World {
     const { incarnation } = node;
     this.agenda.after(this.dice.below(5 * TICK), () => {
       if (node.incarnation !== incarnation || !node.isUp) return;
-      node.images.set(index, digest);
+      node.snapshots.set(index, digest);
       this.input(node, () => `compact to ${index}`, (raft) => raft.compact(reference));
     });
   }
@@ -265,12 +265,12 @@ export class World {
     const receiver = this.byId.get(message.to)!;
     const { index } = message.snapshot.position;
     const fails = this.dice.chance(this.#network.dropPercent);
-    const digest = node.images.get(index)!;
+    const digest = node.snapshots.get(index)!;
     this.agenda.after(
       this.#delay(message) + this.dice.below(this.#isCalm || this.dice.chance(50) ? TICK : SLOW),
       () => {
         if (!fails && receiver.isUp && !this.isCut(message.from, message.to)) {
-          receiver.images.set(index, digest);
+          receiver.snapshots.set(index, digest);
           this.#deliver(message);
           if (this.dice.chance(this.#network.duplicatePercent)) this.#deliver(message);
         } else if (node.incarnation === incarnation) {

@@ -236,10 +236,10 @@ export class Cluster {
 
   showLog(node: SimNode): string {
     const { snapshot, entries } = node.log;
-    const mark = snapshot.position.index > 0
+    const snapshotRef = snapshot.position.index > 0
       ? `${showPosition(snapshot.position)} ${showMembership(snapshot.membership)} `
       : "";
-    return `log ${mark}[${entries.map(showEntry).join(", ")}]`;
+    return `log ${snapshotRef}[${entries.map(showEntry).join(", ")}]`;
   }
 
   #tellMessage({ message }: Parcel, text: string, indent: string = this.#indent): void {

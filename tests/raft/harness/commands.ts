@@ -65,8 +65,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     if (node.raft) cluster.stop(node);
     const { membership } = node.disk.snapshot;
     node.disk = new Disk(membership);
-    const mark = words.option("mark");
-    if (mark !== undefined) node.disk.snapshot = { position: parsePosition(mark), membership };
+    const snapshotRef = words.option("mark");
+    if (snapshotRef !== undefined) {
+      node.disk.snapshot = { position: parsePosition(snapshotRef), membership };
+    }
     node.disk.entries = parseEntries(words.option("log") ?? "", node.disk.snapshot.position);
     node.disk.hard = {
       term: words.number("term"),

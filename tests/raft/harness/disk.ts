@@ -49,7 +49,7 @@ export class Disk {
       this.hard = write.hard;
     }
     if (write.truncateFrom !== undefined) this.truncate(write.truncateFrom);
-    if (write.snapshot) this.#mark(write.snapshot);
+    if (write.snapshot) this.#snapshotRef(write.snapshot);
     for (const entry of write.entries) this.#append(entry);
   }
 
@@ -72,7 +72,7 @@ export class Disk {
     return { hard: this.hard, snapshot: this.snapshot, entries: [...this.entries] };
   }
 
-  #mark(snapshot: SnapshotRef): void {
+  #snapshotRef(snapshot: SnapshotRef): void {
     const { position } = snapshot;
     const before = this.snapshot.position.index;
     assert(position.index > before, `mark ${position.index} follows mark ${before}`);

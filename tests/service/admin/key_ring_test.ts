@@ -165,7 +165,7 @@ Deno.test("Administration without keys shows that, and refuses to reload them", 
   assert.equal(reloaded.error.code, "keysAbsent");
 });
 
-Deno.test("KeyRing reload() fails while a deleted key is still in the address book", async () => {
+Deno.test("KeyRing reload() fails while a deleted key is still in the member registry", async () => {
   const { replica, log, given, service } = setUp([OWN, N2]);
   replica.joined = ["n2"];
   given.next = ok([OWN]);

@@ -103,7 +103,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "snapshot-truncation-not-stored",
     story: "Storage is not told that a snapshot has replaced the log.",
     ...of("log.ts"),
-    find: "if (this.#written > mark) this.#truncatedFrom = mark + 1;",
+    find: "if (this.#written > previous) this.#truncatedFrom = previous + 1;",
     replace: "",
   },
   {
@@ -124,7 +124,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "own-snapshot-not-marked",
     story: "The log on disk does not get the new start after the node's own snapshot.",
     ...of("snapshot.ts"),
-    find: "core.snapshot = core.mark = snapshot;",
+    find: "core.snapshot = core.snapshotToStore = snapshot;",
     replace: "core.snapshot = snapshot;",
   },
   {

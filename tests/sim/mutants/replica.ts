@@ -163,8 +163,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "mark-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
     ...of("node/snapshots/snapshots.ts"),
-    find: "    const durable = await this.#snapshotter.take(ref, image);\n    if (durable) input",
-    replace: "    const durable = true;\n    void this.#snapshotter.take(ref, image);\n    input",
+    find:
+      "    const durable = await this.#snapshotter.take(ref, snapshotData);\n    if (durable) input",
+    replace:
+      "    const durable = true;\n    void this.#snapshotter.take(ref, snapshotData);\n    input",
   },
   {
     name: "applied-while-restoring",
@@ -184,7 +186,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "applied-index-not-in-image",
     story: "An image lacks its applied index, so that a restart applies some entries again.",
-    ...of("kv/snapshot/image_loader.ts"),
+    ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
   },
@@ -205,7 +207,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "time-not-in-image",
     story: "Images lack the cluster time.",
-    ...of("kv/snapshot/image_loader.ts"),
+    ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied, 0 * reader.u64());",
   },
@@ -265,7 +267,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story:
       "A snapshot does not contain the idempotency keys, so that a repeated request happens twice.",
     ...of("kv/data.ts"),
-    find: "      requests: this.requests.frozen(limits.imageBlockBytes - HEAD_BYTES),",
+    find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),",
     replace: "      requests: [],",
   },
   {
@@ -299,14 +301,14 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expiry-not-in-image",
     story: "The image does not contain expiry times.",
-    ...of("kv/image.ts"),
+    ...of("kv/snapshot_data.ts"),
     find: "      if (stored.expiresMs !== 0) expiries.add(stored);\n",
     replace: "",
   },
   {
     name: "lifetime-starts-over",
     story: "Lifetimes start again when a node loads an image.",
-    ...of("kv/snapshot/image_loader.ts"),
+    ...of("kv/snapshot/loader.ts"),
     find: "      const expiresMs = reader.u64();",
     replace: "      const expiresMs = reader.u64() + 1_000;",
   },
@@ -323,7 +325,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     story: "A backup contains all entries of the node's log, also those that are not committed.",
     ...of("node/snapshots/snapshots.ts"),
     find: `    const ref = raft.snapshotAt(applier.applied);
-    const image = applier.kv.freeze();
+    const snapshotData = applier.kv.freeze();
     const head`,
     replace: `    const { leader, term, last: { index: commit } } = raft.status;
     if (leader !== null && leader !== node.self) {
@@ -331,7 +333,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       for (let turns = 0; turns < 1_000 && applier.advance(raft); turns++);
     }
     const ref = raft.snapshotAt(applier.applied);
-    const image = applier.kv.freeze();
+    const snapshotData = applier.kv.freeze();
     const head`,
   },
   {

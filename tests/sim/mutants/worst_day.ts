@@ -39,7 +39,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-late-removal",
     story: "A removal acts on a member that has joined after it was sent.",
     ...of("node/members/changes.ts"),
-    find: "if (hasTarget && hasChangedSince(book, name, asOf)) return newerThanRequest(name);",
+    find: "if (hasTarget && hasChangedSince(registry, name, asOf)) return newerThanRequest(name);",
     replace: "",
   },
   {
@@ -53,7 +53,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     name: "worst-day-successor-replaced",
     story: "A repeated replacement removes the successor.",
     ...of("node/members/changes.ts"),
-    find: "if (!this.#isNewSuccessor(book, entry)) return",
+    find: "if (!this.#isNewSuccessor(registry, entry)) return",
     replace: "return",
   },
 ];

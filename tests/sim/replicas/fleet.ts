@@ -155,8 +155,8 @@ export class Fleet {
 
   async #found(pod: Pod, ports: Ports): Promise<void> {
     const node = await this.#startNode(pod, { ports, isFounding: true, onHalt: assert.fail });
-    while (node.book === null) await sleep(ports.clock, 20);
-    this.founded.add(node.book.origin);
+    while (node.registry === null) await sleep(ports.clock, 20);
+    this.founded.add(node.registry.origin);
     await node.stop(0);
   }
 

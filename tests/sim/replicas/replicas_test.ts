@@ -55,12 +55,12 @@ Deno.test("replicas: one that the restored majority does not list keeps its volu
   fleet.start(fleet.add(3));
   await untilVoters(fleet, `${THREE},keva-3`);
   await fleet.clock.advance(1_000);
-  const revision = pod(3).node?.book?.revision as number;
+  const revision = pod(3).node?.registry?.revision as number;
   const identity = pod(3).disk.read("data/identity", 4_096).slice(0, 64);
   for (const one of fleet.pods) fleet.kill(one);
-  // Each new address is a change of the book, until that looks newer than the one of keva-3.
+  // Each new address is a change of the registry, until that looks newer than the one of keva-3.
   copies.forEach((disk, number) => pod(number).disk = disk);
-  while ((pod(0).node?.book?.revision ?? 0) <= revision) {
+  while ((pod(0).node?.registry?.revision ?? 0) <= revision) {
     for (const one of fleet.pods.slice(0, 3)) {
       fleet.kill(one);
       one.address = fleet.newAddress();
@@ -247,7 +247,7 @@ Deno.test("replicas: complete data is kept although a join was under way", async
   fleet.start(further);
   await fleet.clock.until(() => further.disk.exists("data/identity"));
   fleet.kill(further);
-  const directory = () => entryOf(pod(0).node?.book ?? null, "keva-3")?.directory;
+  const directory = () => entryOf(pod(0).node?.registry ?? null, "keva-3")?.directory;
   await fleet.clock.until(() => directory() !== undefined);
   const before = directory();
   fleet.start(further);

@@ -9,7 +9,7 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/mod.ts";
-import { anyBook } from "../../../src/members/mod.ts";
+import { anyRegistry } from "../../../src/members/mod.ts";
 import type { Node } from "../../../src/node/mod.ts";
 import type { SeededRandom } from "../../support/seeded_random.ts";
 import { SimCluster } from "../../support/sim_cluster.ts";
@@ -200,9 +200,9 @@ export class Site {
       const { state } = node;
       if (this.#checkedAt.get(node) === state.recordsVersion) continue;
       this.#checkedAt.set(node, state.recordsVersion);
-      const { entries = [], removed = [] } = anyBook(state) ?? {};
-      for (const { id, directory, goal } of [...entries, ...removed]) {
-        const isMeant = goal === "voter" || this.#unwanted.has(directory);
+      const { entries = [], removed = [] } = anyRegistry(state) ?? {};
+      for (const { id, directory, desiredRole } of [...entries, ...removed]) {
+        const isMeant = desiredRole === "voter" || this.#unwanted.has(directory);
         assert.ok(isMeant, `${id} is removed, which nobody has meant`);
       }
     }

@@ -1,30 +1,36 @@
 /**
- * Writes an image of level 3 from the items of another store, without keeping them in memory. All
+ * Writes snapshot data of level 3 from the items of another store, without keeping them in memory. All
  * revisions before its own count as compacted.
  */
 
 import type { Hash } from "../../base/mod.ts";
-import { compactedBlock, headerBlock, itemBlocks, leaseBlocks, recordBlocks } from "../image.ts";
-import { ImageSummary } from "./image_summary.ts";
+import {
+  compactedBlock,
+  headerBlock,
+  itemBlocks,
+  leaseBlocks,
+  recordBlocks,
+} from "../snapshot_data.ts";
+import { SnapshotSummary } from "./summary.ts";
 import { ACTIONS_LEVEL, levelRecord } from "../level.ts";
 import type { Item, Lease, Revision } from "../types.ts";
 
 /** Each block is valid until the next one is taken. */
 type Blocks = Generator<readonly Uint8Array[], void, undefined>;
 
-export type ImageHead = {
+export type SnapshotDataHead = {
   readonly revision: Revision;
   readonly timeMs: number;
   /** The number of items that will follow. */
   readonly size: number;
 };
 
-export class ImageWriter {
+export class SnapshotDataWriter {
   readonly level = ACTIONS_LEVEL;
-  readonly #summary: ImageSummary;
+  readonly #summary: SnapshotSummary;
 
   constructor(hash: Hash) {
-    this.#summary = new ImageSummary(hash);
+    this.#summary = new SnapshotSummary(hash);
   }
 
   /** The digest of all blocks so far. */
@@ -32,7 +38,7 @@ export class ImageWriter {
     return this.#summary.digest();
   }
 
-  *begin({ revision, timeMs, size }: ImageHead): Blocks {
+  *begin({ revision, timeMs, size }: SnapshotDataHead): Blocks {
     const record = levelRecord(this.level, revision);
     this.#summary.restoreCounters(revision, timeMs);
     this.#summary.records.set(record);

@@ -1,5 +1,5 @@
 /**
- * What is left of an image that is only checked: its counters and its digest. It needs no memory for
+ * What is left of snapshot data that is only checked: its counters and its digest. It needs no memory for
  * items, so a node can check a backup that is as large as its state.
  */
 
@@ -13,7 +13,7 @@ import { Records } from "../records.ts";
 import { Requests } from "../requests.ts";
 import type { Item, RecordSource } from "../types.ts";
 
-export class ImageSummary {
+export class SnapshotSummary {
   applied = 0;
   timeMs = 0;
   compacted = 0;
@@ -53,7 +53,7 @@ export class ImageSummary {
     this.size++;
   }
 
-  /** Whether the item exists is not known here. The digest shows if the image was changed. */
+  /** Whether the item exists is not known here. The digest shows if the snapshot data was changed. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     this.#expiries.add(...digestedExpiry(this.#hash, key, expiresMs));
     this.#expiryCount++;

@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { ByteReader, concat, limits, ok, type Result, utf8 } from "../../../src/base/mod.ts";
 import {
-  checkImage,
+  checkSnapshotData,
   type Command,
   encodeCommand,
-  type Image,
-  ImageCopy,
-  ImageLoader,
   KvState,
   type Lifetime,
   type RecordKind,
+  type SnapshotData,
+  SnapshotDataCopy,
+  SnapshotLoader,
   stampCommand,
 } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
@@ -44,7 +44,7 @@ function recordCommand(of: RecordKind, name: string, body = utf8("body")): Comma
 }
 
 function load(blocks: Iterable<Uint8Array>, digest: string): Result<KvState, string> {
-  const loader = new ImageLoader(hash);
+  const loader = new SnapshotLoader(hash);
   for (const block of blocks) {
     const taken = loader.block(block);
     if (!taken.ok) return taken;
@@ -52,8 +52,8 @@ function load(blocks: Iterable<Uint8Array>, digest: string): Result<KvState, str
   return loader.finish(digest);
 }
 
-function loaded(image: Image): KvState {
-  const result = load(image.blocks().map(concat), image.digest);
+function loaded(snapshotData: SnapshotData): KvState {
+  const result = load(snapshotData.blocks().map(concat), snapshotData.digest);
   assert.ok(result.ok, result.ok ? "" : result.error);
   return result.value;
 }
@@ -89,14 +89,14 @@ Deno.test("ImageCopy gives the same state at another revision, without loading i
   fc.assert(fc.property(fc.array(command, { maxLength: 20 }), (commands) => {
     const state = new KvState(hash);
     applyAll(state, commands);
-    const image = state.freeze();
-    const copy = new ImageCopy(hash, revision);
-    const blocks = [...image.blocks().map(concat)].map((block) => {
+    const snapshotData = state.freeze();
+    const copy = new SnapshotDataCopy(hash, revision);
+    const blocks = [...snapshotData.blocks().map(concat)].map((block) => {
       const copied = copy.block(block);
       assert.ok(copied.ok);
       return copied.value;
     });
-    const copied = copy.finish(image.digest);
+    const copied = copy.finish(snapshotData.digest);
     assert.ok(copied.ok);
     const { applied, size, digest } = copied.value;
     assert.deepEqual([applied, size], [state.applied, state.size]);
@@ -120,7 +120,7 @@ Deno.test("checkImage() finds the digest without loading the items, and a digest
         const block = blocks.next();
         return ok(block.done ? undefined : concat(block.value));
       };
-      return checkImage({ next, digest }, { hash, pause: () => Promise.resolve() });
+      return checkSnapshotData({ next, digest }, { hash, pause: () => Promise.resolve() });
     };
     const checked = await check(state.digest());
     assert.ok(checked.ok);
@@ -149,13 +149,13 @@ Deno.test("Image blocks() stay as they were frozen while the state is written", 
   const value = new Uint8Array(2_000).fill(1);
   const state = new KvState(hash);
   for (let i = 0; i < 1_000; i++) applyAll(state, [putCommand(`key ${i}`, value)]);
-  const image = state.freeze();
+  const snapshotData = state.freeze();
   const blocks: Uint8Array[] = [];
   let round = 0;
-  for (const block of image.blocks().map(concat)) {
+  for (const block of snapshotData.blocks().map(concat)) {
     blocks.push(block.slice());
     // Between two blocks: overwrite, delete and add items before and after the position of the
-    // image.
+    // snapshot data.
     for (let i = 0; i < 40; i++) {
       const at = (i * 257 + round * 31) % 1_000;
       const remove = { kind: "delete", key: utf8(`key ${at}`) } as const;
@@ -168,42 +168,44 @@ Deno.test("Image blocks() stay as they were frozen while the state is written", 
     round++;
   }
   assert.ok(blocks.length > 10, `${blocks.length} blocks`);
-  const copy = load(blocks, image.digest);
+  const copy = load(blocks, snapshotData.digest);
   assert.ok(copy.ok);
   assert.equal(copy.value.size, 1_000);
-  assert.equal(copy.value.applied, image.applied);
-  assert.notEqual(state.digest(), image.digest);
+  assert.equal(copy.value.applied, snapshotData.applied);
+  assert.notEqual(state.digest(), snapshotData.digest);
   assert.equal(loaded(state.freeze()).digest(), state.digest());
 });
 
 Deno.test("Image of several freezes: each keeps its own moment", () => {
   const state = new KvState(hash);
-  const images: Image[] = [];
+  const snapshots: SnapshotData[] = [];
   for (let i = 0; i < 200; i++) {
     applyAll(state, [putCommand(`k${i % 37}`, utf8(`${i}`))]);
-    if (i % 20 === 0) images.push(state.freeze());
+    if (i % 20 === 0) snapshots.push(state.freeze());
   }
-  for (const image of images) assert.equal(loaded(image).applied, image.applied);
+  for (const snapshotData of snapshots) {
+    assert.equal(loaded(snapshotData).applied, snapshotData.applied);
+  }
 });
 
 Deno.test("Image blocks are about as large as the limit; only a larger item exceeds it", () => {
   const state = new KvState(hash);
-  const large = limits.imageBlockBytes * 2;
+  const large = limits.snapshotBlockBytes * 2;
   for (let i = 0; i < 300; i++) {
     applyAll(state, [putCommand(`k${i}`, new Uint8Array(i === 150 ? large : 3_000))]);
   }
   const sizes = [...state.freeze().blocks().map(concat)].map((block) => block.length);
-  assert.equal(sizes.filter((size) => size > limits.imageBlockBytes).length, 1);
-  const small = sizes.slice(1, -1).filter((size) => size < limits.imageBlockBytes / 2);
+  assert.equal(sizes.filter((size) => size > limits.snapshotBlockBytes).length, 1);
+  const small = sizes.slice(1, -1).filter((size) => size < limits.snapshotBlockBytes / 2);
   assert.ok(small.length <= 1, `${sizes}`);
 });
 
 Deno.test("ImageLoader refuses an image that is incomplete, disordered or damaged (S5)", () => {
   const state = new KvState(hash);
   for (let i = 0; i < 100; i++) applyAll(state, [putCommand(`k${i}`, new Uint8Array(4_000))]);
-  const image = state.freeze();
-  const blocks = [...image.blocks().map(concat)];
-  const { digest } = image;
+  const snapshotData = state.freeze();
+  const blocks = [...snapshotData.blocks().map(concat)];
+  const { digest } = snapshotData;
   const [header, first] = blocks as [Uint8Array, Uint8Array];
   const refused: Record<string, Result<KvState, string>> = {
     nothing: load([], digest),
@@ -225,13 +227,13 @@ Deno.test("ImageLoader finds every flipped bit, and never throws", () => {
   applyAll(state, [putCommand("a", utf8("one"), "text/plain"), putCommand("b", utf8("two"))]);
   applyAll(state, [recordCommand("token", "ci"), recordCommand("policy", "role:a")]);
   applyAll(state, [putCommand("c", utf8("three"), "", { afterMs: 1_000 })]);
-  const image = state.freeze();
-  const blocks = [...image.blocks().map(concat)];
+  const snapshotData = state.freeze();
+  const blocks = [...snapshotData.blocks().map(concat)];
   for (const [at, block] of blocks.entries()) {
     for (let bit = 0; bit < block.length * 8; bit++) {
       const broken = block.slice();
       (broken[bit >> 3] as number) ^= 1 << (bit & 7);
-      const result = load(blocks.with(at, broken), image.digest);
+      const result = load(blocks.with(at, broken), snapshotData.digest);
       assert.equal(result.ok, false, `bit ${bit} of block ${at}`);
     }
   }
@@ -261,19 +263,19 @@ Deno.test("Image blocks() tell behind the items when they expire, and nothing wh
     putCommand("a", utf8("1"), "", { afterMs: 60_000 }),
     putCommand("c", utf8("3")),
   ]);
-  const image = state.freeze();
+  const snapshotData = state.freeze();
   applyAll(state, [putCommand("a", utf8("4")), putCommand("b", utf8("4"), "", { afterMs: 1 })]);
-  const blocks = [...image.blocks().map(concat)];
+  const blocks = [...snapshotData.blocks().map(concat)];
   assert.deepEqual(blocks.map((block) => block[0]), [1, 2, 6]);
-  const dump = `${blocks.map(hexDump).join("\n")}\ndigest ${image.digest}\n`;
+  const dump = `${blocks.map(hexDump).join("\n")}\ndigest ${snapshotData.digest}\n`;
   golden(import.meta.url, "image_expiring.txt", dump);
-  const copy = load(blocks, image.digest);
+  const copy = load(blocks, snapshotData.digest);
   assert.ok(copy.ok);
   assert.equal(copy.value.get(utf8("a"))?.expiresMs, 61_001);
   assert.equal(copy.value.nextExpiryMs, 6_000);
   const [header, items, expiries] = blocks as [Uint8Array, Uint8Array, Uint8Array];
   const refused = [[header, expiries, items], [...blocks, expiries], [header, items]];
-  for (const order of refused) assert.equal(load(order, image.digest).ok, false);
+  for (const order of refused) assert.equal(load(order, snapshotData.digest).ok, false);
 });
 
 Deno.test("Image without records is what it was before there were any", () => {
@@ -287,27 +289,27 @@ Deno.test("Image blocks() of records stay as they were frozen, in blocks of thei
   const state = new KvState(hash);
   const body = new Uint8Array(limits.recordBodyBytesMax);
   for (let i = 0; i < 100; i++) applyAll(state, [recordCommand("policy", `role ${i}`, body)]);
-  const image = state.freeze();
+  const snapshotData = state.freeze();
   applyAll(state, [
     { checks: [], mutations: [{ kind: "deleteRecord", of: "policy", name: "role 7" }] },
     recordCommand("policy", "role 8", utf8("new")),
   ]);
-  const blocks = [...image.blocks().map(concat)];
+  const blocks = [...snapshotData.blocks().map(concat)];
   assert.ok(blocks.length >= 4, `${blocks.length} blocks`);
-  assert.ok(blocks.every((block) => block.length <= limits.imageBlockBytes));
-  const copy = loaded(image);
+  assert.ok(blocks.every((block) => block.length <= limits.snapshotBlockBytes));
+  const copy = loaded(snapshotData);
   assert.equal(copy.records("policy").length, 100);
-  assert.equal(copy.recordsVersion, image.applied);
+  assert.equal(copy.recordsVersion, snapshotData.applied);
   const [header, records] = blocks as [Uint8Array, Uint8Array];
-  assert.equal(load([records, header], image.digest).ok, false, "records before the header");
-  assert.equal(load(blocks.slice(0, -1), image.digest).ok, false, "records missing");
+  assert.equal(load([records, header], snapshotData.digest).ok, false, "records before the header");
+  assert.equal(load(blocks.slice(0, -1), snapshotData.digest).ok, false, "records missing");
 });
 
 Deno.test("an image that is read late has items that were deleted since", () => {
   const state = new KvState(hash);
   const keys = Array.from({ length: 600 }, (_, at) => `key ${at}`);
   applyAll(state, keys.map((key) => putCommand(key, utf8(key))));
-  const image = state.freeze();
+  const snapshotData = state.freeze();
   applyAll(
     state,
     keys.map((key) => ({
@@ -316,6 +318,6 @@ Deno.test("an image that is read late has items that were deleted since", () => 
     })),
   );
   assert.equal(state.size, 0);
-  assert.equal(loaded(image).size, keys.length);
-  image.close();
+  assert.equal(loaded(snapshotData).size, keys.length);
+  snapshotData.close();
 });

@@ -1,5 +1,5 @@
 /**
- * The image: all replicated data as a sequence of blocks. Snapshots store it, and other nodes load
+ * The snapshot data: all replicated data as a sequence of blocks. Snapshots store it, and other nodes load
  * it. Every block begins with its kind, so that new kinds can be added.
  *
  * ```
@@ -21,7 +21,7 @@
  * A lease comes before its items, and an item before its expiry time. Empty kinds are left out. Keys,
  * values, bodies and outcomes are preceded by their length (u32).
  *
- * Invariant S5: an image can be loaded only if the result has the digest of the original state.
+ * Invariant S5: snapshot data can be loaded only if the result has the digest of the original state.
  */
 
 import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
@@ -67,10 +67,10 @@ type Frozen = {
  * A frozen state. Its blocks can be read once, while the state continues to change. Close it
  * afterwards, because until then old versions of changed items stay in memory.
  */
-export class Image {
+export class SnapshotData {
   readonly applied: number;
   readonly digest: string;
-  /** The level of the cluster, and so of this image. */
+  /** The level of the cluster, and so of this snapshot data. */
   readonly level: number;
   readonly #frozen: Frozen;
 
@@ -108,11 +108,11 @@ export class Image {
     const [kind, sizeOf] = hasCounts ? [COUNTED_ITEMS, countedItemBytes] : [ITEMS, itemBytes];
     for (const block of section(kind, items.entriesOnce(), sizeOf, write)) {
       yield block;
-      if (expiries.bytes > limits.imageBlockBytes / 2) yield* expiries.blocks();
+      if (expiries.bytes > limits.snapshotBlockBytes / 2) yield* expiries.blocks();
     }
     yield* recordBlocks(records);
     for (const { count, parts } of requests) {
-      const block = new ByteWriter(limits.imageBlockBytes).u8(REQUESTS).u32(count);
+      const block = new ByteWriter(limits.snapshotBlockBytes).u8(REQUESTS).u32(count);
       for (const part of parts) block.raw(part);
       yield block.pieces();
     }
@@ -190,10 +190,10 @@ function* section<T>(
   write: (block: ByteWriter, part: T) => void,
 ): Generator<readonly Uint8Array[], void, undefined> {
   // All blocks share one buffer, because allocating one takes longer than filling it.
-  const block = new ByteWriter(limits.imageBlockBytes, limits.turnBytesMax).u8(kind).u32(0);
+  const block = new ByteWriter(limits.snapshotBlockBytes, limits.turnBytesMax).u8(kind).u32(0);
   let count = 0;
   for (const part of parts) {
-    if (count > 0 && block.length + sizeOf(part) > limits.imageBlockBytes) {
+    if (count > 0 && block.length + sizeOf(part) > limits.snapshotBlockBytes) {
       yield block.patchU32(1, count).pieces();
       block.reset().u8(kind).u32(0);
       count = 0;

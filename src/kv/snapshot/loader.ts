@@ -1,4 +1,4 @@
-/** Loads a state from the blocks of an image. */
+/** Loads a state from the blocks of snapshot data. */
 
 import {
   type ByteReader,
@@ -24,24 +24,24 @@ import {
   LEASES,
   RECORDS,
   REQUESTS,
-} from "../image.ts";
+} from "../snapshot_data.ts";
 import { readCounts } from "../items/item_codec.ts";
 import { readLease } from "../items/leases.ts";
 import { levelOf, levelRecord } from "../level.ts";
 import { readRecordBody, readRecordName } from "../records.ts";
 import { readRequestName } from "../requests.ts";
-import { ImageSummary } from "./image_summary.ts";
+import { SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
 import type { Item, RecordSource } from "../types.ts";
 
-/** Takes the content of an image. */
-type ImageTarget =
+/** Takes the content of snapshot data. */
+type SnapshotDataTarget =
   & Pick<ReplicatedData, "applied" | "size" | "records" | "requests" | "digest">
   & Pick<ReplicatedData, "compacted" | "leases" | "restoreCounters" | "restoreExpiry">
   & { put(key: Uint8Array, item: Item): void };
 
-/** Decodes the blocks of an image for `data`. */
-class ImageReader<T extends ImageTarget> {
+/** Decodes the blocks of snapshot data for `data`. */
+class SnapshotDataReader<T extends SnapshotDataTarget> {
   readonly #data: T;
   /** Null before the header. */
   #itemsLeft: number | null = null;
@@ -169,37 +169,37 @@ class ImageReader<T extends ImageTarget> {
   }
 }
 
-type SalvagedImage = {
+type SalvagedSnapshotData = {
   readonly state: KvState;
   readonly itemsLost: number;
   readonly areRecordsLost: boolean;
 };
 
-export class ImageLoader {
+export class SnapshotLoader {
   readonly #hash: Hash;
-  readonly #reader: ImageReader<ReplicatedData>;
+  readonly #reader: SnapshotDataReader<ReplicatedData>;
 
   constructor(hash: Hash) {
     this.#hash = hash;
-    this.#reader = new ImageReader(new ReplicatedData(hash));
+    this.#reader = new SnapshotDataReader(new ReplicatedData(hash));
   }
 
-  /** The state from the blocks that are left of a damaged image. Undefined if its header is lost. */
+  /** The state from the blocks that are left of damaged snapshot data. Undefined if its header is lost. */
   static async salvage(
-    image: { readonly level: number; blocks(): Iterable<Uint8Array> },
+    snapshotData: { readonly level: number; blocks(): Iterable<Uint8Array> },
     { hash, pause }: ReadOptions,
-  ): Promise<SalvagedImage | undefined> {
+  ): Promise<SalvagedSnapshotData | undefined> {
     const data = new ReplicatedData(hash);
-    const reader = new ImageReader(data);
+    const reader = new SnapshotDataReader(data);
     reader.hasGaps = true;
-    for (const block of image.blocks()) {
+    for (const block of snapshotData.blocks()) {
       reader.block(block);
       await pause(block.length);
     }
     if (reader.size === null) return undefined;
     // The level is a record like the tokens and the policy, so it shows whether they are lost.
-    const areRecordsLost = levelOf(data.records) !== image.level;
-    if (areRecordsLost) data.records.set(levelRecord(image.level, data.applied));
+    const areRecordsLost = levelOf(data.records) !== snapshotData.level;
+    if (areRecordsLost) data.records.set(levelRecord(snapshotData.level, data.applied));
     return { state: new KvState(hash, data), itemsLost: reader.size - data.size, areRecordsLost };
   }
 
@@ -215,13 +215,13 @@ export class ImageLoader {
   }
 }
 
-/** Checks an image while it is copied for a new cluster, whose revisions continue after `applied`. */
-export class ImageCopy {
-  readonly #reader: ImageReader<ImageSummary>;
+/** Checks snapshot data while it is copied for a new cluster, whose revisions continue after `applied`. */
+export class SnapshotDataCopy {
+  readonly #reader: SnapshotDataReader<SnapshotSummary>;
   readonly #applied: number;
 
   constructor(hash: Hash, applied: number) {
-    this.#reader = new ImageReader(new ImageSummary(hash));
+    this.#reader = new SnapshotDataReader(new SnapshotSummary(hash));
     this.#applied = applied;
   }
 
@@ -233,7 +233,7 @@ export class ImageCopy {
   }
 
   /** Fails like {@link ImageLoader.finish}. */
-  finish(digest: string): Result<CopiedImage, string> {
+  finish(digest: string): Result<CopiedSnapshotData, string> {
     const finished = this.#reader.finish(digest);
     if (!finished.ok) return finished;
     const summary = finished.value;
@@ -243,7 +243,7 @@ export class ImageCopy {
   }
 }
 
-type CopiedImage = {
+type CopiedSnapshotData = {
   /** The last applied index of the original. */
   readonly applied: number;
   /** The number of items. */
@@ -253,8 +253,8 @@ type CopiedImage = {
   readonly records: RecordSource;
 };
 
-/** The blocks of an image, verified, and its digest once all were read. */
-export type ImageSource<E> = {
+/** The blocks of snapshot data, verified, and its digest once all were read. */
+export type SnapshotDataSource<E> = {
   next(): Block<E> | Promise<Block<E>>;
   readonly digest: string | undefined;
 };
@@ -268,19 +268,19 @@ export type ReadOptions = {
 };
 
 /** Loads all of `source`. */
-export async function loadImage<E>(
-  source: ImageSource<E>,
+export async function loadSnapshotData<E>(
+  source: SnapshotDataSource<E>,
   options: ReadOptions,
 ): Promise<Result<KvState, E | string>> {
-  return await readAll(source, new ImageLoader(options.hash), options);
+  return await readAll(source, new SnapshotLoader(options.hash), options);
 }
 
 /** Makes all checks of {@link loadImage} that need no memory for the items. */
-export async function checkImage<E>(
-  source: ImageSource<E>,
+export async function checkSnapshotData<E>(
+  source: SnapshotDataSource<E>,
   options: ReadOptions,
-): Promise<Result<ImageSummary, E | string>> {
-  return await readAll(source, new ImageReader(new ImageSummary(options.hash)), options);
+): Promise<Result<SnapshotSummary, E | string>> {
+  return await readAll(source, new SnapshotDataReader(new SnapshotSummary(options.hash)), options);
 }
 
 type Reader<T> = {
@@ -289,7 +289,7 @@ type Reader<T> = {
 };
 
 async function readAll<E, T>(
-  source: ImageSource<E>,
+  source: SnapshotDataSource<E>,
   reader: Reader<T>,
   { pause }: ReadOptions,
 ): Promise<Result<T, E | string>> {

@@ -1,15 +1,18 @@
-/** The state from what is left of an image. */
+/** The state from what is left of snapshot data. */
 
 import assert from "node:assert/strict";
 import { concat, LEVELS } from "../../../src/base/mod.ts";
-import { ImageLoader, KvState } from "../../../src/kv/mod.ts";
+import { KvState, SnapshotLoader } from "../../../src/kv/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 
 Deno.test("an image that has lost its records keeps its level, and the loss is reported", async () => {
   const hash = nativeHash();
   const frozen = new KvState(hash).freeze();
   const blocks = Array.from(frozen.blocks(), (pieces) => concat(pieces));
-  const image = { level: LEVELS.max, blocks: () => blocks };
-  const saved = await ImageLoader.salvage(image, { hash, pause: () => Promise.resolve() });
+  const snapshotData = { level: LEVELS.max, blocks: () => blocks };
+  const saved = await SnapshotLoader.salvage(snapshotData, {
+    hash,
+    pause: () => Promise.resolve(),
+  });
   assert.deepEqual([saved?.state.level, saved?.areRecordsLost], [LEVELS.max, true]);
 });

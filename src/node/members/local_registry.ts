@@ -1,6 +1,6 @@
 /**
- * The newest address book that this node knows, and what follows from it for the links: which peers
- * there are, where to dial them, and with which keys. Until the cluster has a book, all of this comes
+ * The newest member registry that this node knows, and what follows from it for the links: which peers
+ * there are, where to dial them, and with which keys. Until the cluster has a registry, all of this comes
  * from the configuration.
  *
  * Invariant N6: every link leads to a member with its recorded data directory. While none is
@@ -21,19 +21,19 @@ import {
 } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import {
-  type Book,
-  type BookEntry,
-  decodeBook,
-  encodeBook,
+  decodeRegistry,
+  encodeRegistry,
   entryOf,
-  inheritedBook,
+  inheritedRegistry,
   isProvisional,
   isSuccessionNotice,
   lists,
+  type MemberRegistry,
   PREDECESSOR,
   type Predecessor,
-  type StoredBook,
-  storedBook,
+  type RegistryEntry,
+  type StoredRegistry,
+  storedRegistry,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
 import type { Authorised, Peers } from "../../peers/mod.ts";
@@ -46,20 +46,20 @@ const STORE_RETRY_MS = 1_000;
 /** What the founders' files say about the keys of founders; see `founder_keys.ts`. */
 export type KeyVerdicts = { readonly granted: Authorised; readonly revoked: Authorised };
 
-export class AddressBook {
+export class LocalRegistry {
   readonly self: Member;
   /** The id of the cluster, in hexadecimal. */
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
-  /** The book in the backup, if this process has begun as a restored founder without its own. */
-  readonly inherited: StoredBook | null;
+  /** The registry in the backup, if this process has begun as a restored founder without its own. */
+  readonly inherited: StoredRegistry | null;
   readonly file: SideFile;
   readonly #node: NodeOptions;
-  #newest: Book | null = null;
-  /** The empty book that says that this node was removed. */
-  #removal: Book | null = null;
-  #applied: StoredBook | null = null;
+  #newest: MemberRegistry | null = null;
+  /** The empty registry that says that this node was removed. */
+  #removal: MemberRegistry | null = null;
+  #applied: StoredRegistry | null = null;
   #predecessor: Predecessor | null = null;
   #verdicts: KeyVerdicts = { granted: new Map(), revoked: new Map() };
   #recordsVersion = -1;
@@ -79,16 +79,16 @@ export class AddressBook {
     this.file = new SideFile({ ...node.ports, path: node.directory }, "members");
     this.#load();
     this.follow(state);
-    this.inherited = this.#newest === null ? inheritedBook(state, this.cluster) : null;
+    this.inherited = this.#newest === null ? inheritedRegistry(state, this.cluster) : null;
   }
 
-  /** After a removal, this is the last book that had this node. */
-  get newest(): Book | null {
+  /** After a removal, this is the last registry that had this node. */
+  get newest(): MemberRegistry | null {
     return this.#newest;
   }
 
-  /** The book in the applied state, which may be older. */
-  get applied(): StoredBook | null {
+  /** The registry in the applied state, which may be older. */
+  get applied(): StoredRegistry | null {
     return this.#applied;
   }
 
@@ -110,11 +110,19 @@ export class AddressBook {
     return this.#storedRevision;
   }
 
-  /** All members; without a book, those of the configuration. */
-  get entries(): readonly BookEntry[] {
+  /** All members; without a registry, those of the configuration. */
+  get entries(): readonly RegistryEntry[] {
     return this.#newest?.entries ?? this.#node.members.map(({ id, location }) => {
       const keys = this.#keysInFiles.get(id) ?? [];
-      return { id, directory: "", goal: "voter", isFounder: true, location, keys, version: "" };
+      return {
+        id,
+        directory: "",
+        desiredRole: "voter",
+        isFounder: true,
+        location,
+        keys,
+        version: "",
+      };
     });
   }
 
@@ -139,53 +147,59 @@ export class AddressBook {
   follow(state: KvState): void {
     if (state.recordsVersion === this.#recordsVersion) return;
     this.#recordsVersion = state.recordsVersion;
-    const applied = storedBook(state, this.cluster);
+    const applied = storedRegistry(state, this.cluster);
     if (applied === null) return;
     const isSame = applied.revision === this.#applied?.revision;
     this.#applied = applied; // A revoked token ends its invitations without a new revision.
     if (isSame) return;
     this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;
-    // A book from another history may have the same revision.
+    // A registry from another history may have the same revision.
     if (applied.revision === this.#newest?.revision && lists(applied, this.self)) {
       this.#newest = applied;
     }
     this.onChange(); // the guests may have changed
   }
 
-  /** Returns from `book`, which is of another history, to the applied one. */
-  reject(book: Book): void {
-    this.#rejectedRevision = book.revision;
+  /** Returns from `registry`, which is of another history, to the applied one. */
+  reject(registry: MemberRegistry): void {
+    this.#rejectedRevision = registry.revision;
     this.#newest = this.#applied;
     this.onChange();
   }
 
-  /** Takes `book` if it is newer (M1), and returns whether it was. */
-  learn(book: Book): boolean {
-    // A provisional book is only its owner's guess, and a founder that took it would wait for itself.
-    return !isProvisional(book) && book.revision !== this.#rejectedRevision && this.#take(book);
+  /** Takes `registry` if it is newer (M1), and returns whether it was. */
+  learn(registry: MemberRegistry): boolean {
+    // A provisional registry is only its owner's guess, and a founder that took it would wait for itself.
+    return !isProvisional(registry) && registry.revision !== this.#rejectedRevision &&
+      this.#take(registry);
   }
 
-  #take(book: Book): boolean {
+  #take(registry: MemberRegistry): boolean {
     const known = this.#newest;
     if (this.#removal !== null) return false;
     const isNewer = known === null ||
       (isProvisional(known)
-        ? lists(book, this.self) && !isProvisional(book)
-        : book.origin === known.origin && book.revision > known.revision);
+        ? lists(registry, this.self) && !isProvisional(registry)
+        : registry.origin === known.origin && registry.revision > known.revision);
     if (!isNewer) return false;
-    if (!lists(book, this.self) && tookPlaceOfLateFounder(known, book, this.self.id)) return false;
-    if (lists(book, this.self)) this.#newest = book;
-    else if (known !== null || book.entries.length === 0) this.#removal = { ...book, entries: [] };
-    else return false; // this node has not been a member, for example after its disk was emptied
+    if (!lists(registry, this.self) && tookPlaceOfLateFounder(known, registry, this.self.id)) {
+      return false;
+    }
+    if (lists(registry, this.self)) this.#newest = registry;
+    else if (known !== null || registry.entries.length === 0) {
+      this.#removal = { ...registry, entries: [] };
+    } else return false; // this node has not been a member, for example after its disk was emptied
     for (const directory of this.#found.keys()) {
-      if (!book.entries.some((one) => one.directory === directory)) this.#found.delete(directory);
+      if (!registry.entries.some((one) => one.directory === directory)) {
+        this.#found.delete(directory);
+      }
     }
     this.onChange();
     return true;
   }
 
-  /** `member` is at `address`, which the book may not know yet. */
+  /** `member` is at `address`, which the registry may not know yet. */
   found(member: Member, address: Address): void {
     if (this.#newest === null || !lists(this.#newest, member)) return;
     const before = this.#found.get(member.directory);
@@ -220,7 +234,7 @@ export class AddressBook {
 
   /**
    * The keys of founders come from the founders' files, so that deleting a key there revokes it. Nodes
-   * that have joined follow these files. All other keys come from the book, unless it has none because
+   * that have joined follow these files. All other keys come from the registry, unless it has none because
    * the cluster is only now getting keys.
    */
   get authorised(): Authorised {
@@ -230,12 +244,12 @@ export class AddressBook {
       if (isFounder && !this.hasJoined) return [id, inFiles];
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
-      // Links try the last key first, and that is the newest one in the book.
+      // Links try the last key first, and that is the newest one in the registry.
       return [id, [...except(granted.get(id) ?? [], known), ...except(known, revoked.get(id))]];
     }));
   }
 
-  /** Whether only the book decides about this key: its owner has joined, or is the only founder. */
+  /** Whether only the registry decides about this key: its owner has joined, or is the only founder. */
   keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
     const entry = entryOf(this.#newest, id);
     const current = entry?.keys.at(-1);
@@ -266,7 +280,7 @@ export class AddressBook {
       `lost its data" in docs/runbooks.md before you run "keva member replace ${shellWord(id)}"`;
   }
 
-  /** Where the book differs from what the configuration says about other nodes. */
+  /** Where the registry differs from what the configuration says about other nodes. */
   get contradictions(): string[] {
     const { members } = this.#node;
     const wrong = members.flatMap(({ id, location }) => {
@@ -283,18 +297,18 @@ export class AddressBook {
     return [...wrong, ...missing.map(({ id }) => `${id} is a member too`)];
   }
 
-  /** Writes the newest book to the disk, unless it is there. Call it regularly, as it may fail. */
+  /** Writes the newest registry to the disk, unless it is there. Call it regularly, as it may fail. */
   store(): void {
     const { ports } = this.#node;
-    const book = this.#removal ?? this.#newest;
-    if (book === null || book.revision === this.#storedRevision) return;
+    const registry = this.#removal ?? this.#newest;
+    if (registry === null || registry.revision === this.#storedRevision) return;
     if (this.#storing !== null || ports.clock.now() < this.#storeAt) return;
-    this.#storing = this.file.store(encodeBook(book)).then(
+    this.#storing = this.file.store(encodeRegistry(registry)).then(
       (written) => {
         this.#storing = null;
-        if (written.ok) return void (this.#storedRevision = book.revision);
+        if (written.ok) return void (this.#storedRevision = registry.revision);
         this.#storeAt = Math.max(this.#storeAt, ports.clock.now() + STORE_RETRY_MS);
-        ports.log.debug("address book not stored", { reason: written.error.reason });
+        ports.log.debug("member registry not stored", { reason: written.error.reason });
       },
     );
   }
@@ -305,15 +319,15 @@ export class AddressBook {
     await this.#storing;
   }
 
-  /** A damaged file is ignored, because the snapshot or another node usually has a book too. */
+  /** A damaged file is ignored, because the snapshot or another node usually has a registry too. */
   #load(): void {
     const { ports } = this.#node;
     const read = this.file.found;
     if (!read.ok) {
       return ports.log.warn("file ignored", { path: read.error.path, reason: read.error.reason });
     }
-    const book = read.value && decodeBook(read.value);
-    if (book?.ok && this.#take(book.value)) this.#storedRevision = book.value.revision;
+    const registry = read.value && decodeRegistry(read.value);
+    if (registry?.ok && this.#take(registry.value)) this.#storedRevision = registry.value.revision;
   }
 }
 

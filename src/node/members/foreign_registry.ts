@@ -1,16 +1,16 @@
 /**
- * Notices an address book that is not of this node's history. A book is committed state (M1), so a
- * node that has caught up with its leader has applied every book of its history. This also works below
- * level 4, and for a book that the node took before the histories parted.
+ * Notices a member registry that is not of this node's history. A registry is committed state (M1), so a
+ * node that has caught up with its leader has applied every registry of its history. This also works below
+ * level 4, and for a registry that the node took before the histories parted.
  */
 
 import { limits, listText } from "../../base/mod.ts";
-import { type Book, isProvisional, lists, votersOf } from "../../members/mod.ts";
+import { isProvisional, lists, type MemberRegistry, votersOf } from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
 import { forkRemedy } from "../forks.ts";
 import type { MemberParts } from "./parts.ts";
 
-export class ForeignBook {
+export class ForeignRegistry {
   readonly #parts: MemberParts;
   #isBusy = false;
 
@@ -19,20 +19,20 @@ export class ForeignBook {
   }
 
   tick(): void {
-    const { newest } = this.#parts.book;
+    const { newest } = this.#parts.registry;
     if (newest !== null) this.examine(newest);
   }
 
-  examine(theirs: Book): void {
+  examine(theirs: MemberRegistry): void {
     if (this.#isBusy || this.#parts.raft.leader === null || !this.#isAhead(theirs)) return;
     this.#isBusy = true;
     void this.#check(theirs).then(() => this.#isBusy = false);
   }
 
-  async #check(theirs: Book): Promise<void> {
-    const { node, book, linearize, haltForGood } = this.#parts;
+  async #check(theirs: MemberRegistry): Promise<void> {
+    const { node, registry, linearize, haltForGood } = this.#parts;
     const confirmed = await linearize(node.ports.clock.now() + limits.requestTimeoutMs);
-    const own = book.applied;
+    const own = registry.applied;
     if (!confirmed.ok || own === null || !this.#isAhead(theirs)) return;
     const voters = votersOf(theirs);
     const unknown = voters.filter((one) => !lists(own, one)).map(({ id }) => id);
@@ -44,14 +44,14 @@ export class ForeignBook {
           `know, as after a restore from an older copy; ${forkRemedy(node)}`,
       );
     }
-    if (theirs !== book.newest) return;
+    if (theirs !== registry.newest) return;
     const fields = { revision: theirs.revision };
     node.ports.log.warn("the list of members from another node is of another history", fields);
-    book.reject(theirs);
+    registry.reject(theirs);
   }
 
-  #isAhead(theirs: Book): boolean {
-    const { applied } = this.#parts.book;
+  #isAhead(theirs: MemberRegistry): boolean {
+    const { applied } = this.#parts.registry;
     return applied !== null && !isProvisional(theirs) && theirs.revision > applied.revision;
   }
 }

@@ -1,0 +1,139 @@
+/**
+ * The member registry: who belongs to the cluster, where each member is, and what it is meant to be.
+ * Operators change only the registry. The leader then adapts Raft's membership, one step at a time.
+ *
+ * Invariant M1: a registry is committed state. So any node may pass it on, and of two registries with the
+ * same origin, the one with the higher revision is newer.
+ */
+
+import {
+  type ByteReader,
+  ByteWriter,
+  decode,
+  type Location,
+  type PublicKeyBytes,
+  type Result,
+} from "../base/mod.ts";
+import type { Member, NodeId } from "../raft/mod.ts";
+
+/** Invariant M2: the desired role of a member only moves to the right in this list. */
+const DESIRED_ROLES = ["spare", "voter", "leaving", "removed"] as const;
+
+export type RegistryEntry = Member & {
+  readonly desiredRole: typeof DESIRED_ROLES[number];
+  /** It was in `keva.toml` when the cluster was founded. Otherwise it was invited. */
+  readonly isFounder: boolean;
+  readonly location: Location;
+  /** Two while one replaces the other; none in a cluster without keys. */
+  readonly keys: readonly PublicKeyBytes[];
+  readonly version: string;
+};
+
+export type MemberRegistry = {
+  /** The identity of the cluster; see `origin.ts`. */
+  readonly origin: string;
+  readonly revision: number;
+  /** Ordered by name, without removed members. Empty: the reader of this registry was removed. */
+  readonly entries: readonly RegistryEntry[];
+};
+
+const KEY_BYTES = 32;
+
+export function entryOf(registry: MemberRegistry | null, id: NodeId): RegistryEntry | undefined {
+  return registry?.entries.find((entry) => entry.id === id);
+}
+
+/** The members that vote or are about to, which are all but the spares. */
+export function votersOf({ entries }: MemberRegistry): RegistryEntry[] {
+  return entries.filter(({ desiredRole }) => desiredRole !== "spare");
+}
+
+/** Whether the registry has this name with this data directory. A founder that has never run has none. */
+export function lists(registry: MemberRegistry, { id, directory }: Member): boolean {
+  const listed = entryOf(registry, id)?.directory;
+  return listed === directory || listed === "";
+}
+
+/**
+ * Whether a node with the registry `own`, which `newer` does not list, was never a member. It has taken
+ * the place of a founder that `own` says has never run, and that has run with another data directory.
+ */
+export function tookPlaceOfLateFounder(
+  own: MemberRegistry | null,
+  newer: MemberRegistry,
+  id: NodeId,
+): boolean {
+  return entryOf(own, id)?.directory === "" && entryOf(newer, id)?.isFounder === true;
+}
+
+// --- Encoding; see storage/FORMAT.md ------------------------------------------------------------
+
+export function encodeRegistry(registry: MemberRegistry): Uint8Array {
+  return writeRegistry(new ByteWriter(), registry).finish();
+}
+
+export function decodeRegistry(bytes: Uint8Array): Result<MemberRegistry, string> {
+  return decode(bytes, readRegistry);
+}
+
+export function writeRegistry(
+  writer: ByteWriter,
+  { origin, revision, entries }: MemberRegistry,
+): ByteWriter {
+  writer.text(origin).u64(revision).u8(entries.length);
+  for (const entry of entries) writeRegistryEntry(writer, entry);
+  return writer;
+}
+
+export function readRegistry(reader: ByteReader): MemberRegistry {
+  return {
+    origin: reader.text(),
+    revision: reader.u64(),
+    entries: readFew(reader, readRegistryEntry),
+  };
+}
+
+export function writeRegistryEntry(writer: ByteWriter, entry: RegistryEntry): ByteWriter {
+  writer.text(entry.id).text(entry.directory);
+  writer.u8(DESIRED_ROLES.indexOf(entry.desiredRole)).u8(Number(entry.isFounder));
+  writeLocation(writer, entry.location);
+  return writeKeys(writer, entry.keys).text(entry.version);
+}
+
+export function readRegistryEntry(reader: ByteReader): RegistryEntry {
+  return {
+    id: reader.text(),
+    directory: reader.text(),
+    desiredRole:
+      DESIRED_ROLES[reader.tag([...DESIRED_ROLES.keys()], "goal of a member")] as RegistryEntry[
+        "desiredRole"
+      ],
+    isFounder: reader.flag(),
+    location: readLocation(reader),
+    keys: readKeys(reader),
+    version: reader.text(),
+  };
+}
+
+export function writeLocation(writer: ByteWriter, location: Location): ByteWriter {
+  return writer.text(location.host).u16(location.peerPort).u16(location.userPort);
+}
+
+export function readLocation(reader: ByteReader): Location {
+  return { host: reader.text(), peerPort: reader.u16(), userPort: reader.u16() };
+}
+
+export function writeKeys(writer: ByteWriter, keys: readonly PublicKeyBytes[]): ByteWriter {
+  writer.u8(keys.length);
+  for (const key of keys) writer.raw(key);
+  return writer;
+}
+
+export function readKeys(reader: ByteReader): PublicKeyBytes[] {
+  return readFew(reader, () => reader.raw(KEY_BYTES).slice());
+}
+
+/** A list after its length (u8). */
+export function readFew<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
+  return Array.from({ length: reader.u8() }, () => read(reader));
+}
