@@ -4,15 +4,15 @@ import { err, hex, type Listener, NetworkError, ok, type Result, sleep } from ".
 import type { Node } from "../node/mod.ts";
 import { Channel, hasOtherKey } from "./channel.ts";
 import { answerClaim, type AutopilotParts, claimCluster } from "./founding.ts";
-import { answerApply, joinReplicas } from "./joining.ts";
+import { answerApplication, joinReplicas } from "./joining.ts";
 import { type Answer, refusal, type Report, type ReportRequest, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { factsText, survey } from "./survey.ts";
+import { factsText, surveyReplicas } from "./survey.ts";
 import { Maintenance } from "./maintenance.ts";
 import { Volume } from "./volume.ts";
 
 /** The two ways to run the node. Both resolve when it has stopped, and reject if it has failed. */
-export type Runs = {
+export type NodeRunners = {
   /** Bootstraps a cluster of this node alone, and prepares it. It must be safe to repeat. */
   found(): Promise<void>;
   /** Must pass the started node to {@link Autopilot.tend}. */
@@ -38,7 +38,7 @@ export class Autopilot {
   }
 
   /** Ends when the node was stopped. Rejects like `runs`. */
-  async run(runs: Runs): Promise<Result<void, string>> {
+  async run(runs: NodeRunners): Promise<Result<void, string>> {
     const { channel, volume } = this.#parts;
     let listener: Listener;
     try {
@@ -74,7 +74,7 @@ export class Autopilot {
     await this.#maintenance?.leave();
   }
 
-  async #serve(runs: Runs): Promise<"stopped" | "removed"> {
+  async #serve(runs: NodeRunners): Promise<"stopped" | "removed"> {
     try {
       await runs.serve();
       return "stopped";
@@ -107,7 +107,7 @@ export class Autopilot {
   /** One attempt to found or join. The error says what this replica waits for. */
   async #enter(): Promise<Result<void, string>> {
     const { options, channel, volume } = this.#parts;
-    const surveyed = await survey(options, channel);
+    const surveyed = await surveyReplicas(options, channel);
     const vacant = volume.checkVacant();
     if (!vacant.ok) return vacant;
     if (!surveyed.ok) return surveyed;
@@ -144,7 +144,7 @@ export class Autopilot {
     if (request.kind === "claim") return answerClaim(this.#parts, request);
     return this.#maintenance === null
       ? Promise.resolve(refusal(`the node of ${options.self} does not run`))
-      : answerApply(options, this.#maintenance.node, request);
+      : answerApplication(options, this.#maintenance.node, request);
   }
 
   #report({ wantsHistory }: ReportRequest): Report {

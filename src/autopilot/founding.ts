@@ -10,9 +10,9 @@
 
 import { err, hex, listText, type Result } from "../base/mod.ts";
 import type { Channel } from "./channel.ts";
-import { type Answer, type Claim, refusal } from "./messages.ts";
+import { type Answer, type FoundingClaim, refusal } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { factsText, type Found, type Survey } from "./survey.ts";
+import { factsText, type FoundReplica, type Survey } from "./survey.ts";
 import type { Volume } from "./volume.ts";
 
 export type AutopilotParts = {
@@ -44,7 +44,7 @@ export async function claimCluster(
   if (!stored.ok) return stored;
   // They are asked in order, so that two founders with one name cannot each get a part of the promises.
   for (const name of others) {
-    const { address } = survey.found.find((one) => one.name === name) as Found;
+    const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
     const promised = await channel.ask(
       address,
       { kind: "claim", claim, initialMembers },
@@ -75,7 +75,7 @@ function checkSurvey(
 
 export async function answerClaim(
   { options: { self, initialMembers }, volume }: AutopilotParts,
-  { claim, initialMembers: theirs }: Claim,
+  { claim, initialMembers: theirs }: FoundingClaim,
 ): Promise<Answer> {
   const { hasSeenCluster, promise } = volume.state;
   if (theirs.join() !== initialMembers.join()) {

@@ -9,7 +9,7 @@ import { err, listText, ok, type Result } from "../base/mod.ts";
 import { parseInvitation } from "../members/mod.ts";
 import { joinCluster, type Node } from "../node/mod.ts";
 import { type AutopilotParts, RECOVERY_HINT } from "./founding.ts";
-import { type Answer, type Apply, refusal } from "./messages.ts";
+import { type Answer, refusal, type ReplicaApplication } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, originOf, type Survey } from "./survey.ts";
 
@@ -31,7 +31,7 @@ export async function joinReplicas(
   if (!member?.registry) return err(withoutLeader(others));
   // With this replica, a cluster of one voter would begin to take writes beside the other one.
   const isSplit = members.some(({ registry }) => originOf(registry) !== originOf(member.registry));
-  if (isSplit) return err(differentClusters(members.map(({ name }) => name)));
+  if (isSplit) return err(differentClustersText(members.map(({ name }) => name)));
   const { removal } = volume;
   if (removal !== null && removal.origin !== member.registry.origin) {
     return err(
@@ -49,7 +49,7 @@ export async function joinReplicas(
   return cleared.ok ? await join(parts.options, invited.value.text) : cleared;
 }
 
-export function differentClusters(names: readonly string[]): string {
+export function differentClustersText(names: readonly string[]): string {
   return `the volumes of ${
     listText([...names].sort())
   } are not all of one cluster, as after a recovery; ` +
@@ -85,10 +85,10 @@ async function join(options: AutopilotOptions, text: string): Promise<Result<voi
   return joined.ok ? ok() : err(joined.error.reason);
 }
 
-export async function answerApply(
+export async function answerApplication(
   { ports: { clock, log } }: AutopilotOptions,
   node: Node,
-  { name, asOf }: Apply,
+  { name, asOf }: ReplicaApplication,
 ): Promise<Answer> {
   const options = { deadlineAt: clock.now() + INVITE_TIMEOUT_MS, asOf, author: null };
   const invited = await node.memberOperations.inviteAnew(name, options);

@@ -10,10 +10,10 @@ import { entryOf, type MemberRegistry, type RegistryEntry } from "../members/mod
 import type { Node } from "../node/mod.ts";
 import { isVoter, type NodeId } from "../raft/mod.ts";
 import type { Channel } from "./channel.ts";
-import { differentClusters } from "./joining.ts";
+import { differentClustersText } from "./joining.ts";
 import { isSameSeries } from "./names.ts";
 import type { AutopilotOptions } from "./options.ts";
-import { findAddresses, originOf, type Survey, survey } from "./survey.ts";
+import { findAddresses, originOf, type Survey, surveyReplicas } from "./survey.ts";
 
 const CHECK_INTERVAL_MS = 2_000;
 /** A healthy cluster has no other way to notice a second one behind its name. */
@@ -88,7 +88,7 @@ export class Maintenance {
       unlinked.length === 0 && outage.objection === null;
     if (isQuiet && now < this.#surveyAt) return this.#goneSince.clear();
     this.#surveyAt = now + QUIET_INTERVAL_MS;
-    const surveyed = await survey(this.#options, this.#channel);
+    const surveyed = await surveyReplicas(this.#options, this.#channel);
     if (this.#isStopped) return;
     if (outage.objection === LOOKING) outage.objection = null;
     if (!surveyed.ok) return this.#goneSince.clear();
@@ -109,7 +109,7 @@ export class Maintenance {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
     const own = originOf(this.node.registry);
     const others = found.filter(({ registry }) => (originOf(registry) ?? own) !== own);
-    const reason = differentClusters([self, ...others.map(({ name }) => name)]);
+    const reason = differentClustersText([self, ...others.map(({ name }) => name)]);
     const couldServe = others.some(({ hasLeader, registry }) =>
       hasLeader && (initialMembers.length === 1 || (registry as MemberRegistry).entries.length > 1)
     );

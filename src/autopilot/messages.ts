@@ -14,7 +14,7 @@
  */
 
 import { type ByteReader, ByteWriter, decode, type Result, utf8 } from "../base/mod.ts";
-import { type MemberRegistry, readFew, readRegistry, writeRegistry } from "../members/mod.ts";
+import { type MemberRegistry, readRegistry, readShortList, writeRegistry } from "../members/mod.ts";
 import {
   type History,
   HISTORY_LEVEL,
@@ -40,18 +40,22 @@ export type Report = {
 };
 
 /** The first initial member asks another one for its promise. */
-export type Claim = {
+export type FoundingClaim = {
   readonly kind: "claim";
   readonly claim: string;
   readonly initialMembers: readonly NodeId[];
 };
 
 /** A replica asks for an invitation. A member with its name is replaced, unless that is newer. */
-export type Apply = { readonly kind: "apply"; readonly name: NodeId; readonly asOf: number };
+export type ReplicaApplication = {
+  readonly kind: "apply";
+  readonly name: NodeId;
+  readonly asOf: number;
+};
 
 export type ReportRequest = { readonly kind: "look"; readonly wantsHistory?: boolean };
 
-export type Request = ReportRequest | Claim | Apply;
+export type Request = ReportRequest | FoundingClaim | ReplicaApplication;
 
 export type Answer =
   | Report
@@ -101,7 +105,7 @@ function readMessage(reader: ByteReader): Request | Answer {
       return { kind: "look", wantsHistory: reader.remaining > 0 && reader.flag() };
     case KINDS.claim: {
       const claim = reader.text();
-      return { kind: "claim", claim, initialMembers: readFew(reader, () => reader.text()) };
+      return { kind: "claim", claim, initialMembers: readShortList(reader, () => reader.text()) };
     }
     case KINDS.apply:
       return { kind: "apply", name: reader.text(), asOf: reader.u64() };

@@ -8,5 +8,5 @@
  * May import: base, raft, storage, peers, members, node.
  */
 
-export { Autopilot, type Runs } from "./autopilot.ts";
+export { Autopilot, type NodeRunners } from "./autopilot.ts";
 export { numberedNames } from "./names.ts";

@@ -15,16 +15,16 @@ import type { Channel } from "./channel.ts";
 import type { Report } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
-export type Found = Report & { readonly address: Address };
+export type FoundReplica = Report & { readonly address: Address };
 
 export type Survey = {
   /** The replicas that have answered, including this one if DNS lists it. */
-  readonly found: readonly Found[];
+  readonly found: readonly FoundReplica[];
   /** The addresses at which no replica of this cluster has answered. */
   readonly silent: readonly { readonly host: string; readonly reason: string }[];
 };
 
-export async function survey(
+export async function surveyReplicas(
   { ports: { network }, dns, location }: AutopilotOptions,
   channel: Channel,
 ): Promise<Result<Survey, string>> {
@@ -47,7 +47,7 @@ async function askAll(channel: Channel, addresses: readonly Address[]): Promise<
       { address, report: await channel.ask(address, { kind: "look" }, "report") }
     )),
   );
-  const found = new Map<string, Found>();
+  const found = new Map<string, FoundReplica>();
   const silent = [];
   for (const { address, report } of answers) {
     if (report.ok) found.set(report.value.process, { ...report.value, address });

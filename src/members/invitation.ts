@@ -20,9 +20,9 @@ import {
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import {
-  readFew,
   readKeys,
   readLocation,
+  readShortList,
   type RegistryEntry,
   writeKeys,
   writeLocation,
@@ -74,7 +74,10 @@ function readInvitation(reader: ByteReader): Invitation {
     name: reader.text(),
     epoch: reader.raw(EPOCH_BYTES),
     secret: reader.raw(SECRET_BYTES),
-    contacts: readFew(reader, () => ({ location: readLocation(reader), keys: readKeys(reader) })),
-    settings: Object.fromEntries(readFew(reader, () => [reader.text(), reader.text()])),
+    contacts: readShortList(
+      reader,
+      () => ({ location: readLocation(reader), keys: readKeys(reader) }),
+    ),
+    settings: Object.fromEntries(readShortList(reader, () => [reader.text(), reader.text()])),
   };
 }

@@ -43,7 +43,7 @@ export const REGISTRY_LEVEL = 2;
 export const ORIGIN_LEVEL = 3;
 
 /** The first level with invitations for a number of nodes. */
-export const COUNT_LEVEL = 3;
+export const COUNTED_INVITATION_LEVEL = 3;
 
 const HEAD = new SettingRecord<Pick<StoredRegistry, "cluster" | "origin">>({
   name: "members",
@@ -158,7 +158,7 @@ export function bootstrapCommand(
 }
 
 /** The name of the invitation for a node that returns after a restore. No secret has this hash. */
-export function returnHash(hash: Hash, name: NodeId): string {
+export function readmissionHash(hash: Hash, name: NodeId): string {
   return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
 

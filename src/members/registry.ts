@@ -49,7 +49,7 @@ export function votersOf({ entries }: MemberRegistry): RegistryEntry[] {
 }
 
 /** Whether the registry has this name with this data directory. A founder that has never run has none. */
-export function lists(registry: MemberRegistry, { id, directory }: Member): boolean {
+export function hasMember(registry: MemberRegistry, { id, directory }: Member): boolean {
   const listed = entryOf(registry, id)?.directory;
   return listed === directory || listed === "";
 }
@@ -89,7 +89,7 @@ export function readRegistry(reader: ByteReader): MemberRegistry {
   return {
     origin: reader.text(),
     revision: reader.u64(),
-    entries: readFew(reader, readRegistryEntry),
+    entries: readShortList(reader, readRegistryEntry),
   };
 }
 
@@ -130,10 +130,10 @@ export function writeKeys(writer: ByteWriter, keys: readonly PublicKeyBytes[]): 
 }
 
 export function readKeys(reader: ByteReader): PublicKeyBytes[] {
-  return readFew(reader, () => reader.raw(KEY_BYTES).slice());
+  return readShortList(reader, () => reader.raw(KEY_BYTES).slice());
 }
 
 /** A list after its length (u8). */
-export function readFew<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
+export function readShortList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   return Array.from({ length: reader.u8() }, () => read(reader));
 }

@@ -10,7 +10,7 @@ import { err, isSameLocation, listText, type Location, ok, type Result } from ".
 import type { Member, NodeId } from "../raft/mod.ts";
 import { entryOf, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
-export type Configured = {
+export type RestoreConfig = {
   readonly self: NodeId;
   /** The nodes of `keva.toml`. */
   readonly members: readonly { readonly id: NodeId; readonly location?: Location }[];
@@ -41,19 +41,19 @@ const UNKNOWN_ORIGIN = "";
 /** `old`: the member registry in the backup. */
 export function restoredMembers(
   old: MemberRegistry | null,
-  configured: Configured,
+  configured: RestoreConfig,
 ): Result<RestoredMembers, string> {
   const founders = foundersOf(staying(old), configured);
   if (!founders.ok) return founders;
-  const returning = returningTo(founders.value, old).map(({ id }) => id);
-  const leftOut = !continues(founders.value, old) ? [] : staying(old).map(({ id }) => id)
+  const returning = returningMembers(founders.value, old).map(({ id }) => id);
+  const leftOut = !replacesOldCluster(founders.value, old) ? [] : staying(old).map(({ id }) => id)
     .filter((id) => !founders.value.includes(id) && !returning.includes(id));
   return ok({ founders: founders.value.toSorted(), returning, leftOut });
 }
 
 function foundersOf(
   old: readonly RegistryEntry[],
-  { self, members, isOfJoinedNode = false, asConfigured = false }: Configured,
+  { self, members, isOfJoinedNode = false, asConfigured = false }: RestoreConfig,
 ): Result<NodeId[], string> {
   const listed = members.map(({ id }) => id);
   if (asConfigured) return ok(listed);
@@ -85,16 +85,19 @@ function staying(registry: MemberRegistry | null): RegistryEntry[] {
 }
 
 /** Whether a cluster with these founders takes the place of the old one, as far as names tell. */
-export function continues(founders: readonly NodeId[], old: MemberRegistry | null): boolean {
+export function replacesOldCluster(
+  founders: readonly NodeId[],
+  old: MemberRegistry | null,
+): boolean {
   return founders.some((id) => entryOf(old, id) !== undefined);
 }
 
 /** The nodes of the old cluster that these founders admit again. */
-export function returningTo(
+export function returningMembers(
   founders: readonly NodeId[],
   old: MemberRegistry | null,
 ): RegistryEntry[] {
-  if (!continues(founders, old)) return [];
+  if (!replacesOldCluster(founders, old)) return [];
   return staying(old).filter(({ id, isFounder }) => !isFounder && !founders.includes(id));
 }
 
@@ -105,7 +108,7 @@ export function returningTo(
 export function provisionalRegistry(
   old: MemberRegistry,
   self: Member,
-  { members }: Configured,
+  { members }: RestoreConfig,
 ): MemberRegistry {
   const entries = staying(old).map((entry) => {
     const location = members.find(({ id }) => id === entry.id)?.location;

@@ -9,7 +9,7 @@
 
 import { listText } from "../base/mod.ts";
 import { isVoter, majority, type Member, type Membership, type NodeId } from "../raft/mod.ts";
-import { entryOf, lists, type MemberRegistry, type RegistryEntry } from "./registry.ts";
+import { entryOf, hasMember, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
 /** What the leader knows. Registry and membership are committed. */
 export type LeaderView = {
@@ -22,14 +22,14 @@ export type LeaderView = {
   readonly finishing: ReadonlySet<NodeId>;
 };
 
-export type Step =
+export type MembershipStep =
   | { readonly kind: "change"; readonly membership: Membership }
   /** The leader is leaving, so one of these voters must take over. */
   | { readonly kind: "handOver"; readonly to: readonly NodeId[] }
   | { readonly kind: "remove"; readonly entry: RegistryEntry };
 
 /** Whether the membership is what the registry asks for. */
-export function isSettled(registry: MemberRegistry, membership: Membership): boolean {
+export function matchesRegistry(registry: MemberRegistry, membership: Membership): boolean {
   return nextLearners(registry, membership) === null &&
     registry.entries.every(({ id, desiredRole }) =>
       desiredRole === "spare" || (desiredRole === "voter" && isVoter(membership, id))
@@ -37,9 +37,9 @@ export function isSettled(registry: MemberRegistry, membership: Membership): boo
 }
 
 /** Null if nothing is left to do, or nothing can be done now. */
-export function nextStep(
+export function nextMembershipStep(
   { registry, membership, leader, ready, finishing }: LeaderView,
-): Step | null {
+): MembershipStep | null {
   const { voters, learners } = membership;
   const next = nextLearners(registry, membership);
   if (next !== null) return change(voters, next);
@@ -75,13 +75,13 @@ function nextLearners(
   registry: MemberRegistry,
   { voters, learners }: Membership,
 ): readonly Member[] | null {
-  const kept = learners.filter((learner) => lists(registry, learner));
+  const kept = learners.filter((learner) => hasMember(registry, learner));
   if (kept.length < learners.length) return kept;
   const all = registry.entries.filter(({ id }) => !voters.some((voter) => voter.id === id));
   return all.length > learners.length ? all : null;
 }
 
-function change(voters: readonly Member[], learners: readonly Member[]): Step {
+function change(voters: readonly Member[], learners: readonly Member[]): MembershipStep {
   return { kind: "change", membership: { voters, learners } };
 }
 

@@ -54,7 +54,7 @@ export function levelOfEntry(entry: Entry): number {
 }
 
 /** Why a node cannot use data of a level, and what to do. Null if it can. */
-export function levelMismatch({ min, max }: Levels): string | null {
+export function checkLevelSupported({ min, max }: Levels): string | null {
   if (min <= max) return null;
   return `the data has level ${min}, but this version of Keva supports only levels up to ${max}: ` +
     "use the version that wrote it, or a newer one";

@@ -146,7 +146,7 @@ export class ClusterTime {
     const { clock, raft, state, self } = this.#context;
     const { voters } = raft.membership;
     this.#waitingSince ??= clock.now();
-    const hasClocks = agreedMs(this.#clocksAheadMs, voters.length) !== null ||
+    const hasClocks = majorityTimeMs(this.#clocksAheadMs, voters.length) !== null ||
       voters.every(({ id }) => id === self || this.#othersAheadMs.has(id)) ||
       clock.now() >= this.#waitingSince + CLOCKS_WAIT_MS;
     if (hasClocks && raft.termAt(state().applied) === raft.term) this.#takeFromClocks();
@@ -226,7 +226,7 @@ export class ClusterTime {
 }
 
 /** The median of `times` if as many as a majority of `voters` are close to it, or else null. */
-export function agreedMs(times: readonly number[], voters: number): number | null {
+export function majorityTimeMs(times: readonly number[], voters: number): number | null {
   const median = medianOf(times);
   const close = times.filter((ms) => Math.abs(ms - median) < CLOCK_SKEW_MS);
   return close.length >= majority(voters) ? median : null;

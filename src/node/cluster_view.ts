@@ -102,7 +102,7 @@ export function decodeStatus(bytes: Uint8Array): NodeStatus | undefined {
  * `status` comes from {@link ClusterView.check}. The report of `leader` can show a broken link that the
  * member has not noticed yet.
  */
-export function lackOf(
+export function checkReadiness(
   status: NodeStatus | undefined,
   commit: Index,
   leader?: ReportedMember,

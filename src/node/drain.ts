@@ -10,7 +10,7 @@
 import { err, lackLink, leaderAmong, listText, ok, type Result, sleep } from "../base/mod.ts";
 import { type Index, majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
-import { type ClusterView, lackOf } from "./cluster_view.ts";
+import { checkReadiness, type ClusterView } from "./cluster_view.ts";
 import { finishRequests, type ShutdownContext } from "./shutdown.ts";
 
 type Context = ShutdownContext & { readonly cluster: ClusterView };
@@ -79,7 +79,7 @@ export class Drain {
     const unfit = this.#others.filter(({ status }) =>
       this.#running === null
         ? status?.drained === true
-        : status !== undefined && lackOf(status, 0) !== null
+        : status !== undefined && checkReadiness(status, 0) !== null
     );
     raft.transfer(new Set([...behind.map(([id]) => id), ...unfit.map(({ id }) => id)]));
   }
@@ -139,7 +139,11 @@ export class Drain {
       ids.map(async (id) => ({ id, status: await cluster.check(id, deadlineAt) })),
     );
     const leader = leaderAmong(found);
-    return found.map(({ id, status }) => ({ id, status, lack: lackOf(status, commit, leader) }));
+    return found.map(({ id, status }) => ({
+      id,
+      status,
+      lack: checkReadiness(status, commit, leader),
+    }));
   }
 
   #whyNeeded(others: readonly Other[]): string {

@@ -106,7 +106,7 @@ export class Forks {
   }
 
   /** What keeps this node from electing a leader with the nodes that it hears, or null. */
-  get trouble(): string | null {
+  get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
     return `${this.#finding(present)}; ${forkRemedy(this.#context.node)}`;
@@ -319,10 +319,10 @@ export class Forks {
 
 /** The advice for a node that may be the only one with some acknowledged writes. */
 export function forkRemedy(node: NodeOptions): string {
-  return `${node.self} keeps its data, which ${savingCommand(node)} saves while it is stopped; ` +
+  return `${node.self} keeps its data, which ${saveDataCommand(node)} saves while it is stopped; ` +
     `see ${RUNBOOK}`;
 }
 
-export function savingCommand({ directory }: NodeOptions): string {
+export function saveDataCommand({ directory }: NodeOptions): string {
   return `"keva recover ${shellWord(directory)} --to FILE.snap"`;
 }

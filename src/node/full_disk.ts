@@ -18,7 +18,7 @@ import type { NodeContext } from "./context.ts";
 type Context = NodeContext & { readonly applier: Applier };
 
 /** The id of status replies without a request. Requests have other ids. */
-export const UNREQUESTED = 0;
+export const UNREQUESTED_STATUS_ID = 0;
 
 const RETRY_MS = 1_000;
 
@@ -146,6 +146,6 @@ export class FullDisk {
     this.#reported = applied;
     if (leader === null || leader === id) return;
     const status = encodeStatus({ id, diskFull: this.#isFull, applied, lastIndex });
-    links.send(leader, { kind: "statusReply", id: UNREQUESTED, status });
+    links.send(leader, { kind: "statusReply", id: UNREQUESTED_STATUS_ID, status });
   }
 }

@@ -5,7 +5,7 @@ import { type Clock, limits } from "../base/mod.ts";
 /** The time in which a node reads what has queued up in its sockets. */
 const BACKLOG_MS = 1_000;
 
-export class Hangs {
+export class HangDetector {
   readonly #clock: Clock;
   readonly #tickMs: number;
   #tickedAt: number;

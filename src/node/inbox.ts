@@ -4,9 +4,9 @@ import type { Called, PeerMessage } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./cluster_view.ts";
-import { UNREQUESTED } from "./full_disk.ts";
+import { UNREQUESTED_STATUS_ID } from "./full_disk.ts";
 import type { Loop } from "./loop.ts";
-import { KEY_REPORT } from "./members/founder_keys.ts";
+import { KEY_REPORT_ID } from "./members/founder_keys.ts";
 
 export class Inbox {
   readonly #loop: Loop;
@@ -42,10 +42,10 @@ export class Inbox {
         });
         return;
       case "statusReply":
-        if (message.id === KEY_REPORT) {
+        if (message.id === KEY_REPORT_ID) {
           return members.founderKeys.received(from, message.status);
         }
-        if (message.id === UNREQUESTED) {
+        if (message.id === UNREQUESTED_STATUS_ID) {
           return this.#loop.input(() => fullDisk.onStatus(from, message.status));
         }
         return cluster.answered(from, message.id, message.status);
@@ -109,7 +109,7 @@ export class Inbox {
     for (const write of stored) {
       for (const message of write.thenSend) this.#loop.send(message);
       if (!write.snapshot) continue;
-      void snapshots.marked(write.snapshot.position.index);
+      void snapshots.referenceStored(write.snapshot.position.index);
       digests.snapshotStored();
     }
     writes.dispatch();
@@ -136,7 +136,7 @@ export class Inbox {
 /** What nodes of different histories still tell each other, so that both can report the fork. */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
-    return message.id !== KEY_REPORT && message.id !== UNREQUESTED;
+    return message.id !== KEY_REPORT_ID && message.id !== UNREQUESTED_STATUS_ID;
   }
   return message.kind === "history" || message.kind === "statusRequest";
 }

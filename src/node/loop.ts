@@ -20,9 +20,9 @@ import { isCloneRefusal } from "../peers/mod.ts";
 import type { LogDamage, Message } from "../raft/mod.ts";
 import { writeMarkerFile } from "../storage/mod.ts";
 import type { LoopControl } from "./context.ts";
-import { forkRemedy, savingCommand } from "./forks.ts";
-import type { NodeOptions, Permanence } from "./options.ts";
-import { Parts, type Started } from "./parts.ts";
+import { forkRemedy, saveDataCommand } from "./forks.ts";
+import type { HaltPermanence, NodeOptions } from "./options.ts";
+import { type OpenedParts, Parts } from "./parts.ts";
 import { finishRequests } from "./shutdown.ts";
 import type { Failure } from "./types.ts";
 import { failures } from "./writes/submission.ts";
@@ -43,7 +43,7 @@ export class Loop implements LoopControl {
   /** The write of the marker file `halted`, for which closing waits. */
   #haltMarking: Promise<void> | undefined;
 
-  constructor(options: NodeOptions, started: Started) {
+  constructor(options: NodeOptions, started: OpenedParts) {
     this.#options = options;
     this.parts = new Parts(options, started, this);
     this.#replayEnd = this.parts.raft.commit;
@@ -170,7 +170,7 @@ export class Loop implements LoopControl {
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
       !isShared && raft.role === "leader";
     if (isUnfit) this.input(() => parts.drain.handOver());
-    parts.reads.expire(now, raft.leader, members.trouble);
+    parts.reads.expire(now, raft.leader, members.problem);
     parts.snapshots.tick(to);
     parts.scrubber.tick();
     parts.time.tick();
@@ -239,7 +239,7 @@ export class Loop implements LoopControl {
   }
 
   /** Stops immediately, because this node was removed or its state cannot be trusted any more. */
-  halt(reason: string, permanence?: Permanence): void {
+  halt(reason: string, permanence?: HaltPermanence): void {
     if (this.#stopped) return;
     this.#options.ports.log.error("node halted", { reason });
     void this.#close().then(() => this.#options.onHalt(reason, permanence));
@@ -253,7 +253,7 @@ export class Loop implements LoopControl {
       clone: "leave the original as it is, and do not start this copy again",
       // After all nodes were restored, this directory may be among the best that are left.
       lost: `with this data directory ${self} could make the cluster lose writes, so keep it ` +
-        `aside (${savingCommand(this.#options)} saves its writes); if the other nodes have a ` +
+        `aside (${saveDataCommand(this.#options)} saves its writes); if the other nodes have a ` +
         `leader, run "keva member replace ${shellWord(self)}", and ` +
         'otherwise see "A node has stopped for good" in docs/runbooks.md',
     };

@@ -181,7 +181,7 @@ export class NodeMetricsCollector {
     const { pendingSyncMs } = this.#context.directory.wal.status();
     const { unheard } = raft;
     const { clock } = node.ports;
-    const { trouble, seedProblems, origin } = members;
+    const { problem, seedProblems, origin } = members;
     const { wrongData, disputedAt } = digests;
     const { status: forks } = this.#context.forks;
     const { role, term, leader, last, commit, first, snapshot, isVoter } = raft.status;
@@ -218,7 +218,7 @@ export class NodeMetricsCollector {
       ...(disputedAt !== null && { disputedAt }),
       ...(damage !== undefined && { damage }),
       ...(forks.length > 0 && { forks }),
-      ...(trouble !== null && { trouble }),
+      ...(problem !== null && { trouble: problem }),
       ...(seedProblems.length > 0 && { seedProblems }),
       ...(fsyncP99Ms !== undefined && { fsyncP99Ms }),
       ...(loopDelayP99Ms !== undefined && { loopDelayP99Ms }),

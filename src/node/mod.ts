@@ -8,7 +8,7 @@
  * May import: base, raft, kv, storage, peers, backup, members; wire types.
  */
 
-export { addressTowards, joinCluster, type JoinError } from "./startup/join.ts";
+export { findOwnAddress, joinCluster, type JoinError } from "./startup/join.ts";
 export type { MemorySettings, NodeMember, Ports } from "./options.ts";
 export { openRecovery, type RecoveredState, type Recovery } from "./startup/recover.ts";
 export { type RestoredNode, restoreNode, type RestoreOptions } from "./startup/restore.ts";

@@ -12,7 +12,7 @@ import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { Inbox } from "./inbox.ts";
 import { Loop } from "./loop.ts";
 import type { NodeOptions } from "./options.ts";
-import type { Parts, Started } from "./parts.ts";
+import type { OpenedParts, Parts } from "./parts.ts";
 import type {
   Backup,
   ClientsStatus,
@@ -35,7 +35,7 @@ export class Node implements Replica {
   readonly #clusterName: string;
   readonly #loop: Loop;
 
-  constructor(options: NodeOptions, started: Started) {
+  constructor(options: NodeOptions, started: OpenedParts) {
     this.id = options.self;
     this.#clusterName = options.clusterName;
     this.#loop = new Loop(options, started);

@@ -95,11 +95,11 @@ export type NodeOptions = {
   /** Reports the progress of the start. The node holds the lock of its directory by then. */
   readonly onLoad?: (part: "log" | "snapshot", step: LoadStep) => void;
   /** The node has stopped because of an error or its removal. Its process must end. */
-  readonly onHalt: (reason: string, permanence?: Permanence) => void;
+  readonly onHalt: (reason: string, permanence?: HaltPermanence) => void;
 };
 
 /** `isPermanent`: starting the node again cannot help until an operator has acted. */
-export type Permanence = { readonly isPermanent?: boolean };
+export type HaltPermanence = { readonly isPermanent?: boolean };
 
 export function ownLocation({ self, members }: NodeOptions): Location {
   const member = members.find(({ id }) => id === self);

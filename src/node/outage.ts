@@ -41,9 +41,9 @@ export class Outage {
     if (differsFromLeaderAt !== null) {
       return failures.dataWrong(differsFromLeaderAt, leader, "the leader");
     }
-    if (forks.isSuperseded) return failures.joining(leader, forks.trouble);
+    if (forks.isSuperseded) return failures.joining(leader, forks.problem);
     if (members.isLeaving) return failures.leaving(leader);
-    if (members.isJoining) return failures.joining(leader, members.trouble);
+    if (members.isJoining) return failures.joining(leader, members.problem);
     if (this.#objection !== null) return failures.joining(leader, this.#objection);
     return drain.isDrained ? failures.drained(leader) : null;
   }

@@ -17,7 +17,7 @@ import { Drain } from "./drain.ts";
 import { Expirer } from "./expirer.ts";
 import { Forks } from "./forks.ts";
 import { FullDisk } from "./full_disk.ts";
-import { Hangs } from "./hangs.ts";
+import { HangDetector } from "./hangs.ts";
 import type { LocalRegistry } from "./members/local_registry.ts";
 import { Members } from "./members/members.ts";
 import type { PeerStarts } from "./members/peer_starts.ts";
@@ -32,7 +32,7 @@ import { TimeCorrection } from "./time_correction.ts";
 import { Writes } from "./writes/writes.ts";
 
 /** The parts that are open before the node is created. */
-export type Started = {
+export type OpenedParts = {
   readonly directory: DataDirectory;
   readonly links: Links;
   readonly starts: PeerStarts;
@@ -75,7 +75,7 @@ export class Parts implements NodeContext {
   readonly digests: Digests;
   readonly forks: Forks;
   readonly memory: MemoryReturn;
-  readonly hangs: Hangs;
+  readonly hangs: HangDetector;
   readonly outage: Outage;
   readonly #loop: LoopControl;
 
@@ -93,7 +93,11 @@ export class Parts implements NodeContext {
     this.time.estimateMs - this.state().timeSetting.correctionMs;
   readonly ask = (member: NodeId): Promise<NodeStatus | undefined> => this.cluster.check(member);
 
-  constructor(options: NodeOptions, started: Started, loop: LoopControl & { schedule(): void }) {
+  constructor(
+    options: NodeOptions,
+    started: OpenedParts,
+    loop: LoopControl & { schedule(): void },
+  ) {
     const { clock } = options.ports;
     const { directory, links, registry, kv, level } = started;
     this.#loop = loop;
@@ -170,7 +174,7 @@ export class Parts implements NodeContext {
     this.expirer = new Expirer(this);
     this.backups = options.backup && new Backups(this, options.backup);
     this.memory = new MemoryReturn(options.ports, options.storage.memoryBytes);
-    this.hangs = new Hangs(clock, tickMs);
+    this.hangs = new HangDetector(clock, tickMs);
     for (const { file } of [registry, this.starts]) directory.scrub.keep(file);
   }
 

@@ -62,10 +62,10 @@ export class Reads {
     }
   }
 
-  /** `trouble` says why this node knows no leader, or is null. */
-  expire(nowMs: number, leader: NodeId | null, trouble: string | null): void {
+  /** `problem` says why this node knows no leader, or is null. */
+  expire(nowMs: number, leader: NodeId | null, problem: string | null): void {
     const failure = leader === null
-      ? failures.noLeader(null, trouble)
+      ? failures.noLeader(null, problem)
       : failures.readTimedOut(leader);
     for (const batch of this.#batches) {
       const late = batch.readers.filter((reader) => reader.deadlineAt <= nowMs);

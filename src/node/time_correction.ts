@@ -12,7 +12,7 @@
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../base/mod.ts";
 import { correctTimeCommand, doubtfulMs } from "../kv/mod.ts";
-import { agreedMs, CLOCK_SKEW_MS, CLOCKS_WAIT_MS, type ClusterTime } from "./cluster_time.ts";
+import { CLOCK_SKEW_MS, CLOCKS_WAIT_MS, type ClusterTime, majorityTimeMs } from "./cluster_time.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
 import type { Failure } from "./types.ts";
@@ -166,6 +166,6 @@ export class TimeCorrection {
       if (wallTimeMs === undefined || clusterTimeMs === undefined) return [];
       return Math.round(wallTimeMs - clusterTimeMs + timeCorrectionMs);
     });
-    return agreedMs(corrections, voters.length);
+    return majorityTimeMs(corrections, voters.length);
   }
 }

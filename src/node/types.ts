@@ -155,7 +155,7 @@ export interface Replica {
   clusterStatus(): Promise<ClusterStatus>;
 }
 
-export type MemberTerms = {
+export type MemberChangeOptions = {
   readonly deadlineAt: number;
   /** Members and invitations that are newer than this revision are left alone. */
   readonly asOf: number;
@@ -164,17 +164,17 @@ export type MemberTerms = {
 };
 
 export interface MemberOperations {
-  invite(name: NodeId, terms: MemberTerms): MemberAnswer<Invited>;
+  invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Invites nodes that choose their names. The earlier invitation of this kind ends. */
-  inviteSeveral(count: number, terms: MemberTerms): MemberAnswer<Invited>;
+  inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Ends the invitation of `inviteSeveral`, if there is one. */
-  withdraw(terms: MemberTerms): MemberAnswer<void>;
+  withdraw(options: MemberChangeOptions): MemberAnswer<void>;
   /** Removes a member, or withdraws the invitation for this name. */
-  remove(name: NodeId, terms: MemberTerms): MemberAnswer<Removal>;
+  remove(name: NodeId, options: MemberChangeOptions): MemberAnswer<Removal>;
   /** Removes a member that is down, and invites a node with the same name. */
-  replace(name: NodeId, terms: MemberTerms): MemberAnswer<Invited & Removal>;
+  replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal>;
   /** Invites `name`. A member with that name is removed, also if it has only just joined. */
-  inviteAnew(name: NodeId, terms: MemberTerms): MemberAnswer<Invited>;
+  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation>;
   /** Records the address at which a member runs now. */
   move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void>;
 }
@@ -193,7 +193,7 @@ export type MemberError = Omit<Failure, "code"> & {
   readonly conflict?: "name" | "address";
 };
 
-export type Invited = {
+export type NewInvitation = {
   readonly name: NodeId;
   readonly invitation: Secret;
   /** In cluster time. */

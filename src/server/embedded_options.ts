@@ -45,7 +45,7 @@ const ALONE = { identity: "keva", address: "127.0.0.1", peerPort: 1, userPort: 2
 /** Throws an Error if the options are not valid. */
 export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   const ports = realPorts();
-  const log = options.log ?? silence;
+  const log = options.log ?? silentLog;
   if (options.config === undefined) {
     const { port, directory } = options;
     const text = configText([{ ...ALONE, userPort: port ?? ALONE.userPort }]);
@@ -94,10 +94,10 @@ function orThrow<T>(result: Result<T, Problem | Problem[]>): T {
 }
 
 /** Discards everything. */
-export const silence: Log = {
+export const silentLog: Log = {
   debug: () => {},
   info: () => {},
   warn: () => {},
   error: () => {},
-  with: () => silence,
+  with: () => silentLog,
 };

@@ -18,7 +18,7 @@ import { privateKeyPem } from "../keys/mod.ts";
 import { ed25519, outside } from "../platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
-import { Loading } from "./loading.ts";
+import { LoadProgress } from "./loading.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
 import { byNode, KeyRing } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
@@ -94,7 +94,7 @@ export class KevaNode {
     const endpoint = keys && ports.secureNetwork.as(keys.privateKeyPem);
     let privateKey = keys?.privateKeyPem ?? "";
     const backup = backupPlan(options);
-    const loading = new Loading({
+    const loading = new LoadProgress({
       clock: ports.clock,
       log,
       openPort: options.http === false ? undefined : () => openLoadingPort(options, files),

@@ -16,23 +16,23 @@ const DRAIN_TIMEOUT_MS = 500;
 
 type Port = Result<Pick<HttpServer, "drain">, string>;
 
-export type LoadingOptions = {
+export type LoadProgressOptions = {
   readonly clock: Clock;
   readonly log: Log;
   /** Undefined: the node has no port for clients. */
   readonly openPort: (() => Promise<Port>) | undefined;
 };
 
-export class Loading {
-  readonly #options: LoadingOptions;
-  #openPort: LoadingOptions["openPort"];
+export class LoadProgress {
+  readonly #options: LoadProgressOptions;
+  #openPort: LoadProgressOptions["openPort"];
   #port: Promise<Port> | undefined;
   #timer: Timer | undefined;
   #readBytes = 0;
   #step = "";
   #share = (): number => 0;
 
-  constructor(options: LoadingOptions) {
+  constructor(options: LoadProgressOptions) {
     this.#options = options;
     this.#openPort = options.openPort;
   }

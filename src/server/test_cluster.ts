@@ -2,7 +2,7 @@
 
 import { type Log, sleep } from "../base/mod.ts";
 import { KevaClient } from "../client/mod.ts";
-import { configFromText, configText, silence } from "./embedded_options.ts";
+import { configFromText, configText, silentLog } from "./embedded_options.ts";
 import { KevaNode } from "./keva_node.ts";
 import { MemoryDisk, MemoryNetwork } from "../memory/mod.ts";
 import { realPorts } from "../platform/mod.ts";
@@ -24,7 +24,7 @@ export async function createTestCluster(
   count = 3,
   options: TestClusterOptions = {},
 ): Promise<TestCluster> {
-  const cluster = new TestCluster(count, options.log ?? silence);
+  const cluster = new TestCluster(count, options.log ?? silentLog);
   await Promise.all(cluster.names.map((name) => cluster.start(name)));
   await cluster.leader();
   return cluster;

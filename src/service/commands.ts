@@ -80,7 +80,7 @@ export class Commands {
 
   /** Linearizes, and refuses if the cluster lacks `level` then. */
   checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
-    return refuseLevel({ replica: this.#replica, clock: this.#clock }, level, deadlineAt);
+    return checkLevel({ replica: this.#replica, clock: this.#clock }, level, deadlineAt);
   }
 
   /**
@@ -159,7 +159,7 @@ export class Commands {
  * Linearizes, and refuses if the cluster lacks `level` then. A new cluster raises its level a moment
  * after its first election, so that is waited for.
  */
-export async function refuseLevel(
+export async function checkLevel(
   { replica, clock }: Pick<CommandsOptions, "replica" | "clock">,
   level: number,
   deadlineAt: number,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { KevaClient, KevaNode } from "../../src/mod.ts";
-import { silence } from "../../src/server/embedded_options.ts";
+import { silentLog } from "../../src/server/embedded_options.ts";
 import { freePort } from "../support/ports.ts";
 
 async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
@@ -82,7 +82,7 @@ Deno.test("http.client_threads is accepted, with a warning", () =>
     const config = `http.client_threads = 2\n[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
       `keva_port = ${freePort()}\nuser_port = ${freePort()}\nwait_time = 0.2\n`;
     const warnings: string[] = [];
-    const log = { ...silence, warn: (event: string) => void warnings.push(event) };
+    const log = { ...silentLog, warn: (event: string) => void warnings.push(event) };
     const node = await KevaNode.open({ directory, config, identity: "a", log });
     await node.stop();
     assert.ok(warnings.some((one) => one.startsWith("http.client_threads is ignored")));

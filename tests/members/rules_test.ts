@@ -8,7 +8,7 @@ import {
   changeCommand,
   checkRemoval,
   type MemberRegistry,
-  nextStep,
+  nextMembershipStep,
   type StoredRegistry,
   storedRegistry,
 } from "../../src/members/mod.ts";
@@ -30,7 +30,7 @@ function stepOf(
   membership: string,
   { ready = "abcd", finishing = "" } = {},
 ): string {
-  const step = nextStep({
+  const step = nextMembershipStep({
     registry,
     membership: membershipOf(membership),
     leader: "a",
@@ -48,7 +48,7 @@ function stepOf(
     : `to ${step.to}`;
 }
 
-Deno.test("nextStep() adds a learner, and promotes it when it and a majority are ready", () => {
+Deno.test("nextMembershipStep() adds a learner, and promotes it when it and a majority are ready", () => {
   const registry = registryOf({ a: "voter", b: "voter", c: "voter", d: "voter" });
   assert.equal(stepOf(registry, "abc", { ready: "" }), "abc/d");
   assert.equal(stepOf(registry, "abc/d", { ready: "abc" }), "wait");
@@ -57,7 +57,7 @@ Deno.test("nextStep() adds a learner, and promotes it when it and a majority are
   assert.equal(stepOf(registryOf({ a: "voter", b: "spare" }), "a/b"), "wait");
 });
 
-Deno.test("nextStep() demotes a leaving voter, lets it finish, and then removes it", () => {
+Deno.test("nextMembershipStep() demotes a leaving voter, lets it finish, and then removes it", () => {
   const registry = registryOf({ a: "voter", b: "voter", c: "leaving" });
   assert.equal(stepOf(registry, "abc", { ready: "ac" }), "wait");
   assert.equal(stepOf(registry, "abc"), "ab/c");
@@ -67,7 +67,7 @@ Deno.test("nextStep() demotes a leaving voter, lets it finish, and then removes 
   assert.equal(stepOf(registryOf({ a: "leaving", b: "voter" }), "ab"), "to b");
 });
 
-Deno.test("nextStep() drops an old learner before it adds one of the same name", () => {
+Deno.test("nextMembershipStep() drops an old learner before it adds one of the same name", () => {
   const registry = {
     ...registryOf({}),
     entries: [entry("a"), { ...entry("b"), directory: "new" }],

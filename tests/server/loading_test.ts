@@ -5,8 +5,8 @@ import { connect } from "node:http2";
 import { once } from "node:events";
 import { KevaNode } from "../../src/mod.ts";
 import { realPorts } from "../../src/platform/mod.ts";
-import { configFromText, silence } from "../../src/server/embedded_options.ts";
-import { Loading } from "../../src/server/loading.ts";
+import { configFromText, silentLog } from "../../src/server/embedded_options.ts";
+import { LoadProgress } from "../../src/server/loading.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { freePorts } from "../support/ports.ts";
 import { valueOf } from "../support/value_of.ts";
@@ -46,7 +46,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
     const text = `${settings}[[node]]\nidentity = "a"\naddress = "127.0.0.1"\n` +
       `keva_port = ${peer}\nuser_port = ${user}\nwait_time = 0.2\n`;
     const config = configFromText(text, { identity: "a", workingDirectory: directory });
-    const first = valueOf(await KevaNode.start({ config, ports, log: silence }));
+    const first = valueOf(await KevaNode.start({ config, ports, log: silentLog }));
     for (let i = 0; i < 34; i++) await first.client().put(`k${i}`, new Uint8Array(MIB).fill(1));
     const pem = `${directory}/ca.pem`;
     await until("the authority is stored", () => scheme === "http" || ports.disk.exists(pem));
@@ -74,7 +74,7 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
         assert.deepEqual([status, code, effect], [503, "joining", "none"]);
       }
       assert.equal(await grpcStatus(url, caCerts), "14");
-      const second = await KevaNode.start({ config, ports, log: silence });
+      const second = await KevaNode.start({ config, ports, log: silentLog });
       assert.match(second.ok ? "" : second.error.reason, /another process/);
 
       slow.goOn();
@@ -93,7 +93,11 @@ for (const [scheme, settings] of [["http", ""], ["https", GUARDED]]) {
 
 Deno.test("Loading shows nothing with little data, and nothing after a failed start", async () => {
   const [clock, log] = [new VirtualClock(), new MemoryLog()];
-  const loading = new Loading({ clock, log, openPort: () => assert.fail("the port is opened") });
+  const loading = new LoadProgress({
+    clock,
+    log,
+    openPort: () => assert.fail("the port is opened"),
+  });
   loading.read("log", { bytes: MIB, share: 0.1 });
   await clock.advance(60_000);
   loading.read("log", { bytes: 100 * MIB, share: 1 });

@@ -7,7 +7,7 @@
  */
 
 import assert from "node:assert/strict";
-import { decodeRegistry, lists } from "../../src/members/mod.ts";
+import { decodeRegistry, hasMember } from "../../src/members/mod.ts";
 import { latestMembership } from "../../src/node/startup/start.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { decodeMessage } from "../../src/peers/codec.ts";
@@ -110,7 +110,7 @@ export class Audit {
     const disk = this.#cluster().disk(id).afterCrash("drop");
     const file = readSideFile({ disk, hash, path: "data" }, "members");
     const registry = file.ok && file.value && decodeRegistry(file.value);
-    return typeof registry === "object" && registry.ok && lists(registry.value, member);
+    return typeof registry === "object" && registry.ok && hasMember(registry.value, member);
   }
 
   /** Another node may take the name. */

@@ -12,9 +12,9 @@
 import assert from "node:assert/strict";
 import { hex, locationText, type Result, sleep } from "../../src/base/mod.ts";
 import {
-  COUNT_LEVEL,
+  COUNTED_INVITATION_LEVEL,
   entryOf,
-  isSettled,
+  matchesRegistry,
   type StoredRegistry,
   storedRegistry,
 } from "../../src/members/mod.ts";
@@ -168,7 +168,9 @@ export class MemberChanges {
       return void await Promise.all(names.map((name) => this.#remove(name)));
     }
     const free = NAMES.filter((name) => !members.includes(name));
-    if (this.#level < COUNT_LEVEL || dice % 2 === 0) return await this.#add(free[0] as string);
+    if (this.#level < COUNTED_INVITATION_LEVEL || dice % 2 === 0) {
+      return await this.#add(free[0] as string);
+    }
     await this.#addSeveral(free, Math.min(2, MEMBERS_MAX - members.length));
   }
 
@@ -273,7 +275,7 @@ export class MemberChanges {
     const { cluster } = this.#options;
     const isDone = (id: string) =>
       cluster.isRunning(id) && cluster.node(id).consensus.role === "leader" &&
-      isSettled(this.#newest as StoredRegistry, cluster.node(id).membership);
+      matchesRegistry(this.#newest as StoredRegistry, cluster.node(id).membership);
     await this.#until("the end of the change", async () => {
       const leader = cluster.running.find(isDone);
       if (leader === undefined) return false;

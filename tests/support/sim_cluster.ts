@@ -21,7 +21,7 @@ import type { Seed } from "../../src/node/options.ts";
 import {
   type Failure,
   joinCluster,
-  type MemberTerms,
+  type MemberChangeOptions,
   type Node,
   type NodeMember,
   startNode,
@@ -372,7 +372,7 @@ export class SimCluster {
   }
 
   /** The terms of a change of members whose caller knows all that has happened. */
-  terms(timeoutMs = 20_000): MemberTerms {
+  terms(timeoutMs = 20_000): MemberChangeOptions {
     return { deadlineAt: this.clock.now() + timeoutMs, asOf: Infinity, author: null };
   }
 

@@ -13,7 +13,7 @@ import {
 } from "../../base/mod.ts";
 import { type ClusterConfig, defaultDirectory } from "../../config/mod.ts";
 import { ANY_NAME, type Invitation } from "../../members/mod.ts";
-import { addressTowards, type Ports } from "../../node/mod.ts";
+import { findOwnAddress, type Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
@@ -161,7 +161,7 @@ async function joinHost(context: Context, search: LocationSearch): Promise<strin
   if (only !== undefined && more.length === 0) return only.host;
   const ports = { ...context.ports, log };
   const seeds = config.cluster.seeds ?? [];
-  const found = await addressTowards({ ports, invitation, seeds, location, timeoutMs });
+  const found = await findOwnAddress({ ports, invitation, seeds, location, timeoutMs });
   if (!found.ok) throw new CommandError(found.error.reason);
   // The name of the inviting node may stand for a loopback address on its own machine.
   return isLoopback(found.value) ? location.host : found.value;

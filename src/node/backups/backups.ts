@@ -15,7 +15,7 @@ import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
 import { BackupMaker, type MakerContext } from "./maker.ts";
 import type { ClusterTime } from "../cluster_time.ts";
-import { type ClusterView, lackOf } from "../cluster_view.ts";
+import { checkReadiness, type ClusterView } from "../cluster_view.ts";
 import {
   isNewer,
   readLastBackup,
@@ -23,7 +23,7 @@ import {
   recordedBackup,
   SETTINGS_LEVEL,
 } from "./last_backup.ts";
-import { Pace } from "../snapshots/pace.ts";
+import { Pacer } from "../snapshots/pace.ts";
 
 type Context = MakerContext & {
   readonly time: ClusterTime;
@@ -52,7 +52,7 @@ export class Backups {
   readonly #clusterId: string;
   readonly #keeper: Keeper;
   readonly #maker: BackupMaker;
-  readonly #pace: Pace;
+  readonly #pace: Pacer;
   #closed = false;
   #closing: Promise<void> | undefined;
   #making: Promise<void> | undefined;
@@ -77,7 +77,7 @@ export class Backups {
     this.#context = context;
     this.#plan = plan;
     this.#clusterId = hex(directory.identity.cluster);
-    this.#pace = new Pace(clock);
+    this.#pace = new Pacer(clock);
     const pause = () => this.#pause();
     this.#keeper = new Keeper({
       plan,
@@ -225,7 +225,7 @@ export class Backups {
     const { self, raft } = this.#context;
     const able = nodes.filter((status) =>
       status.id === self ||
-      (status.backup !== undefined && lackOf(status, raft.commit - LAG_MAX) === null)
+      (status.backup !== undefined && checkReadiness(status, raft.commit - LAG_MAX) === null)
     );
     if (able.every(({ id }) => this.#failed.has(id))) this.#failed.clear();
     const last = this.#last?.by;

@@ -26,7 +26,7 @@ import type { Member, NodeId } from "../../raft/mod.ts";
 const SIZE_TOLERANCE = 0.95;
 
 /** The version stays empty until the node has all data and records it. */
-export function admission(
+export function admissionChange(
   { id, directory, host }: Called,
   invitation: StoredInvitation,
   { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
@@ -45,13 +45,13 @@ export function checkInvitation(invitation: StoredInvitation, nowMs: number): st
       `run "keva member remove ${shellWord(name)}"`;
   }
   if (count === 0) {
-    return `this invitation has admitted all nodes that it was made for; ${inviteAgain(name)}`;
+    return `this invitation has admitted all nodes that it was made for; ${inviteAgainHint(name)}`;
   }
   if (nowMs < expiresMs) return null;
   const ended = expiresMs === 0
     ? "was withdrawn, replaced by a newer one, or made with a certificate or token that was revoked"
     : "has expired";
-  return `this invitation ${ended}; ${inviteAgain(name)}`;
+  return `this invitation ${ended}; ${inviteAgainHint(name)}`;
 }
 
 export function checkNewMember(
@@ -98,15 +98,15 @@ export function conflictOf(
     return { what: "address", reason };
   }
   const isFree = (entryOf(registry, name)?.desiredRole ?? "leaving") === "leaving";
-  return isFree ? null : { what: "name", reason: nameTaken(name) };
+  return isFree ? null : { what: "name", reason: nameTakenText(name) };
 }
 
-export function nameTaken(name: NodeId): string {
+export function nameTakenText(name: NodeId): string {
   return `${name} is a member already; choose another name with --node-identity, or run ` +
     `"keva member replace ${shellWord(name)}" if that node is lost`;
 }
 
-export function inviteAgain(name: NodeId): string {
+export function inviteAgainHint(name: NodeId): string {
   return `"keva member invite ${
     name === ANY_NAME ? "--count N" : shellWord(name)
   }" makes a new one`;

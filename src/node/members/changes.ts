@@ -32,20 +32,20 @@ import {
   changeCommand,
   checkRemoval,
   type Conflict,
-  COUNT_LEVEL,
+  COUNTED_INVITATION_LEVEL,
   entryOf,
   hasChangedSince,
+  hasMember,
   type Introduction,
   invitationText,
   isRevoked,
-  lists,
   type MemberRegistry,
   openInvitations,
   ORIGIN_LEVEL,
+  readmissionHash,
   REGISTRY_LEVEL,
   type RegistryChange,
   type RegistryEntry,
-  returnHash,
   SECRET_BYTES,
   type StoredInvitation,
   type StoredRegistry,
@@ -53,27 +53,27 @@ import {
 import type { Called } from "../../peers/mod.ts";
 import { isVoter, type NodeId } from "../../raft/mod.ts";
 import type { Removal } from "../../wire/mod.ts";
-import { lackOf } from "../cluster_view.ts";
+import { checkReadiness } from "../cluster_view.ts";
 import { ownLocation } from "../options.ts";
 import { failures } from "../writes/submission.ts";
 import type {
-  Invited,
   MemberAnswer,
+  MemberChangeOptions,
   MemberError,
   MemberOperations,
-  MemberTerms,
+  NewInvitation,
 } from "../types.ts";
 import {
-  admission,
+  admissionChange,
   checkInvitation,
   checkNewMember,
   checkQuota,
   conflictOf,
-  inviteAgain,
+  inviteAgainHint,
 } from "./admission.ts";
 import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
-import { probe } from "./probe.ts";
+import { checkReachable } from "./probe.ts";
 
 /** Null: nothing is left to change. */
 type Plan = Result<RegistryChange | null, MemberError>;
@@ -90,7 +90,7 @@ export class MemberChanges implements MemberOperations {
     this.#discovery = discovery;
   }
 
-  invite(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
+  invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
     return this.#invite(name, options, (registry) => {
       if (stayingEntry(registry, name) === undefined) return ok(null);
       return refused(
@@ -101,19 +101,19 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  inviteSeveral(count: number, options: MemberTerms): MemberAnswer<Invited> {
+  inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
     return this.#invite(
       ANY_NAME,
       { ...options, count },
       () =>
-        this.#parts.state().level >= COUNT_LEVEL ? ok(null) : failed(
+        this.#parts.state().level >= COUNTED_INVITATION_LEVEL ? ok(null) : failed(
           "upgradeIncomplete",
           'An invitation for a number of nodes can be made only after "keva upgrade finish"',
         ),
     );
   }
 
-  async withdraw({ deadlineAt, asOf }: MemberTerms): MemberAnswer<void> {
+  async withdraw({ deadlineAt, asOf }: MemberChangeOptions): MemberAnswer<void> {
     const changed = await this.#change(deadlineAt, (registry) => {
       const invitations = this.#withdrawn(registry, ANY_NAME);
       if (invitations.length === 0) return ok(null);
@@ -126,7 +126,7 @@ export class MemberChanges implements MemberOperations {
     return changed.ok ? ok() : changed;
   }
 
-  async replace(name: NodeId, options: MemberTerms): MemberAnswer<Invited & Removal> {
+  async replace(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation & Removal> {
     const invited = await this.#invite(name, options, async (registry) => {
       const entry = stayingEntry(registry, name);
       if (entry === undefined) return await this.#planRemoval(registry, name);
@@ -148,7 +148,7 @@ export class MemberChanges implements MemberOperations {
     return ok({ ...invited.value, ...await this.#untilRemoved(name, options.deadlineAt) });
   }
 
-  inviteAnew(name: NodeId, options: MemberTerms): MemberAnswer<Invited> {
+  inviteAnew(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
     return this.#invite(name, options, async (registry) => {
       if (stayingEntry(registry, name) === undefined) return ok(null);
       if (await this.#isUp(name)) return refused(`another ${name} is a member, and is up`);
@@ -165,7 +165,7 @@ export class MemberChanges implements MemberOperations {
     return (version === "" || isDue) && removed.some((one) => one.id === id);
   }
 
-  async remove(name: NodeId, { deadlineAt, asOf }: MemberTerms): MemberAnswer<Removal> {
+  async remove(name: NodeId, { deadlineAt, asOf }: MemberChangeOptions): MemberAnswer<Removal> {
     const changed = await this.#change(deadlineAt, async (registry) => {
       const invitations = this.#withdrawn(registry, name);
       const hasTarget = invitations.length > 0 || stayingEntry(registry, name) !== undefined;
@@ -213,13 +213,13 @@ export class MemberChanges implements MemberOperations {
       );
       if (invitation === undefined) {
         return refused(
-          `${self} of ${clusterName} does not know this invitation; ${inviteAgain(id)}`,
+          `${self} of ${clusterName} does not know this invitation; ${inviteAgainHint(id)}`,
         );
       }
       const isUnnamed = invitation.name === ANY_NAME;
       const usedHash = isUnnamed ? admissionHash(ports.hash, hash, directory) : hash;
       const used = registry.invitations.find((one) => one.hash === usedHash);
-      const isRepeated = used?.usedBy?.directory === directory && lists(registry, caller);
+      const isRepeated = used?.usedBy?.directory === directory && hasMember(registry, caller);
       if (isRepeated) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
         checkNewMember(registry, caller) ??
@@ -230,16 +230,16 @@ export class MemberChanges implements MemberOperations {
         return refused(conflict.reason, isUnnamed ? conflict.what : undefined);
       }
       if (entryOf(registry, id) !== undefined) return busy(`the old ${id} is still being removed`);
-      const unreached = await probe(ports, peerAddressOf(location), directory);
+      const unreached = await checkReachable(ports, peerAddressOf(location), directory);
       if (unreached !== null) {
         return refused(
           `${self} cannot reach ${id} at ${hostAndPort(location.host, location.peerPort)} ` +
             `(${unreached}); check the address and the firewall, and use the invitation again`,
         );
       }
-      if (!isUnnamed) return ok(admission(caller, invitation, { location, keys, isSpare }));
+      if (!isUnnamed) return ok(admissionChange(caller, invitation, { location, keys, isSpare }));
       const own = { hash: usedHash, name: id, expiresMs: 0, keys: [], usedBy: null };
-      const { entries, invitations } = admission(caller, own, { location, keys, isSpare });
+      const { entries, invitations } = admissionChange(caller, own, { location, keys, isSpare });
       const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
       // An open invitation with this name would admit a second member with it.
       return ok({ entries, invitations: [...invitations, rest, ...this.#withdrawn(registry, id)] });
@@ -254,18 +254,18 @@ export class MemberChanges implements MemberOperations {
     const { node: { ports: { clock, hash }, self }, steadyTimeMs } = this.#parts;
     const { id, key } = caller;
     return this.#change(clock.now() + limits.requestTimeoutMs, (registry) => {
-      const invitation = registry.invitations.find((one) => one.hash === returnHash(hash, id));
+      const invitation = registry.invitations.find((one) => one.hash === readmissionHash(hash, id));
       const isProven = key === null || invitation?.keys.some((one) => bytesEqual(one, key));
       if (invitation === undefined || !isProven) {
-        return refused(`${self} does not expect ${id} with this key; ${inviteAgain(id)}`);
+        return refused(`${self} does not expect ${id} with this key; ${inviteAgainHint(id)}`);
       }
-      if (lists(registry, caller)) return ok(null); // the first answer was lost
+      if (hasMember(registry, caller)) return ok(null); // the first answer was lost
       const refusal = checkInvitation(invitation, steadyTimeMs()) ??
         checkNewMember(registry, caller) ?? conflictOf(registry, id, location)?.reason ?? null;
       if (refusal !== null) return refused(refusal);
       const isSpare = entryOf(theirs, id)?.desiredRole === "spare";
       return ok(
-        admission(caller, invitation, { location, keys: key === null ? [] : [key], isSpare }),
+        admissionChange(caller, invitation, { location, keys: key === null ? [] : [key], isSpare }),
       );
     });
   }
@@ -273,9 +273,9 @@ export class MemberChanges implements MemberOperations {
   /** Stores an invitation together with the entries of `plan`. Earlier ones for the name end. */
   async #invite(
     name: NodeId,
-    { deadlineAt, asOf, author, count }: MemberTerms & { readonly count?: number },
+    { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
     plan: (registry: StoredRegistry) => Plan | Promise<Plan>,
-  ): MemberAnswer<Invited> {
+  ): MemberAnswer<NewInvitation> {
     const { node, epoch, steadyTimeMs, state } = this.#parts;
     const { ports: { random, hash }, clusterName, sharedSettings: settings = {} } = node;
     const secret = random.bytes(SECRET_BYTES);
@@ -353,7 +353,7 @@ export class MemberChanges implements MemberOperations {
     }
     const problems = new Map<NodeId, string>();
     await Promise.all(registry.entries.map(async ({ id }) => {
-      const problem = lackOf(await ask(id), 0);
+      const problem = checkReadiness(await ask(id), 0);
       if (problem !== null) problems.set(id, problem);
     }));
     const refusal = checkRemoval(name, {

@@ -16,8 +16,8 @@ import {
   type CallMessage,
   decodeCall,
   encodeCall,
+  hasMember,
   type Introduction,
-  lists,
   type MemberRegistry,
   type Receipt,
   REGISTRY_LEVEL,
@@ -130,7 +130,7 @@ export class Discovery {
     }
     const isForgotten = receipts.isForgotten(introduction.receipt);
     if ((isAuthorised || isForgotten) && this.#contradicts(caller, introduction)) {
-      if (theirs !== null && lists(theirs, caller)) otherCluster.examine(caller, theirs);
+      if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
     // A copy from below level 4 has no ids of terms, so only the registry may show the contradiction.
@@ -140,7 +140,7 @@ export class Discovery {
     if (!isAuthorised) {
       return { kind: "refusal", isFinal: true, reason: "the key is not authorised" };
     }
-    if (theirs !== null && lists(theirs, caller) && !registry.learn(theirs)) {
+    if (theirs !== null && hasMember(theirs, caller) && !registry.learn(theirs)) {
       otherCluster.examine(caller, theirs);
     }
     // Without a key, nothing proves that the caller is the member, so an operator must confirm it.
@@ -171,7 +171,7 @@ export class Discovery {
   /** The empty registry for a caller that was removed. It is not told who the members are now. */
   #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { newest, applied } = this.#parts.registry;
-    if (newest === null || lists(newest, caller)) return null;
+    if (newest === null || hasMember(newest, caller)) return null;
     const { origin } = newest;
     const removed = applied?.removed.find(({ directory }) => directory === caller.directory);
     const wasListed = theirs?.origin === origin && theirs.revision < newest.revision &&

@@ -5,7 +5,7 @@
  */
 
 import { limits, listText } from "../../base/mod.ts";
-import { isProvisional, lists, type MemberRegistry, votersOf } from "../../members/mod.ts";
+import { hasMember, isProvisional, type MemberRegistry, votersOf } from "../../members/mod.ts";
 import { majority } from "../../raft/mod.ts";
 import { forkRemedy } from "../forks.ts";
 import type { MemberParts } from "./parts.ts";
@@ -35,7 +35,7 @@ export class ForeignRegistry {
     const own = registry.applied;
     if (!confirmed.ok || own === null || !this.#isAhead(theirs)) return;
     const voters = votersOf(theirs);
-    const unknown = voters.filter((one) => !lists(own, one)).map(({ id }) => id);
+    const unknown = voters.filter((one) => !hasMember(own, one)).map(({ id }) => id);
     if (unknown.length >= majority(voters.length)) {
       return haltForGood(
         `the cluster has gone on with ${

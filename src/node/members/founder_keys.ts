@@ -9,14 +9,14 @@
 import { fromUtf8, hex, limits, type PublicKeyBytes, utf8 } from "../../base/mod.ts";
 import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { except, type KeyVerdicts } from "./local_registry.ts";
+import { type KeyVerdicts, withoutKeys } from "./local_registry.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The keys of each founder, in hexadecimal. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
 /** A report is sent as a status reply with this id. No request has it, so version 0.1.0 ignores it. */
-export const KEY_REPORT = Number.MAX_SAFE_INTEGER;
+export const KEY_REPORT_ID = Number.MAX_SAFE_INTEGER;
 
 const CHECK_INTERVAL_MS = 500;
 const KEY = /^[0-9a-f]{64}$/;
@@ -64,7 +64,7 @@ export class FounderKeys {
     this.#reports.set(self, report);
     const status = utf8(JSON.stringify(report));
     for (const { id } of registry.entries) {
-      links.send(id, { kind: "statusReply", id: KEY_REPORT, status });
+      links.send(id, { kind: "statusReply", id: KEY_REPORT_ID, status });
     }
   }
 
@@ -101,9 +101,9 @@ export class FounderKeys {
     const { applied, authorised } = registry;
     if (raft.role !== "leader" || applied === null) return;
     const entries = applied.entries.flatMap((entry) => {
-      const keys = except(
+      const keys = withoutKeys(
         entry.keys,
-        except(revoked.get(entry.id) ?? [], authorised.get(entry.id)),
+        withoutKeys(revoked.get(entry.id) ?? [], authorised.get(entry.id)),
       );
       return entry.id !== self && keys.length < entry.keys.length ? [{ ...entry, keys }] : [];
     });

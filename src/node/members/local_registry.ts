@@ -24,10 +24,10 @@ import {
   decodeRegistry,
   encodeRegistry,
   entryOf,
+  hasMember,
   inheritedRegistry,
   isProvisional,
   isSuccessionNotice,
-  lists,
   type MemberRegistry,
   PREDECESSOR,
   type Predecessor,
@@ -155,7 +155,7 @@ export class LocalRegistry {
     this.#predecessor = PREDECESSOR.get(state) ?? null;
     if (this.#take(applied)) return;
     // A registry from another history may have the same revision.
-    if (applied.revision === this.#newest?.revision && lists(applied, this.self)) {
+    if (applied.revision === this.#newest?.revision && hasMember(applied, this.self)) {
       this.#newest = applied;
     }
     this.onChange(); // the guests may have changed
@@ -180,13 +180,13 @@ export class LocalRegistry {
     if (this.#removal !== null) return false;
     const isNewer = known === null ||
       (isProvisional(known)
-        ? lists(registry, this.self) && !isProvisional(registry)
+        ? hasMember(registry, this.self) && !isProvisional(registry)
         : registry.origin === known.origin && registry.revision > known.revision);
     if (!isNewer) return false;
-    if (!lists(registry, this.self) && tookPlaceOfLateFounder(known, registry, this.self.id)) {
+    if (!hasMember(registry, this.self) && tookPlaceOfLateFounder(known, registry, this.self.id)) {
       return false;
     }
-    if (lists(registry, this.self)) this.#newest = registry;
+    if (hasMember(registry, this.self)) this.#newest = registry;
     else if (known !== null || registry.entries.length === 0) {
       this.#removal = { ...registry, entries: [] };
     } else return false; // this node has not been a member, for example after its disk was emptied
@@ -201,7 +201,7 @@ export class LocalRegistry {
 
   /** `member` is at `address`, which the registry may not know yet. */
   found(member: Member, address: Address): void {
-    if (this.#newest === null || !lists(this.#newest, member)) return;
+    if (this.#newest === null || !hasMember(this.#newest, member)) return;
     const before = this.#found.get(member.directory);
     if (before !== undefined && isSameAddress(before, address)) return;
     this.#found.set(member.directory, address);
@@ -245,7 +245,10 @@ export class LocalRegistry {
       const known = keys.length === 0 ? inFiles : keys;
       if (!isFounder) return [id, known];
       // Links try the last key first, and that is the newest one in the registry.
-      return [id, [...except(granted.get(id) ?? [], known), ...except(known, revoked.get(id))]];
+      return [id, [
+        ...withoutKeys(granted.get(id) ?? [], known),
+        ...withoutKeys(known, revoked.get(id)),
+      ]];
     }));
   }
 
@@ -271,7 +274,7 @@ export class LocalRegistry {
   }
 
   /** Why a node gets no link, for the logs of both nodes. Null if it is accepted. */
-  refuse({ id, directory }: Member, membership: Membership): string | null {
+  checkMember({ id, directory }: Member, membership: Membership): string | null {
     const member = this.#newest === null ? memberOf(membership, id) : entryOf(this.#newest, id);
     if (member === undefined) return `${id} is no member of this cluster`;
     if (member.directory === "" || member.directory === directory) return null;
@@ -331,7 +334,7 @@ export class LocalRegistry {
   }
 }
 
-export function except(
+export function withoutKeys(
   keys: readonly PublicKeyBytes[],
   others: readonly PublicKeyBytes[] = [],
 ): PublicKeyBytes[] {

@@ -11,9 +11,9 @@ import {
   decodeCall,
   encodeCall,
   entryOf,
+  hasMember,
   isProvisional,
   listedMember,
-  lists,
   memberEvents,
   openInvitations,
   originOfFounders,
@@ -138,10 +138,10 @@ export class Members {
   }
 
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
-  get trouble(): string | null {
+  get problem(): string | null {
     const { raft, links, registry, forks, node: { self } } = this.#parts;
     if (this.#isInSecondCluster) return secondClusterText(self);
-    if (forks.trouble !== null) return forks.trouble;
+    if (forks.problem !== null) return forks.problem;
     if (isProvisional(registry.newest)) {
       return `${self} was restored, and waits for the restored founders to admit it again` +
         (this.#discovery.refusal === null ? "" : ` (${this.#discovery.refusal})`) +
@@ -283,7 +283,7 @@ export class Members {
     this.#reusedNames = new Set(successors.map(({ id }) => id));
     const wasJoining = this.#isJoining;
     this.#isJoining = registry.hasJoined &&
-      (registry.applied === null || !lists(registry.applied, registry.self));
+      (registry.applied === null || !hasMember(registry.applied, registry.self));
     this.#isLeaving = registry.removal !== null ||
       (entryOf(registry.newest, node.self)?.desiredRole === "leaving" &&
         !isVoter(membership, node.self));
@@ -302,7 +302,7 @@ export class Members {
   #logProblem(): void {
     const { clock, log } = this.#parts.node.ports;
     if (clock.now() < this.#logAt) return;
-    const reason = this.trouble;
+    const reason = this.problem;
     if (reason === null) return;
     this.#logAt = clock.now() + REPEAT_MS;
     // To wait for other nodes is an ordinary step of a first start and of a restore.

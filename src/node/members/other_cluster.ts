@@ -6,7 +6,7 @@
 import { hex } from "../../base/mod.ts";
 import {
   entryOf,
-  lists,
+  hasMember,
   type MemberRegistry,
   type RegistryEntry,
   REVISIONS_SKIPPED,
@@ -63,7 +63,7 @@ export class OtherCluster {
     const { node: { ports: { clock } }, registry, raft } = this.#parts;
     if (
       registry.hasJoined || theirs.origin === registry.newest?.origin ||
-      lists(theirs, registry.self)
+      hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
     // A single node may be left over from a restore that was given up in favour of this node's data.
@@ -108,14 +108,14 @@ export class OtherCluster {
     }
     // A node that was removed before the backup has an older registry, whose members the backup lacks too.
     return theirs.revision > inherited.revision &&
-      this.#majorityElsewhere(theirs).some((one) => !lists(inherited, one));
+      this.#majorityElsewhere(theirs).some((one) => !hasMember(inherited, one));
   }
 
   /** Counts this call. Returns whether a majority of `theirs` has called within the last seconds. */
   #hasMajorityCalled(caller: Member, theirs: MemberRegistry): boolean {
     const now = this.#parts.node.ports.clock.now();
     for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
-    if (lists(theirs, caller)) this.#calledAt.set(caller.directory, now);
+    if (hasMember(theirs, caller)) this.#calledAt.set(caller.directory, now);
     const callers = this.#majorityElsewhere(theirs)
       .filter(({ directory }) => this.#calledAt.has(directory));
     return callers.length >= majority(votersOf(theirs).length);

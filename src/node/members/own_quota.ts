@@ -2,7 +2,7 @@
 
 import { limits, type Process } from "../../base/mod.ts";
 import { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "../../kv/mod.ts";
-import { lists } from "../../members/mod.ts";
+import { hasMember } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
@@ -100,7 +100,7 @@ export class OwnQuota {
   #corrected(): MemberQuotas | null {
     const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
-    if (state().level < QUOTA_LEVEL || !lists(applied, self)) return null;
+    if (state().level < QUOTA_LEVEL || !hasMember(applied, self)) return null;
     const stored = state().quotas;
     const quotas = new Map(
       [...stored].filter(([one]) => applied.entries.some(({ directory }) => directory === one)),

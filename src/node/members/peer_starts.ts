@@ -4,7 +4,7 @@
  */
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
-import { readFew } from "../../members/mod.ts";
+import { readShortList } from "../../members/mod.ts";
 import type { Start, Starts } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
@@ -65,7 +65,7 @@ function encodeStarts(starts: ReadonlyMap<NodeId, Start>): Uint8Array {
 export function decodeStarts(file: SideFile["found"]): [NodeId, Start][] {
   if (!file.ok || file.value === undefined) return [];
   const read = decode(file.value, (reader) =>
-    readFew(reader, (): [NodeId, Start] => {
+    readShortList(reader, (): [NodeId, Start] => {
       const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
       const process = reader.u32();
       return [peer, { directory, boot, ...process !== 0 && { process } }];

@@ -18,7 +18,7 @@ export function answerProbes(
 }
 
 /** Why the node with `directory` was not found at `address`; null if it was. */
-export async function probe(
+export async function checkReachable(
   { network, clock }: Pick<Ports, "network" | "clock">,
   address: Address,
   directory: string,

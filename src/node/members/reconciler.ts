@@ -9,18 +9,18 @@ import { type Command, raiseLevelCommand } from "../../kv/mod.ts";
 import {
   bootstrapCommand,
   changeCommand,
-  continues,
   inheritedRegistry,
-  isSettled,
-  nextStep,
+  matchesRegistry,
+  type MembershipStep,
+  nextMembershipStep,
   ORIGIN_LEVEL,
   originOfFounders,
   PREDECESSOR,
+  readmissionHash,
   REGISTRY_LEVEL,
   type RegistryEntry,
-  returnHash,
-  returningTo,
-  type Step,
+  replacesOldCluster,
+  returningMembers,
   type StoredRegistry,
 } from "../../members/mod.ts";
 import {
@@ -34,7 +34,7 @@ import {
   type NodeId,
 } from "../../raft/mod.ts";
 import type { NodeStatus } from "../../wire/mod.ts";
-import { lackOf } from "../cluster_view.ts";
+import { checkReadiness } from "../cluster_view.ts";
 import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
@@ -77,7 +77,7 @@ export class Reconciler {
     }
     const binding = this.#bindLate(registry);
     if (binding !== null) return binding;
-    if (!isSettled(registry, raft.membership) || this.#overdueVoter(registry)) {
+    if (!matchesRegistry(registry, raft.membership) || this.#overdueVoter(registry)) {
       return this.#advance(registry);
     }
     this.#finishingSince.clear();
@@ -170,16 +170,16 @@ export class Reconciler {
     const founders = entries.map(({ id }) => id);
     const old = inheritedRegistry(state(), cluster);
     const expiresMs = Math.floor(this.#parts.steadyTimeMs()) + limits.returnMs;
-    const invitations = returningTo(founders, old).map(({ id, keys }) => {
+    const invitations = returningMembers(founders, old).map(({ id, keys }) => {
       const inFiles = configured.find((one) => one.id === id)?.keys.slice(-FOUNDER_KEYS_MAX) ?? [];
       const all = [...keys, ...inFiles];
-      return { hash: returnHash(hash, id), name: id, expiresMs, keys: all, usedBy: null };
+      return { hash: readmissionHash(hash, id), name: id, expiresMs, keys: all, usedBy: null };
     });
     const origin = originOfFounders(hash, raft.membership) as string;
     const command = bootstrapCommand(state(), { cluster, origin, entries, invitations });
     if (old === null || level.min < ORIGIN_LEVEL) return this.#execute(command);
     const keys = old.entries.flatMap((entry) => entry.keys);
-    const predecessor = continues(founders, old)
+    const predecessor = replacesOldCluster(founders, old)
       ? PREDECESSOR.set({ ...old, keys })
       : PREDECESSOR.delete(); // The backup may have brought one.
     return this.#execute({ ...command, mutations: [...command.mutations, predecessor] });
@@ -202,7 +202,7 @@ export class Reconciler {
     const ready = idsWhere(({ id }, status) => this.#isReady(id, status, registry));
     const finishing = idsWhere((entry, status) => this.#isFinishing(entry, status));
     const { membership } = raft;
-    const step = nextStep({ registry, membership, leader: node.self, ready, finishing });
+    const step = nextMembershipStep({ registry, membership, leader: node.self, ready, finishing });
     await (step === null ? this.#replaceSilent(registry, ready) : this.#take(step, registry));
   }
 
@@ -210,7 +210,7 @@ export class Reconciler {
     const { node, raft } = this.#parts;
     const { index } = this.#target;
     const isStored = id === node.self || (raft.matched.get(id) ?? 0) >= index;
-    return isStored && lackOf(status, index) === null &&
+    return isStored && checkReadiness(status, index) === null &&
       (status.bookRevision ?? 0) >= registry.revision;
   }
 
@@ -222,7 +222,7 @@ export class Reconciler {
     return status.hasLeft !== true && this.#now < since + limits.requestTimeoutMs;
   }
 
-  async #take(step: Step, registry: StoredRegistry): Promise<void> {
+  async #take(step: MembershipStep, registry: StoredRegistry): Promise<void> {
     const { raft, input } = this.#parts;
     switch (step.kind) {
       case "change":

@@ -27,7 +27,7 @@ import { type NodeOptions, ownLocation } from "../options.ts";
  * Why a node without data must not found a cluster; null if it may. A node with others in its
  * configuration needs them for that, but nobody stops one that is alone.
  */
-export function refuseBootstrap({ self, members, keys, mayFound }: NodeOptions): string | null {
+export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): string | null {
   if (mayFound === false) return "there is no data, and cluster.may_found is false";
   if (keys === undefined || members.length > 1) return null;
   const listed = keys.authorised.get(self) ?? [];
@@ -40,7 +40,7 @@ export function refuseBootstrap({ self, members, keys, mayFound }: NodeOptions):
  * Why a restored node must not found its cluster; null if it may. It has taken the place of a member,
  * and the rest of the old cluster may be working with newer data.
  */
-export async function refuseSuccession(
+export async function checkSuccession(
   node: NodeOptions,
   { old, identity, founders }: {
     readonly old: StoredRegistry;

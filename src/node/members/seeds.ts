@@ -30,7 +30,7 @@ type SeedState = {
   isLogged: boolean;
 };
 
-export const SEED_FAILS = "a seed does not work";
+export const SEED_WARNING = "a seed does not work";
 
 const ADDRESSES_MAX = 100;
 const ADDRESSES_SHOWN = 3;
@@ -122,7 +122,7 @@ export class Seeds {
     if (!isLasting) return;
     state.problem = problem;
     if (state.isLogged || now < state.quietUntil) return;
-    log.warn(SEED_FAILS, { reason: problem });
+    log.warn(SEED_WARNING, { reason: problem });
     state.isLogged = true;
     state.quietUntil = now + QUIET_MS;
   }

@@ -6,7 +6,7 @@ const PAUSE_SHARE = 3;
 /** Limits the pauses, so that the work also ends on a very slow disk. */
 const PAUSE_MS_MAX = 100;
 
-export class Pace {
+export class Pacer {
   readonly #clock: Clock;
   #startedAt: number;
 
@@ -33,7 +33,7 @@ const BUSY_MS = 100;
 const TURN_MS = 2;
 
 /**
- * Pauses like {@link Pace} while clients write, and hardly at all otherwise. `writes` returns a number
+ * Pauses like {@link Pacer} while clients write, and hardly at all otherwise. `writes` returns a number
  * that changes with each write.
  */
 export function pauseWhenBusy(clock: Clock, writes: () => number): () => Promise<void> {

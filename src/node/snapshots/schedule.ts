@@ -7,7 +7,7 @@ const STAGGER_SHARE = 1 / 4;
 /** The next snapshot, and a longer log before and after it, need this multiple of the data. */
 const FREE_TO_DATA_MIN = 3;
 
-export type Growth = {
+export type LogGrowth = {
   readonly settings: { readonly snapshotBytes: number; readonly snapshotEntries: number };
   readonly state: {
     readonly applied: number;
@@ -22,7 +22,7 @@ export type Growth = {
 };
 
 /** Voters take turns, so that a majority is rarely slowed down by its own snapshots. */
-export function isSnapshotDue(growth: Growth): boolean {
+export function isSnapshotDue(growth: LogGrowth): boolean {
   const scale = scaleOf(growth);
   return hasEnoughEntries(growth, scale * growth.settings.snapshotEntries) ||
     hasEnoughBytes(growth, scale * growth.settings.snapshotBytes);
@@ -33,14 +33,14 @@ export function isSnapshotDue(growth: Growth): boolean {
  * 100,000 entries would keep the node and its disk busy. It is a power of two, so that due positions
  * remain due when it grows.
  */
-function scaleOf({ settings, state }: Growth): number {
+function scaleOf({ settings, state }: LogGrowth): number {
   let scale = 1;
   while (STATE_TO_LOG_MAX * scale * settings.snapshotBytes < state.sizeBytes) scale *= 2;
   return scale;
 }
 
 /** Snapshots are due at multiples of `interval`, shifted by another offset on each voter. */
-function hasEnoughEntries({ state, log, phase }: Growth, interval: number): boolean {
+function hasEnoughEntries({ state, log, phase }: LogGrowth, interval: number): boolean {
   const last = state.applied - log.entries + Math.floor(phase * interval);
   return log.entries >= interval - last % interval;
 }
@@ -49,7 +49,10 @@ function hasEnoughEntries({ state, log, phase }: Growth, interval: number): bool
  * If the disk has room, the log may become as long as the data. Then snapshots write no more bytes
  * than clients have sent.
  */
-function hasEnoughBytes({ state, log, phase, diskFreeBytes }: Growth, bytesMin: number): boolean {
+function hasEnoughBytes(
+  { state, log, phase, diskFreeBytes }: LogGrowth,
+  bytesMin: number,
+): boolean {
   if (log.bytes < bytesMin) return false;
   const dataBytes = state.sizeBytes - state.unusedBytes;
   return log.bytes >= (1 + phase * STAGGER_SHARE) * dataBytes ||

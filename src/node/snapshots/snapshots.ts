@@ -204,7 +204,7 @@ export class Snapshots {
   /**
    * The reference to the snapshot at `index` is durable. Deletes what is older than the one before it.
    */
-  async marked(index: Index): Promise<void> {
+  async referenceStored(index: Index): Promise<void> {
     assert(index >= this.#newest, "snapshots are marked in order");
     const previous = this.#newest;
     this.#newest = index;

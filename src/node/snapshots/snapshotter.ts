@@ -13,7 +13,7 @@ import {
   type StorageError,
 } from "../../storage/mod.ts";
 import type { SnapshotMetrics } from "../types.ts";
-import { Pace } from "./pace.ts";
+import { Pacer } from "./pace.ts";
 
 /**
  * Snapshot data keeps a copy of each item that is overwritten before it is written. So the more clients
@@ -106,7 +106,7 @@ export class Snapshotter {
     snapshotData: SnapshotData,
   ): Promise<Result<number, StorageError> | null> {
     let bytes = 0;
-    const pace = new Pace(this.#clock);
+    const pace = new Pacer(this.#clock);
     for (const block of snapshotData.blocks()) {
       if (this.#isClosed) return null;
       const appended = await writer.append(...block);

@@ -31,12 +31,12 @@ export type LogOutline = {
   /** The committed memberships in hexadecimal, beginning with that of the snapshot. */
   readonly memberships: readonly { readonly index: Index; readonly members: string }[];
   /** The revision of the member registry; 0 without one. */
-  readonly bookRevision: number;
+  readonly registryRevision: number;
 };
 
 export function outlineOf(
   { hard, snapshot, entries }: Recovered,
-  { hash, bookRevision }: { readonly hash: Hash; readonly bookRevision: number },
+  { hash, registryRevision }: { readonly hash: Hash; readonly registryRevision: number },
 ): LogOutline {
   const base = snapshot.position.index;
   const all = [snapshot.position, ...entries];
@@ -59,7 +59,7 @@ export function outlineOf(
     memberships: [{ index: base, membership: snapshot.membership }, ...changes]
       .filter(({ membership }) => membership.voters.length > 0)
       .map(({ index, membership }) => ({ index, members: hex(encodeMembership(membership)) })),
-    bookRevision,
+    registryRevision,
   };
 }
 
@@ -70,14 +70,14 @@ export function contradictionOf(one: LogOutline, other: LogOutline): Index | und
 }
 
 /** Whether only `one` has changed its members since the two logs have parted at `index`. */
-export function hasGoneOn(one: LogOutline, other: LogOutline, index: Index): boolean {
+export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, index: Index): boolean {
   if (membersAt(one, Infinity) === membersAt(other, Infinity)) return false;
   const [has, otherHas] = [one, other].map(({ memberships, base }) =>
     memberships.some((change) => change.index > base && change.index >= index)
   );
   if (has !== otherHas) return has === true;
   // A snapshot does not tell when its members have changed.
-  return !has && one.bookRevision > other.bookRevision;
+  return !has && one.registryRevision > other.registryRevision;
 }
 
 /** Below level 4, terms have no ids, so the first difference that is still visible must do. */

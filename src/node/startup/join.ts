@@ -26,8 +26,8 @@ import {
   decodeCall,
   encodeCall,
   encodeRegistry,
+  hasMember,
   type Invitation,
-  lists,
   type MemberRegistry,
   REGISTRY_LEVEL,
 } from "../../members/mod.ts";
@@ -47,10 +47,10 @@ import {
 } from "../../storage/mod.ts";
 import { clusterId, type MemorySettings, type Ports, type Seed } from "../options.ts";
 import type { StartError } from "./start.ts";
-import { nameTaken } from "../members/admission.ts";
+import { nameTakenText } from "../members/admission.ts";
 import { ownQuotaBytes } from "../members/own_quota.ts";
 import { answerProbes } from "../members/probe.ts";
-import { resolveSeed, SEED_FAILS, seedText } from "../members/seeds.ts";
+import { resolveSeed, SEED_WARNING, seedText } from "../members/seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;
@@ -167,7 +167,7 @@ async function askAll(
 }
 
 /** The address of this machine from which it reaches a member. */
-export async function addressTowards(search: Search): Promise<Result<string, StartError>> {
+export async function findOwnAddress(search: Search): Promise<Result<string, StartError>> {
   const { ports: { clock, network }, invitation: { clusterName }, timeoutMs } = search;
   const giveUpAt = clock.now() + timeoutMs;
   const problems = new Set<string>();
@@ -199,7 +199,7 @@ async function contactsOf(options: Search, unresolved: Set<string>): Promise<Con
   const found = await Promise.all(seeds.map(async (seed) => {
     const addresses = await resolveSeed(ports.network, seed, location.peerPort);
     if (addresses.ok) return addresses.value.map((address) => ({ address, keys, seed }));
-    if (!unresolved.has(addresses.error)) ports.log.warn(SEED_FAILS, { reason: addresses.error });
+    if (!unresolved.has(addresses.error)) ports.log.warn(SEED_WARNING, { reason: addresses.error });
     unresolved.add(addresses.error);
     return [];
   }));
@@ -232,7 +232,7 @@ async function ask(
     const { reason, isRefused } = answer.error;
     // Such a member does not read the application.
     if (isRefused && isNamesakeRefusal(reason)) {
-      return err({ reason: nameTaken(self.id), isFinal: true, isSent: true, conflict: "name" });
+      return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }
     return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
   }
@@ -246,7 +246,9 @@ async function ask(
     return err({ reason, isFinal: true, isSent: true, conflict: message.what });
   }
   const own = { id: self.id, directory: hex(self.directory) };
-  if (message?.kind === "admission" && lists(message.registry, own)) return ok(message.registry);
+  if (message?.kind === "admission" && hasMember(message.registry, own)) {
+    return ok(message.registry);
+  }
   return err({ reason: `${where} gave no valid answer`, isFinal: false, isSent: true });
 }
 

@@ -26,7 +26,12 @@ import {
 import { type LoadOptions, loadSnapshot } from "../applier.ts";
 import { decodeStarts } from "../members/peer_starts.ts";
 import { clusterId, type Ports } from "../options.ts";
-import { contradictionOf, hasGoneOn, type LogOutline, outlineOf } from "./histories.ts";
+import {
+  contradictionOf,
+  type LogOutline,
+  onlyFirstChangedMembers,
+  outlineOf,
+} from "./histories.ts";
 import { latestMembership, type StartError } from "./start.ts";
 
 export type RecoveryOptions = {
@@ -71,7 +76,7 @@ export type FoundNode = {
 };
 
 /** A directory whose history contradicts that of another one, which usually is the one in use. */
-export type Rival = {
+export type ForkedDirectory = {
   readonly node: FoundNode;
   readonly other: FoundNode;
   /** Its entries from here on are its own. */
@@ -82,7 +87,7 @@ export type Rival = {
 export type Recovery = {
   /** The one whose data is used comes first, then the others by how advanced they are. */
   readonly found: readonly [FoundNode, ...FoundNode[]];
-  readonly rivals: readonly Rival[];
+  readonly rivals: readonly ForkedDirectory[];
   /** One sentence for each damaged directory of which nothing can be used. */
   readonly unusable: readonly string[];
   /** How many voters the cluster had. */
@@ -215,10 +220,10 @@ function openWithout(
 
 function isOutdated(one: Opened, other: Opened): boolean {
   const index = contradictionOf(one.log, other.log);
-  return index !== undefined && hasGoneOn(other.log, one.log, index);
+  return index !== undefined && onlyFirstChangedMembers(other.log, one.log, index);
 }
 
-function rivalsIn(opened: readonly Opened[], used: FoundNode): Rival[] {
+function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[] {
   const all = opened.flatMap(({ node, log }) =>
     opened.flatMap((other) => {
       const index = node === used ? undefined : contradictionOf(log, other.log);
@@ -290,7 +295,7 @@ function describe(
     voters: latestMembership(directory).voters.map(({ directory }) => directory).filter(Boolean),
     log: outlineOf(directory.recovered, {
       hash: place.hash,
-      bookRevision: registry?.ok ? registry.value.revision : 0,
+      registryRevision: registry?.ok ? registry.value.revision : 0,
     }),
     release,
   };

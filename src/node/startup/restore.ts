@@ -13,10 +13,10 @@ import {
 } from "../../backup/mod.ts";
 import { ByteWriter, err, type Hash, hex, ok, type Result } from "../../base/mod.ts";
 import {
-  type Configured,
   encodeRegistry,
   type MemberRegistry,
   provisionalRegistry,
+  type RestoreConfig,
   type RestoredMembers,
   restoredMembers,
   REVISIONS_SKIPPED,
@@ -31,7 +31,7 @@ import {
 import { clusterId, type Ports } from "../options.ts";
 import { bootstrapMembership, type StartError } from "./start.ts";
 
-export type RestoreOptions = Configured & {
+export type RestoreOptions = RestoreConfig & {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash" | "random">;
   readonly clusterName: string;
   readonly directory: string;

@@ -33,17 +33,17 @@ import {
   openDataDirectory,
   writeMarkerFile,
 } from "../../storage/mod.ts";
-import { ClusterLevel, levelMismatch } from "../cluster_level.ts";
+import { checkLevelSupported, ClusterLevel } from "../cluster_level.ts";
 import { LocalRegistry } from "../members/local_registry.ts";
 import { Node } from "../node.ts";
-import type { Started } from "../parts.ts";
-import { clusterId, type NodeOptions, ownLocation, type Permanence } from "../options.ts";
+import type { OpenedParts } from "../parts.ts";
+import { clusterId, type HaltPermanence, type NodeOptions, ownLocation } from "../options.ts";
 import { PeerStarts } from "../members/peer_starts.ts";
-import { refuseBootstrap, refuseSuccession } from "../members/second_cluster.ts";
+import { checkBootstrap, checkSuccession } from "../members/second_cluster.ts";
 import { StateLoader } from "./state_loader.ts";
 
 /** Why a node did not start, and what to do. */
-export type StartError = { readonly reason: string } & Permanence;
+export type StartError = { readonly reason: string } & HaltPermanence;
 
 /** Starts a node. After a failure, everything that was opened is closed again. */
 export async function startNode(options: NodeOptions): Promise<Result<Node, StartError>> {
@@ -56,7 +56,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     path: options.directory,
     cluster: clusterId(ports.hash, options.clusterName),
     node: options.self,
-    bootstrap: refuseBootstrap(options) ?? bootstrapMembership(options.members),
+    bootstrap: checkBootstrap(options) ?? bootstrapMembership(options.members),
     settings: { segmentBytes: options.storage.segmentBytes },
     loader,
     events: {
@@ -96,7 +96,7 @@ export async function startNode(options: NodeOptions): Promise<Result<Node, Star
     peers: registry.peers,
     starts,
     checkMember: (id, directory) =>
-      registry.refuse({ id, directory }, node?.membership ?? recovered),
+      registry.checkMember({ id, directory }, node?.membership ?? recovered),
     isUnbound: (id) => {
       const membership = node?.membership ?? recovered;
       return !isBootstrapping(membership) && isVoter(membership, id, "");
@@ -136,7 +136,7 @@ async function initialState(
   directory: DataDirectory,
   loader: StateLoader,
   options: NodeOptions,
-): Promise<Result<Pick<Started, "kv" | "level" | "registry">, StartError>> {
+): Promise<Result<Pick<OpenedParts, "kv" | "level" | "registry">, StartError>> {
   const { levelMax = LEVELS.max } = options;
   const { snapshot, entries } = directory.recovered;
   const kv = await loader.take(directory.snapshots, snapshot);
@@ -146,12 +146,12 @@ async function initialState(
   if (registry.newest !== null) level.raise(REGISTRY_LEVEL); // the log of a new member does not show it yet
   if (registry.removal !== null) return err({ reason: registry.removal, isPermanent: true });
   const old = inheritedRegistry(kv.value, registry.cluster);
-  const mismatch = levelMismatch(level) ??
+  const mismatch = checkLevelSupported(level) ??
     (registry.newest === null ? membershipMismatch(directory, options, old) : null);
   if (mismatch !== null) return err({ reason: mismatch });
   const founders = latestMembership(directory);
   const reason = old !== null && registry.newest === null && isBootstrapping(founders)
-    ? await refuseSuccession(options, { old, identity: directory.identity, founders })
+    ? await checkSuccession(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
   // Otherwise a later start, while the old cluster is down for a moment, would replace it.

@@ -19,11 +19,11 @@ export type Submission = {
 
 /** The failures of reads and writes. */
 export const failures = {
-  noLeader: (leader: NodeId | null, trouble: string | null = null): Failure => ({
+  noLeader: (leader: NodeId | null, problem: string | null = null): Failure => ({
     code: "noLeader",
     effect: "none",
     reason: leader === null
-      ? trouble ?? "no leader is known: a majority of the cluster may be down or cut off"
+      ? problem ?? "no leader is known: a majority of the cluster may be down or cut off"
       : `the leader ${leader} could not be reached`,
     leader,
   }),
@@ -93,10 +93,10 @@ export const failures = {
     reason: `at entry ${index} the data of this node differed from that of ${other}`,
     leader,
   }),
-  joining: (leader: NodeId | null, trouble: string | null): Failure => ({
+  joining: (leader: NodeId | null, problem: string | null): Failure => ({
     code: "joining",
     effect: "none",
-    reason: trouble ?? "this node has joined the cluster, but does not have its data yet",
+    reason: problem ?? "this node has joined the cluster, but does not have its data yet",
     leader,
   }),
   leaving: (leader: NodeId | null): Failure => ({

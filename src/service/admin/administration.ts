@@ -12,7 +12,7 @@ import type {
 } from "../../wire/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import { type AdminAction, type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
-import { refuseLevel } from "../commands.ts";
+import { checkLevel } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "../linearize.ts";
@@ -99,7 +99,7 @@ export class Administration {
     const { replica, gate, access, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
       const deadlineAt = deadline();
-      const refused = await refuseLevel(this.#options, TIME_LEVEL, deadlineAt) ??
+      const refused = await checkLevel(this.#options, TIME_LEVEL, deadlineAt) ??
         access.refuse(caller, "admin");
       if (refused !== null) return err(refused);
       const corrected = await replica.correctTime(deadlineAt);

@@ -13,7 +13,7 @@ import {
   servesClients,
 } from "../../base/mod.ts";
 import { memberEvents } from "../../members/mod.ts";
-import type { Invited, MemberAnswer, MemberTerms, Replica } from "../../node/mod.ts";
+import type { MemberAnswer, MemberChangeOptions, NewInvitation, Replica } from "../../node/mod.ts";
 import type {
   ClusterView,
   EndpointList,
@@ -128,7 +128,7 @@ export class MemberService {
     return list.ok ? ok(new MemberWatch(this.#options, () => this.list(caller))) : list;
   }
 
-  invite(caller: Caller, request: MemberRequest): Answer<Invited> {
+  invite(caller: Caller, request: MemberRequest): Answer<NewInvitation> {
     const members = this.#options.replica.memberOperations;
     return this.#changeMember(
       caller,
@@ -140,7 +140,7 @@ export class MemberService {
   inviteSeveral(
     caller: Caller,
     request: AdminOptions & { readonly count: number },
-  ): Answer<Invited> {
+  ): Answer<NewInvitation> {
     const { count } = request;
     if (!Number.isInteger(count) || count < 1 || count >= limits.nodesMax) {
       return Promise.resolve(INVALID_COUNT);
@@ -161,7 +161,7 @@ export class MemberService {
     });
   }
 
-  replace(caller: Caller, request: MemberRequest): Answer<Invited & Removal> {
+  replace(caller: Caller, request: MemberRequest): Answer<NewInvitation & Removal> {
     const members = this.#options.replica.memberOperations;
     return this.#changeMember(
       caller,
@@ -203,7 +203,7 @@ export class MemberService {
   async #changeMember<T>(
     caller: Caller,
     request: MemberRequest & { readonly action: string },
-    run: (terms: MemberTerms) => MemberAnswer<T>,
+    run: (terms: MemberChangeOptions) => MemberAnswer<T>,
   ): Answer<T> {
     if (!isNodeName(request.name)) return INVALID_NAME;
     return await this.#change(caller, { ...request, subject: request.name }, run);
@@ -212,7 +212,7 @@ export class MemberService {
   #change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
-    run: (terms: MemberTerms) => MemberAnswer<T>,
+    run: (terms: MemberChangeOptions) => MemberAnswer<T>,
   ): Answer<T> {
     return this.#options.gate.change(caller, request, async (terms) => {
       const author = authorOf(this.#options.replica, caller);

@@ -15,7 +15,7 @@ import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
 import { type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { authorOf } from "./authors.ts";
-import { refuseLevel } from "../commands.ts";
+import { checkLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import {
@@ -100,7 +100,7 @@ export class Logins {
         // The author is looked up before any wait, in which it could be revoked.
         const author = authorOf(replica, caller);
         if (!author.ok) return author;
-        const tooOld = await refuseLevel(this.#options, LOGIN_LEVEL, deadlineAt);
+        const tooOld = await checkLevel(this.#options, LOGIN_LEVEL, deadlineAt);
         if (tooOld !== null) return err(tooOld);
         const origin = await this.#origin(deadlineAt);
         if (origin === null) return err(NOT_READY);

@@ -30,7 +30,7 @@ import type { Replica } from "../../node/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
 import { type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
-import { refuseLevel } from "../commands.ts";
+import { checkLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import {
   NOBODY_IS_KNOWN,
@@ -101,7 +101,7 @@ export class Policies {
         if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
         if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
         if (!hasPlainNames(rule.value)) {
-          const refused = await refuseLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
+          const refused = await checkLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
           if (refused !== null) return err(refused);
         }
         if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule

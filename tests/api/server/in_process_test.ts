@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { InProcessHttp } from "../../../src/api/server/in_process.ts";
 import { createTestCluster, type TestCluster } from "../../../src/mod.ts";
-import { silence } from "../../../src/server/embedded_options.ts";
+import { silentLog } from "../../../src/server/embedded_options.ts";
 import { Service } from "../../../src/service/mod.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
 import { VirtualClock } from "../../support/virtual_clock.ts";
@@ -68,7 +68,7 @@ Deno.test("a stream ends when it is aborted or cancelled, and when the node stop
 Deno.test("a watch that is aborted while it begins does not go on", async () => {
   const replica = new FakeReplica();
   const service = new Service({ replica, clock: new VirtualClock() });
-  const { fetch } = new InProcessHttp({ service, log: silence });
+  const { fetch } = new InProcessHttp({ service, log: silentLog });
   const [aborted, gate] = [new AbortController(), Promise.withResolvers<void>()];
   replica.gate = gate.promise;
   const response = fetch("http://keva/v1/storage/watch", { signal: aborted.signal });

@@ -6,7 +6,7 @@ import { type Context, run } from "../../../src/cli/mod.ts";
 import { KevaClient, KevaNode } from "../../../src/mod.ts";
 import { realPorts } from "../../../src/platform/mod.ts";
 import { denoTlsOptions } from "../../../src/platform/tls/tls_fetch.ts";
-import { configFromText, silence } from "../../../src/server/embedded_options.ts";
+import { configFromText, silentLog } from "../../../src/server/embedded_options.ts";
 import { decodeTrust, signCertificate } from "../../../src/service/mod.ts";
 import { readSideFile } from "../../../src/storage/mod.ts";
 import { Authority, issuedBy, type Pair } from "../../support/certificates.ts";
@@ -44,7 +44,7 @@ async function withSite(test: (site: Site) => Promise<void>, hasClientCa = false
   const config = configFromText(text, { identity: "a", workingDirectory: directory });
   const credentials = { clientAuthorities: theirs.certificate };
   const tls = hasClientCa ? { credentials, source: () => ok(credentials) } : undefined;
-  const node = valueOf(await KevaNode.start({ config, ports, log: silence, tls }));
+  const node = valueOf(await KevaNode.start({ config, ports, log: silentLog, tls }));
   const connections: Deno.HttpClient[] = [];
   const tlsFetch: Context["tlsFetch"] = (trust) => {
     const client = Deno.createHttpClient(valueOf(denoTlsOptions(trust)));

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { LEVELS, limits, type Result, utf8 } from "../../../src/base/mod.ts";
 import { invitationText, parseInvitation } from "../../../src/members/mod.ts";
-import type { MemberAnswer, MemberOperations, MemberTerms } from "../../../src/node/mod.ts";
+import type { MemberAnswer, MemberChangeOptions, MemberOperations } from "../../../src/node/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import type { Member } from "../../../src/raft/mod.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim_cluster.ts";
@@ -19,7 +19,9 @@ class Operator {
     return new Operator(await SimCluster.started(options));
   }
 
-  ask<T>(run: (members: MemberOperations, terms: MemberTerms) => MemberAnswer<T>): MemberAnswer<T> {
+  ask<T>(
+    run: (members: MemberOperations, terms: MemberChangeOptions) => MemberAnswer<T>,
+  ): MemberAnswer<T> {
     const { cluster, at } = this;
     return cluster.wait(run(cluster.node(at).memberOperations, cluster.terms()));
   }
