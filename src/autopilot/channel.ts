@@ -20,7 +20,7 @@ import {
   type Result,
   type SecureEndpoint,
 } from "../base/mod.ts";
-import { answerCall, call, type Dialed, type SelfIdentity } from "../peers/mod.ts";
+import { answerCall, call, type PeerConnection, type SelfIdentity } from "../peers/mod.ts";
 import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
@@ -103,7 +103,7 @@ function sharedKey(options: AutopilotOptions, secret: string): SharedKey {
 async function dial(
   { endpoint, key }: SharedKey,
   address: Address,
-): Promise<Result<Dialed, string>> {
+): Promise<Result<PeerConnection, string>> {
   try {
     return ok({ connection: await endpoint.dial(address, limits.dialTimeoutMs, key), key });
   } catch (error) {

@@ -8,7 +8,13 @@ import {
   digestAtEnd,
   TRAILER_BYTES,
 } from "../storage/mod.ts";
-import { type BackupFault, caught, faultOf, type LoadOptions, revisionFault } from "./file.ts";
+import {
+  type BackupFault,
+  catchStoreErrors,
+  checkRevision,
+  type LoadOptions,
+  toBackupFault,
+} from "./file.ts";
 import type { StoredFile } from "./store.ts";
 
 export type RestorableBackup = BackupSource & {
@@ -27,7 +33,7 @@ export async function readBackupEnd(
   file: StoredFile,
   hash: Hash,
 ): Promise<Result<BackupEnd, BackupFault>> {
-  return await caught(async () => {
+  return await catchStoreErrors(async () => {
     const end = await file.end(TRAILER_BYTES);
     return ok({ digest: digestAtEnd(end, hash), mayBePipe: end.length === 0 });
   });
@@ -59,13 +65,13 @@ export class BackupCopy {
   async next(): Promise<Result<Uint8Array | undefined, BackupFault>> {
     const { backup: { path }, pause } = this.#options;
     const read = await this.#reader.next();
-    if (!read.ok) return err(faultOf(path, read.error));
+    if (!read.ok) return err(toBackupFault(path, read.error));
     if (read.value === undefined) {
       const fault = this.#finish();
-      return fault === undefined ? ok(undefined) : err(faultOf(path, fault));
+      return fault === undefined ? ok(undefined) : err(toBackupFault(path, fault));
     }
     const block = this.#snapshotData.block(read.value);
-    if (!block.ok) return err(faultOf(path, block.error));
+    if (!block.ok) return err(toBackupFault(path, block.error));
     await pause(block.value.length);
     return block;
   }
@@ -76,6 +82,6 @@ export class BackupCopy {
     this.size = copied.value.size;
     this.digest = copied.value.digest;
     this.records = copied.value.records;
-    return revisionFault(this.#reader, copied.value);
+    return checkRevision(this.#reader, copied.value);
   }
 }

@@ -8,14 +8,14 @@ import {
   type OutsidePorts,
   printableText,
 } from "../base/mod.ts";
-import { BulkWriter, inBackground } from "../storage/mod.ts";
+import { awaitedLater, BulkWriter } from "../storage/mod.ts";
 import {
   type BackupStore,
   CLEANUP_MS,
-  discarded,
-  type NewFile,
+  discardAfterError,
   type StoredFile,
   StoreError,
+  type UnverifiedFile,
 } from "./store.ts";
 
 const TEMPORARY = ".tmp";
@@ -59,7 +59,7 @@ export class DirectoryStore implements BackupStore {
     });
   }
 
-  async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<NewFile> {
+  async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
     const path = this.#prefix + name;
     const temporary = path + TEMPORARY;
     const what = `cannot write ${path}`;
@@ -83,7 +83,7 @@ export class DirectoryStore implements BackupStore {
         await store(file, chunks);
       });
     } catch (error) {
-      throw await discarded({ discard }, error);
+      throw await discardAfterError({ discard }, error);
     }
     return {
       read: () => storedFile(this.#files, temporary),
@@ -161,7 +161,7 @@ async function* chunksOf(
   file: BackgroundFile,
   what: string,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const read = (offset: number) => inBackground(guard(what, () => file.readAt(offset, READ_BYTES)));
+  const read = (offset: number) => awaitedLater(guard(what, () => file.readAt(offset, READ_BYTES)));
   let next = read(0);
   try {
     for (let offset = READ_BYTES;; offset += READ_BYTES) {

@@ -43,7 +43,7 @@ export async function loadBackup(
     const state = await loadSnapshotData(reader, options);
     if (!state.ok) return state;
     const { head, sizeBytes } = reader;
-    const fault = revisionFault(reader, state.value);
+    const fault = checkRevision(reader, state.value);
     return fault === undefined ? ok({ head, sizeBytes, state: state.value }) : err(fault);
   }, options.hash);
 }
@@ -62,7 +62,7 @@ export async function checkBackup(
     const { head, sizeBytes } = reader;
     const { size, recordSource: records } = summary.value;
     const digest = summary.value.digest();
-    const fault = revisionFault(reader, summary.value);
+    const fault = checkRevision(reader, summary.value);
     return fault === undefined ? ok({ head, sizeBytes, size, digest, records }) : err(fault);
   }, options.hash);
 }
@@ -73,20 +73,20 @@ export async function readBackup<T>(
   read: (reader: BackupReader) => Promise<Result<T, StorageError | string | BackupFault>>,
   hash: Hash,
 ): Promise<Result<T, BackupFault>> {
-  return await caught(async () => {
+  return await catchStoreErrors(async () => {
     const opened = await BackupReader.open(source, hash);
-    if (!opened.ok) return err(faultOf(source.path, opened.error));
+    if (!opened.ok) return err(toBackupFault(source.path, opened.error));
     const reader = opened.value;
     try {
       const content = await read(reader);
-      return content.ok ? content : err(faultOf(source.path, content.error));
+      return content.ok ? content : err(toBackupFault(source.path, content.error));
     } finally {
       await reader.close();
     }
   });
 }
 
-export function revisionFault(
+export function checkRevision(
   { head }: BackupReader,
   { applied }: { readonly applied: number },
 ): string | undefined {
@@ -96,21 +96,21 @@ export function revisionFault(
 
 /** The names of all files in `store`. */
 export async function listFiles(store: BackupStore): Promise<Result<string[], string>> {
-  const names = await caught(async () => ok(await store.list()));
+  const names = await catchStoreErrors(async () => ok(await store.list()));
   return names.ok ? names : err(names.error.reason);
 }
 
 /** Fails if it is certain that nothing can be stored there. */
 export async function checkStore(store: BackupStore): Promise<Result<void, string>> {
-  const checked = await caught(async () => ok(await store.check()));
+  const checked = await catchStoreErrors(async () => ok(await store.check()));
   return checked.ok ? checked : err(checked.error.reason);
 }
 
-export function pathIn({ location }: BackupStore, name: string): string {
+export function pathInStore({ location }: BackupStore, name: string): string {
   return location === "." ? name : `${location.replace(/\/+$/, "")}/${name}`;
 }
 
-export async function caught<T>(
+export async function catchStoreErrors<T>(
   run: () => Promise<Result<T, BackupFault>>,
 ): Promise<Result<T, BackupFault>> {
   try {
@@ -122,7 +122,10 @@ export async function caught<T>(
   }
 }
 
-export function faultOf(path: string, error: StorageError | string | BackupFault): BackupFault {
+export function toBackupFault(
+  path: string,
+  error: StorageError | string | BackupFault,
+): BackupFault {
   const name = printableText(path);
   if (typeof error !== "string" && "isDamaged" in error) return error;
   if (typeof error === "string") {

@@ -20,7 +20,7 @@ export type ForeignPart = {
 const ID_BYTES = 16;
 
 /** The bytes of the file. Each chunk is valid until the next one. */
-export async function* foreignBackup(
+export async function* encodeForeignBackup(
   hash: Hash,
   data: ForeignData,
 ): AsyncGenerator<Uint8Array, void, undefined> {

@@ -4,9 +4,15 @@
  */
 
 import { err, type Hash, type Log, ok, type Result } from "../base/mod.ts";
-import { checkBackup, type CheckedBackup, listFiles, type LoadOptions, pathIn } from "./file.ts";
+import {
+  checkBackup,
+  type CheckedBackup,
+  listFiles,
+  type LoadOptions,
+  pathInStore,
+} from "./file.ts";
 import { type BackupName, backupName, clusterInName, parseBackupName } from "./name.ts";
-import { expiredBackups, type Keep } from "./retention.ts";
+import { expiredBackups, type RetentionPeriods } from "./retention.ts";
 import { saveBackup } from "./save.ts";
 import { type BackupStore, StoreError } from "./store.ts";
 
@@ -14,7 +20,7 @@ import { type BackupStore, StoreError } from "./store.ts";
 export type BackupPlan = {
   readonly store: BackupStore;
   readonly everyMs: number;
-  readonly keep: Keep;
+  readonly keep: RetentionPeriods;
 };
 
 export type KeeperOptions = {
@@ -40,7 +46,7 @@ const TEMPORARY = ".tmp";
 /** No backup takes so long that its unfinished file has this age. */
 const ABANDONED_MS = 24 * 3_600_000;
 
-export class Keeper {
+export class BackupKeeper {
   readonly #options: KeeperOptions;
   /** Whether files with the shared id are of this cluster, so that each is read only once for that. */
   readonly #isOwnByContent = new Map<string, boolean>();
@@ -65,7 +71,7 @@ export class Keeper {
       const valid = await this.#isValid(file);
       if (!valid.ok) return valid;
       const { atMs, revision } = parseBackupName(file) as BackupName;
-      if (valid.value) return ok({ atMs, revision, path: pathIn(store, file) });
+      if (valid.value) return ok({ atMs, revision, path: pathInStore(store, file) });
     }
     return ok(undefined);
   }
@@ -82,7 +88,7 @@ export class Keeper {
     const name = backupName({ cluster, id: origin(), revision, atMs });
     const saved = await saveBackup(store, { name, chunks }, { hash, pause });
     if (!saved.ok) return err(saved.error.reason);
-    return ok({ revision, atMs, path: pathIn(store, name) });
+    return ok({ revision, atMs, path: pathInStore(store, name) });
   }
 
   /** Deletes the backups that are not kept any longer, and returns how many. */
@@ -139,7 +145,7 @@ export class Keeper {
       "backups of another or an unknown owner are kept; delete them when nobody needs them",
       {
         count: files.length,
-        example: pathIn(store, files[0] as string),
+        example: pathInStore(store, files[0] as string),
       },
     );
   }
@@ -157,7 +163,7 @@ export class Keeper {
     name: string,
   ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
     const { plan: { store }, hash, log, originIn, pause } = this.#options;
-    const source = { path: pathIn(store, name), chunks: store.read(name) };
+    const source = { path: pathInStore(store, name), chunks: store.read(name) };
     const checked = await checkBackup(source, { hash, pause });
     if (checked.ok) return ok({ origin: originIn(checked.value) });
     const { reason, isDamaged } = checked.error;

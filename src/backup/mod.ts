@@ -17,14 +17,14 @@ export {
   listFiles,
   loadBackup,
   type LoadedBackup,
-  pathIn,
+  pathInStore,
   readBackup,
 } from "./file.ts";
-export { foreignBackup, type ForeignData, type ForeignPart } from "./foreign.ts";
-export { type BackupPlan, Keeper, type StoredBackup } from "./keeper.ts";
-export { backupName, SUFFIX } from "./name.ts";
+export { encodeForeignBackup, type ForeignData, type ForeignPart } from "./foreign.ts";
+export { BackupKeeper, type BackupPlan, type StoredBackup } from "./keeper.ts";
+export { BACKUP_SUFFIX, backupName } from "./name.ts";
 export { openStore, splitLocation } from "./open.ts";
-export type { Outside } from "./s3_access.ts";
+export type { S3Environment } from "./s3_access.ts";
 export { saveBackup } from "./save.ts";
 export { Spool } from "./spool.ts";
 export { type BackupStore, CLEANUP_MS, type StoredFile, StoreError } from "./store.ts";

@@ -13,14 +13,16 @@ export type BackupName = {
   readonly atMs: number;
 };
 
-export const SUFFIX = ".snap";
+export const BACKUP_SUFFIX = ".snap";
 const ID_LENGTH = 8;
 const NAME = /^(.+)-([0-9a-f]{8})-(\d{16})-(\d{8}T\d{6}Z)\.snap$/;
 const DAY_MS = 86_400_000;
 
 export function backupName({ cluster, id, revision, atMs }: BackupName): string {
   const digits = String(revision).padStart(16, "0");
-  return `${clusterInName(cluster)}-${id.slice(0, ID_LENGTH)}-${digits}-${timeText(atMs)}${SUFFIX}`;
+  return `${clusterInName(cluster)}-${id.slice(0, ID_LENGTH)}-${digits}-${
+    compactUtcTime(atMs)
+  }${BACKUP_SUFFIX}`;
 }
 
 /** Null if Keva does not name backups like this. */
@@ -29,7 +31,7 @@ export function parseBackupName(name: string): BackupName | null {
   if (cluster === undefined || id === undefined || time === undefined) return null;
   const atMs = timeOf(time);
   // A name that is not written back as it was is not from here, for example with a 31st of June.
-  return timeText(atMs) === time ? { cluster, id, revision: Number(revision), atMs } : null;
+  return compactUtcTime(atMs) === time ? { cluster, id, revision: Number(revision), atMs } : null;
 }
 
 /** Cluster names may have characters that file names cannot have. */
@@ -41,7 +43,7 @@ export function clusterInName(cluster: string): string {
 let timeFormat: Intl.DateTimeFormat | undefined;
 
 /** In UTC, as in `20260131T201753Z`. */
-export function timeText(atMs: number): string {
+export function compactUtcTime(atMs: number): string {
   // Swedish writes it as in `2026-01-31 20:17:53`.
   const style = { dateStyle: "short", timeStyle: "medium", timeZone: "UTC" } as const;
   timeFormat ??= new Intl.DateTimeFormat("sv", style);

@@ -8,14 +8,14 @@ import {
   OutsideFiles,
 } from "../base/mod.ts";
 import { DirectoryStore } from "./directory_store.ts";
-import { type Outside, s3Access, type S3Settings } from "./s3_access.ts";
+import { s3Access, type S3Environment, type S3Settings } from "./s3_access.ts";
 import { S3Store } from "./s3_store.ts";
 import type { BackupStore } from "./store.ts";
 
 export type OpenOptions = {
   readonly ports: { readonly clock: Clock; readonly disk: Disk; readonly hash: Hash };
   readonly settings: S3Settings;
-  readonly outside: Outside;
+  readonly outside: S3Environment;
   /** For commands: a file that is read may be a pipe, so there is no time limit for that. */
   readonly mayReadPipes?: boolean;
 };

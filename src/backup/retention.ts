@@ -7,13 +7,17 @@
  */
 
 import { ok, type Result } from "../base/mod.ts";
-import { type BackupName, parseBackupName, timeText } from "./name.ts";
+import { type BackupName, compactUtcTime, parseBackupName } from "./name.ts";
 
 /** In milliseconds; 0: none of this kind is kept. */
-export type Keep = { readonly allMs: number; readonly daysMs: number; readonly monthsMs: number };
+export type RetentionPeriods = {
+  readonly allMs: number;
+  readonly daysMs: number;
+  readonly monthsMs: number;
+};
 
 export type RetentionOptions = {
-  readonly keep: Keep;
+  readonly keep: RetentionPeriods;
   readonly nowMs: number;
   /** How much of the time since `atMs` may come from wrong clocks, and does not count. */
   readonly doubtfulSince?: ((atMs: number) => number) | undefined;
@@ -61,7 +65,7 @@ const OVER = "over";
 function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;
-  const time = timeText(atMs);
+  const time = compactUtcTime(atMs);
   if (ageMs <= keep.daysMs) return time.slice(0, "YYYYMMDD".length);
   return ageMs <= keep.monthsMs ? time.slice(0, "YYYYMM".length) : OVER;
 }

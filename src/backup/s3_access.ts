@@ -15,8 +15,8 @@ import {
   type Result,
   Secret,
 } from "../base/mod.ts";
-import type { BucketPlace } from "./s3_address.ts";
-import { configProfile, credentialsProfile, type Section } from "./s3_profile.ts";
+import type { BucketUrlOptions } from "./s3_address.ts";
+import { configProfile, credentialsProfile, type ProfileValues } from "./s3_profile.ts";
 import { StoreError } from "./store.ts";
 
 export type S3Settings = {
@@ -30,7 +30,7 @@ export type S3Settings = {
 export type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
 /** What is needed to reach stores of others. */
-export type Outside = {
+export type S3Environment = {
   /** `fetch`, with the public certificate authorities. */
   readonly web: WebFetch;
   /** `fetch`, with only the authorities in this PEM text. Absent: `web` is used in any case. */
@@ -43,7 +43,7 @@ export type Outside = {
 
 export type AccessSources = {
   readonly settings: S3Settings;
-  readonly outside: Outside;
+  readonly outside: S3Environment;
   readonly files: OutsideFiles;
 };
 
@@ -55,11 +55,14 @@ export type Credentials = {
   readonly source: string;
 };
 
-export type S3Access = BucketPlace & { readonly credentials: Credentials; readonly web: WebFetch };
+export type S3Access = BucketUrlOptions & {
+  readonly credentials: Credentials;
+  readonly web: WebFetch;
+};
 
 /** A value, and what to call its origin in an error. */
 type Given = { readonly text: string; readonly name: string };
-type Profile = { readonly path: string; readonly name: string; readonly values: Section };
+type Profile = { readonly path: string; readonly name: string; readonly values: ProfileValues };
 
 const REGION_DEFAULT = "us-east-1";
 /** Enough for the certificates of all public authorities. */

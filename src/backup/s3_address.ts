@@ -2,7 +2,7 @@
 
 import type { Addressing } from "../base/mod.ts";
 
-export type BucketPlace = {
+export type BucketUrlOptions = {
   /** Absent: Amazon's store in the region. */
   readonly endpoint?: string | undefined;
   readonly region: string;
@@ -22,7 +22,10 @@ const HOST_LABELS = /^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/;
 const IP_ADDRESS = /^[\d.]+$|^\[/;
 
 /** The URL has no slash at its end. The bucket is in the path wherever it cannot be part of the host. */
-export function bucketUrl(bucket: string, { endpoint, region, addressing }: BucketPlace): string {
+export function bucketUrl(
+  bucket: string,
+  { endpoint, region, addressing }: BucketUrlOptions,
+): string {
   const domain = DOMAINS.find(([regions]) => region.startsWith(regions))?.[1] ?? "amazonaws.com";
   const { protocol, host, hostname, pathname } = new URL(
     endpoint ?? `https://s3.${region}.${domain}`,

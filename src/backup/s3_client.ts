@@ -13,11 +13,11 @@ import {
   type Timer,
   unlessAborted,
 } from "../base/mod.ts";
-import { timeText } from "./name.ts";
+import { compactUtcTime } from "./name.ts";
 import type { Credentials, S3Access } from "./s3_access.ts";
 import { bucketUrl } from "./s3_address.ts";
-import { answerFailure, connectionFailure, S3Failure } from "./s3_failure.ts";
-import { documentOf, textOf } from "./s3_xml.ts";
+import { connectionFailure, responseFailure, S3Failure } from "./s3_failure.ts";
+import { parseDocument, textOf } from "./s3_xml.ts";
 import { CLEANUP_MS } from "./store.ts";
 
 export type S3ClientOptions = {
@@ -188,7 +188,7 @@ export class S3Client {
       ...sessionToken && { sessionToken: sessionToken.reveal() },
       service: "s3",
       region: this.#access.region,
-      datetime: timeText(clock.wallTime()),
+      datetime: compactUtcTime(clock.wallTime()),
     }).sign();
     return {
       url: signed.url.href,
@@ -200,7 +200,7 @@ export class S3Client {
   #judged(request: S3Request, { status, headers }: Response, body: Uint8Array): S3Response {
     // An answer that takes long begins with 200, and may be an error nevertheless.
     const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
-    const error = mayBeError ? documentOf(body, "Error") : null;
+    const error = mayBeError ? parseDocument(body, "Error") : null;
     if (status < 300 && error === null) return { headers, body, code: "" };
     const code = textOf(error, "Code").trim();
     if (request.expected?.includes(code)) return { headers, body, code };
@@ -210,7 +210,7 @@ export class S3Client {
       message: textOf(error, "Message"),
       region: headers.get("x-amz-bucket-region") ?? textOf(error, "Region"),
     };
-    throw answerFailure(answer, {
+    throw responseFailure(answer, {
       host: this.host,
       bucket: this.#options.bucket,
       region: this.#access.region,

@@ -45,7 +45,7 @@ const CREDENTIAL_CODES = [
   "ExpiredToken",
 ];
 
-export type Answer = {
+export type ErrorResponse = {
   readonly status: number;
   readonly code: string;
   readonly message: string;
@@ -53,7 +53,7 @@ export type Answer = {
   readonly region: string;
 };
 
-export type Asked = {
+export type RequestTarget = {
   readonly host: string;
   readonly bucket: string;
   readonly region: string;
@@ -61,7 +61,7 @@ export type Asked = {
   readonly credentials: string;
 };
 
-export function answerFailure(answer: Answer, asked: Asked): S3Failure {
+export function responseFailure(answer: ErrorResponse, asked: RequestTarget): S3Failure {
   const { status, code } = answer;
   const isRefusal = (status >= 300 && status < 500) || code === "SlowDown";
   return new S3Failure(explained(answer, asked), {
@@ -71,7 +71,7 @@ export function answerFailure(answer: Answer, asked: Asked): S3Failure {
   });
 }
 
-function explained({ status, code, message, region }: Answer, asked: Asked): string {
+function explained({ status, code, message, region }: ErrorResponse, asked: RequestTarget): string {
   const { host, bucket, credentials } = asked;
   if (CREDENTIAL_CODES.includes(code)) {
     return `${host} refuses the credentials (${code}): check ${credentials}`;

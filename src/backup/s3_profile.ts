@@ -1,22 +1,22 @@
 /** Profiles in the files `~/.aws/credentials` and `~/.aws/config`. */
 
 /** The values by their names in lower case. A nested value is called like `s3.addressing_style`. */
-export type Section = ReadonlyMap<string, string>;
+export type ProfileValues = ReadonlyMap<string, string>;
 
 /** Lines before the first heading belong to every profile. */
-export function credentialsProfile(text: string, profile: string): Section {
+export function credentialsProfile(text: string, profile: string): ProfileValues {
   return sectionOf(text, ["", profile]);
 }
 
 /** Includes what the profile's `[services NAME]` says about S3. */
-export function configProfile(text: string, profile: string): Section {
+export function configProfile(text: string, profile: string): ProfileValues {
   const own = sectionOf(text, [`profile ${profile}`, ...profile === "default" ? [profile] : []]);
   const services = own.get("services");
   if (services === undefined) return own;
   return new Map([...own, ...sectionOf(text, [`services ${services}`])]);
 }
 
-function sectionOf(text: string, headings: readonly string[]): Section {
+function sectionOf(text: string, headings: readonly string[]): ProfileValues {
   const values = new Map<string, string>();
   let heading = "";
   /** A name without a value. The lines that are indented further belong to it. */

@@ -6,24 +6,30 @@
 import { EMPTY, printableText } from "../base/mod.ts";
 import { S3Client, type S3ClientOptions } from "./s3_client.ts";
 import { Upload } from "./s3_upload.ts";
-import { childrenOf, documentOf, textOf } from "./s3_xml.ts";
-import { type BackupStore, discarded, type NewFile, type StoredFile, StoreError } from "./store.ts";
+import { childrenOf, parseDocument, textOf } from "./s3_xml.ts";
+import {
+  type BackupStore,
+  discardAfterError,
+  type StoredFile,
+  StoreError,
+  type UnverifiedFile,
+} from "./store.ts";
 
 const READ_BYTES = 2 * 1024 * 1024;
 
-export type S3Place = Omit<S3ClientOptions, "signal"> & {
+export type S3StoreOptions = Omit<S3ClientOptions, "signal"> & {
   /** Empty for the whole bucket. */
   readonly prefix: string;
 };
 
 export class S3Store implements BackupStore {
   readonly location: string;
-  readonly #place: S3Place;
+  readonly #place: S3StoreOptions;
   /** With a slash at its end, or empty. */
   readonly #prefix: string;
   readonly #interruption = new AbortController();
 
-  constructor(place: S3Place) {
+  constructor(place: S3StoreOptions) {
     const { bucket, prefix } = place;
     this.location = prefix === "" ? `s3://${bucket}` : `s3://${bucket}/${prefix}`;
     this.#place = place;
@@ -38,7 +44,7 @@ export class S3Store implements BackupStore {
     return await namesAt(await this.#client(), this.#prefix);
   }
 
-  async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<NewFile> {
+  async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
     const client = await this.#client();
     const [key, path] = [this.#prefix + name, `${this.location}/${name}`];
     // The store would replace it.
@@ -49,7 +55,7 @@ export class S3Store implements BackupStore {
     try {
       await upload.send(chunks);
     } catch (error) {
-      throw await discarded(upload, error);
+      throw await discardAfterError(upload, error);
     }
     return {
       read: () => this.read(name),
@@ -141,7 +147,7 @@ type Page = {
 };
 
 function pageOf(body: Uint8Array): Page | null {
-  const list = documentOf(body, "ListBucketResult");
+  const list = parseDocument(body, "ListBucketResult");
   if (list === null) return null;
   const isEncoded = textOf(list, "EncodingType").trim() === "url";
   const keys = childrenOf(list, "Contents").map((file) => textOf(file, "Key"))

@@ -6,7 +6,7 @@
 import { printableText } from "../base/mod.ts";
 import type { S3Client, S3Request, S3Response } from "./s3_client.ts";
 import { S3Failure } from "./s3_failure.ts";
-import { documentOf, escaped, textOf } from "./s3_xml.ts";
+import { escapeXml, parseDocument, textOf } from "./s3_xml.ts";
 import { StoreError } from "./store.ts";
 
 /** The smallest part that stores accept. Up to three copies of a part are in memory. */
@@ -63,7 +63,7 @@ export class Upload {
       isForCleanup: true,
       onDoubt: () => this.#isBeginInDoubt = true,
     });
-    const id = textOf(documentOf(body, "InitiateMultipartUploadResult"), "UploadId");
+    const id = textOf(parseDocument(body, "InitiateMultipartUploadResult"), "UploadId");
     if (id !== "") return id;
     this.#isBeginInDoubt = true;
     throw new StoreError(`${this.#client.host} does not begin an upload like an S3 store`);
@@ -80,7 +80,7 @@ export class Upload {
 
   async #finish(uploadId: string): Promise<void> {
     const parts = this.#tags.map((tag, at) =>
-      `<Part><PartNumber>${at + 1}</PartNumber><ETag>${escaped(tag)}</ETag></Part>`
+      `<Part><PartNumber>${at + 1}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`
     );
     const xml = `<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`;
     const { body, code } = await this.#make({
@@ -90,7 +90,7 @@ export class Upload {
       // The answer to an earlier attempt was lost. Reading the file shows whether it is complete.
       expected: ["NoSuchUpload"],
     });
-    if (code !== "" || documentOf(body, "CompleteMultipartUploadResult")) this.#id = undefined;
+    if (code !== "" || parseDocument(body, "CompleteMultipartUploadResult")) this.#id = undefined;
   }
 
   /** Sends the request after which the file exists. */

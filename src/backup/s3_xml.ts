@@ -3,7 +3,7 @@
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
 
 /** Null unless `body` is a complete document whose outermost element is called `name`. */
-export function documentOf(body: Uint8Array, name: string): XmlElement | null {
+export function parseDocument(body: Uint8Array, name: string): XmlElement | null {
   try {
     // Stores send spaces first, to keep the connection open while they work.
     const { root } = parseXml(new TextDecoder().decode(body).trimStart());
@@ -23,7 +23,7 @@ export function textOf(parent: XmlElement | null, name: string): string {
   return childrenOf(parent, name)[0]?.text ?? "";
 }
 
-export function escaped(text: string): string {
+export function escapeXml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 

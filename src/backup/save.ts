@@ -6,13 +6,13 @@
 import { type Hash, printableText, type Result } from "../base/mod.ts";
 import {
   type BackupFault,
-  caught,
+  catchStoreErrors,
   checkBackup,
   type CheckedBackup,
   type LoadOptions,
-  pathIn,
+  pathInStore,
 } from "./file.ts";
-import { type BackupStore, discarded, StoreError } from "./store.ts";
+import { type BackupStore, discardAfterError, StoreError } from "./store.ts";
 
 export type NewBackup = {
   readonly name: string;
@@ -29,8 +29,8 @@ export async function saveBackup(
   { name, chunks }: NewBackup,
   { hash, pause }: LoadOptions,
 ): Promise<Result<CheckedBackup, BackupFault>> {
-  return await caught(async () => {
-    const path = pathIn(store, name);
+  return await catchStoreErrors(async () => {
+    const path = pathInStore(store, name);
     const copy = new ChunkCopy();
     const checking = checkBackup({ path, chunks: copy }, { hash, pause: () => pause(0) });
     checking.catch(() => {}); // reported when it is waited for
@@ -45,7 +45,7 @@ export async function saveBackup(
       await file.accept();
       return checked;
     } catch (error) {
-      throw await discarded(file, error);
+      throw await discardAfterError(file, error);
     }
   });
 }

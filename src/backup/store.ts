@@ -15,7 +15,7 @@ export interface BackupStore {
    * Stores a new file, which counts only after `accept`. It must not exist. After a failure nothing
    * is left of it, unless the error is a {@link LeftoverError}.
    */
-  write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<NewFile>;
+  write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile>;
   read(name: string): StoredFile;
   /** No error when the file is missing. */
   remove(name: string): Promise<void>;
@@ -39,7 +39,7 @@ export interface StoredFile extends AsyncIterable<Uint8Array> {
 }
 
 /** A file that is stored, but was not read back yet. */
-export interface NewFile {
+export interface UnverifiedFile {
   read(): AsyncIterable<Uint8Array>;
   /** Keeps the file under its name. */
   accept(): Promise<void>;
@@ -64,7 +64,10 @@ export class LeftoverError extends StoreError {
 }
 
 /** Removes a new file after `error`, and returns what to throw. */
-export async function discarded(file: Pick<NewFile, "discard">, error: unknown): Promise<unknown> {
+export async function discardAfterError(
+  file: Pick<UnverifiedFile, "discard">,
+  error: unknown,
+): Promise<unknown> {
   try {
     await file.discard();
     return error;

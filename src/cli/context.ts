@@ -18,7 +18,7 @@ import type {
   TlsNetwork,
   TlsTrust,
 } from "../base/mod.ts";
-import type { Gunzip, Outside } from "../backup/mod.ts";
+import type { Gunzip, S3Environment } from "../backup/mod.ts";
 import type { Fetch, KevaClient } from "../client/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Node, Ports, StartError } from "../node/mod.ts";
@@ -80,7 +80,7 @@ export type StartOptions = {
   readonly log: Log;
   readonly keys?: NodeKeys | undefined;
   readonly tls?: TlsInFiles | undefined;
-  readonly outside: Outside;
+  readonly outside: S3Environment;
   /** False: the node opens no port for clients. */
   readonly http?: boolean;
   /** `tend` gets the node when it has started. */
@@ -120,7 +120,7 @@ export type Context = {
   /** Like `tlsFetch`, but opens connections for HTTP/2. */
   tlsDialer(trust: TlsTrust & { readonly authorities: string }): Result<Network["dial"], string>;
   /** Access to external stores for backups. */
-  readonly outside: Outside;
+  readonly outside: S3Environment;
   readonly gunzip: Gunzip;
   readonly stdin: StandardInput;
   readonly stdout: Output;

@@ -13,12 +13,12 @@ import {
   type Append,
   type Entry,
   type Index,
-  ORIGIN,
+  LOG_START,
   type Position,
   type Raft,
   type SnapshotRef,
 } from "../raft/mod.ts";
-import { describeStorageError, type LoadStep, type SnapshotStore } from "../storage/mod.ts";
+import { describeStorageError, type LoadProgress, type SnapshotStore } from "../storage/mod.ts";
 
 export type ApplierHooks = {
   /** An entry was applied. `outcome` is null for entries that are not commands. */
@@ -50,7 +50,7 @@ export class Applier {
   #kv: KvState;
   /** Committed entries that this node could not store, and that Raft therefore does not have. */
   #unstored: readonly Entry[] = [];
-  #lastUnstored: Position = ORIGIN;
+  #lastUnstored: Position = LOG_START;
   #restoring: SnapshotRef | null = null;
   #loading = false;
   /**
@@ -216,7 +216,7 @@ export type LoadOptions = { readonly hash: Hash; readonly pause: () => Promise<v
 export async function loadSnapshot(
   snapshots: SnapshotStore,
   ref: SnapshotRef,
-  options: { readonly hash: Hash; readonly pause: (step: LoadStep) => Promise<void> },
+  options: { readonly hash: Hash; readonly pause: (step: LoadProgress) => Promise<void> },
 ): Promise<Result<KvState, string>> {
   if (ref.position.index === 0) return ok(new KvState(options.hash));
   const opened = snapshots.open(ref.position);

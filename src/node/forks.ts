@@ -10,8 +10,9 @@ import { EMPTY, limits, listText, shellWord } from "../base/mod.ts";
 import { membersChangedAt, type StoredRegistry } from "../members/mod.ts";
 import {
   canBothServe,
+  findFork,
+  findRestoredCopy,
   type Fork,
-  forkOf,
   hasMajorityWithout,
   type History,
   HISTORY_LEVEL,
@@ -22,7 +23,6 @@ import {
   memberIds,
   type Message,
   type NodeId,
-  restoredOf,
   TERM_ID_BYTES,
   TERM_STARTS_MAX,
   type TermStart,
@@ -170,7 +170,7 @@ export class Forks {
       }
     }
     const { termStarts: comparedWith } = raft;
-    const fork = forkOf(comparedWith, history.termStarts);
+    const fork = findFork(comparedWith, history.termStarts);
     const contradicts = this.#rivals.some((one) => one.history.from.directory === directory);
     const report = { history, fork, comparedWith, contradicts, heardAt: this.#context.clock.now() };
     this.#reports.set(directory, report);
@@ -241,7 +241,7 @@ export class Forks {
     for (const report of this.#reports.values()) {
       if (report.comparedWith !== raft.termStarts) {
         report.comparedWith = raft.termStarts;
-        report.fork = forkOf(raft.termStarts, report.history.termStarts);
+        report.fork = findFork(raft.termStarts, report.history.termStarts);
       }
       const { history, fork, contradicts: was } = report;
       report.contradicts = isContradiction(fork, raft, history);
@@ -278,18 +278,20 @@ export class Forks {
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>
-        isContradiction(forkOf(one.termStarts, theirs.termStarts), one, theirs)
+        isContradiction(findFork(one.termStarts, theirs.termStarts), one, theirs)
       );
       return hasMajorityWithout(theirs, opponents.map(({ from }) => from));
     });
-    const original = serving.find(({ fork, history }) => restoredOf(fork, own, history) === own);
+    const original = serving.find(({ fork, history }) =>
+      findRestoredCopy(fork, own, history) === own
+    );
     if (original !== undefined) {
       const reason = `${
         this.#finding([original])
       }, and that cluster has gone on with other members`;
       return { reason, isFinal: true };
     }
-    const equals = serving.filter(({ fork, history }) => !restoredOf(fork, own, history));
+    const equals = serving.filter(({ fork, history }) => !findRestoredCopy(fork, own, history));
     if (equals.length === 0) return null;
     const reason = `${this.#finding(equals)}, and both sides have changed their members since; ` +
       `stop the nodes of the side that you give up, and see ${RUNBOOK}`;

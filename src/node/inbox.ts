@@ -1,6 +1,6 @@
 /** Passes the events of the links and of storage to the parts that they concern. */
 
-import type { Called, PeerMessage } from "../peers/mod.ts";
+import type { PeerMessage, ReceivedCall } from "../peers/mod.ts";
 import type { LogWrite, Message, NodeId } from "../raft/mod.ts";
 import { describeStorageError, type StorageError } from "../storage/mod.ts";
 import { encodeStatus } from "./cluster_view.ts";
@@ -76,7 +76,7 @@ export class Inbox {
     raft.step(end === -1 ? message : { ...message, entries: entries.slice(0, end) });
   }
 
-  onCall(request: Called): Promise<Uint8Array> {
+  onCall(request: ReceivedCall): Promise<Uint8Array> {
     return this.#loop.parts.members.answerCall(request);
   }
 

@@ -151,7 +151,7 @@ export class NodeMetricsCollector {
     const ownQuotaBytes = members.ownQuota.bytes;
     const { quotaBytes } = applier.kv;
     const linkFailures = members.ids.flatMap((to) => {
-      const reason = links.troubleOf(to);
+      const reason = links.problemOf(to);
       return reason === null ? [] : [{ to, reason }];
     });
     return {

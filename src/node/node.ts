@@ -6,7 +6,7 @@
 import { type ChangeNotifier, err, ok, type PublicKeyBytes, type Result } from "../base/mod.ts";
 import { type Command, type KvState, type Outcome, raiseLevelCommand } from "../kv/mod.ts";
 import type { MemberRegistry } from "../members/mod.ts";
-import type { Authorised, LinkKeys } from "../peers/mod.ts";
+import type { KeysByNode, LinkKeys } from "../peers/mod.ts";
 import { type Index, isVoter, type Membership, type NodeId, type RaftStatus } from "../raft/mod.ts";
 import type { MemberList, NodeStatus } from "../wire/mod.ts";
 import { Inbox } from "./inbox.ts";
@@ -143,7 +143,7 @@ export class Node implements Replica {
     return this.parts.applier.kv.digest();
   }
 
-  authorise(authorised: Authorised): void {
+  authorise(authorised: KeysByNode): void {
     this.parts.registry.setKeysInFiles(authorised);
   }
 

@@ -18,9 +18,9 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { BackupPlan } from "../backup/mod.ts";
-import type { Authorised } from "../peers/mod.ts";
+import type { KeysByNode } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { LoadStep } from "../storage/mod.ts";
+import type { LoadProgress } from "../storage/mod.ts";
 
 export type Ports = {
   readonly clock: Clock;
@@ -75,7 +75,7 @@ export type NodeOptions = {
     readonly own: PublicKeyBytes;
     /** The private key that is in use, in any form of text. */
     readonly privateKey: () => string;
-    readonly authorised: Authorised;
+    readonly authorised: KeysByNode;
     /** In these two functions, `secret` is the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
     readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
@@ -93,7 +93,7 @@ export type NodeOptions = {
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupPlan;
   /** Reports the progress of the start. The node holds the lock of its directory by then. */
-  readonly onLoad?: (part: "log" | "snapshot", step: LoadStep) => void;
+  readonly onLoad?: (part: "log" | "snapshot", step: LoadProgress) => void;
   /** The node has stopped because of an error or its removal. Its process must end. */
   readonly onHalt: (reason: string, permanence?: HaltPermanence) => void;
 };

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from "../raft/mod.ts";
-import { type Damage, describeFault, type Pause } from "../storage/mod.ts";
+import { describeFault, type FileDamage, type ScrubPause } from "../storage/mod.ts";
 import type { DamageStatus } from "../wire/mod.ts";
 import type { NodeContext } from "./context.ts";
 
@@ -25,7 +25,7 @@ const REVIEW_MS = 500;
 export class Scrubber {
   readonly #context: Context;
   /** Damage by the path of its file, so there is at most one for each file. */
-  readonly #unrepaired = new Map<string, Damage>();
+  readonly #unrepaired = new Map<string, FileDamage>();
   #found = 0;
   #last: { readonly text: string; readonly at: number } | undefined;
   #reviewAt = 0;
@@ -93,7 +93,7 @@ export class Scrubber {
     this.#passAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
   }
 
-  async #record(findings: AsyncIterable<Damage>): Promise<void> {
+  async #record(findings: AsyncIterable<FileDamage>): Promise<void> {
     const { clock, log, directory } = this.#context;
     for await (const damage of findings) {
       // If the whole directory is gone, the node stops and says that instead.
@@ -120,7 +120,7 @@ export class Scrubber {
     }
   }
 
-  #pauses(rest: Rest): Pause {
+  #pauses(rest: Rest): ScrubPause {
     const { clock } = this.#context;
     let resumedAt = clock.now();
     return async () => {

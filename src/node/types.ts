@@ -13,7 +13,7 @@ import type {
   Secret,
 } from "../base/mod.ts";
 import type { Command, KvState, Outcome } from "../kv/mod.ts";
-import type { Authorised, LinkKeys, Links } from "../peers/mod.ts";
+import type { KeysByNode, LinkKeys, Links } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { WalStatus } from "../storage/mod.ts";
 import type {
@@ -128,7 +128,7 @@ export interface Replica {
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances: ChangeNotifier;
   /** Replaces the authorised keys of the other nodes. Only for links with keys. */
-  authorise(authorised: Authorised): void;
+  authorise(authorised: KeysByNode): void;
   /** Whether this key of a member stays valid although it is in no file. */
   keepsTrusting(member: NodeId, key: PublicKeyBytes): boolean;
   /** Puts a new key of this node into the member registry. Resolves when the key may be used. */

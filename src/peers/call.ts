@@ -31,12 +31,12 @@ import {
 } from "./handshake.ts";
 import type { LinkPorts } from "./outgoing.ts";
 import { FrameStream } from "./stream.ts";
-import type { Dialed } from "./transport.ts";
+import type { PeerConnection } from "./transport.ts";
 
 const BODY = 9;
 
 /** What the other side of a call has sent. Only its key is proven. */
-export type Called = Member & {
+export type ReceivedCall = Member & {
   /** The id of its cluster, in hexadecimal. */
   readonly cluster: string;
   readonly key: PublicKeyBytes | null;
@@ -55,9 +55,9 @@ type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: 
 /** Sends `request`, returns the answer, and closes the connection. */
 export async function call(
   { ports, self }: Side,
-  dialed: Dialed,
+  dialed: PeerConnection,
   request: CallRequest,
-): Promise<Result<Called, CallError>> {
+): Promise<Result<ReceivedCall, CallError>> {
   const stream = new FrameStream(dialed.connection, ports, limits.callBytesMax);
   let isRefused = false;
   const welcome = await stream.withDeadline(async () => {
@@ -76,18 +76,21 @@ export async function call(
   return answer.ok ? answer : err({ reason: answer.error, isRefused });
 }
 
-export type IncomingCall = Dialed & { readonly stream: FrameStream; readonly greeting: Greeting };
+export type IncomingCall = PeerConnection & {
+  readonly stream: FrameStream;
+  readonly greeting: Greeting;
+};
 
-export type Predecessors = {
+export type PredecessorOptions = {
   /** Whether the cluster with this id, in hexadecimal, may call although it is another one. */
   readonly isPredecessor?: ((cluster: string) => boolean) | undefined;
 };
 
 /** Serves a call whose greeting has arrived. */
 export async function serveCall(
-  { ports, self, isPredecessor }: Side & Predecessors,
+  { ports, self, isPredecessor }: Side & PredecessorOptions,
   incoming: IncomingCall,
-  answer: (request: Called) => Promise<Uint8Array>,
+  answer: (request: ReceivedCall) => Promise<Uint8Array>,
 ): Promise<void> {
   const { stream, greeting } = incoming;
   // A caller does not know which node is at a seed.
@@ -110,8 +113,8 @@ export async function serveCall(
 /** Serves a connection on a port that has only calls, and closes it. */
 export async function answerCall(
   side: Side,
-  dialed: Dialed,
-  answer: (request: Called) => Promise<Uint8Array>,
+  dialed: PeerConnection,
+  answer: (request: ReceivedCall) => Promise<Uint8Array>,
 ): Promise<void> {
   const stream = new FrameStream(dialed.connection, side.ports, limits.handshakeBytesMax);
   const greeting = await stream.withDeadline(async () => {
@@ -125,8 +128,8 @@ export async function answerCall(
 async function receive(
   stream: FrameStream,
   { from, directory, cluster }: Greeting,
-  { key, connection }: Dialed,
-): Promise<Result<Called, string>> {
+  { key, connection }: PeerConnection,
+): Promise<Result<ReceivedCall, string>> {
   const frame = await stream.next();
   if (!frame.ok) return err(frame.error.reason);
   const { kind, body } = frame.value;

@@ -26,7 +26,7 @@ import {
   writeSnapshotRef,
 } from "../raft/mod.ts";
 import { type Frame, writeFrame } from "./frame.ts";
-import type { Ends, PeerMessage } from "./types.ts";
+import type { LinkEnds, PeerMessage } from "./types.ts";
 
 /** Kinds 1 to 9 are used by the handshake and by frames without a body (`frame.ts`). */
 const RAFT_KINDS = {
@@ -66,7 +66,7 @@ export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessa
 }
 
 /** Byte strings in the result are views of the frame's body. */
-export function decodeMessage(frame: Frame, ends: Ends): Result<PeerMessage, string> {
+export function decodeMessage(frame: Frame, ends: LinkEnds): Result<PeerMessage, string> {
   return decode(frame.body, (reader) => readMessage(frame.kind, reader, ends));
 }
 
@@ -131,7 +131,7 @@ function writeRaft(body: ByteWriter, message: Exclude<Message, { kind: "install"
   }
 }
 
-function readRaft(kind: number, reader: ByteReader, ends: Ends): Message | null {
+function readRaft(kind: number, reader: ByteReader, ends: LinkEnds): Message | null {
   const { from, to } = ends;
   const term = () => reader.u64();
   switch (kind) {
@@ -245,7 +245,7 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
   }
 }
 
-function readMessage(kind: number, reader: ByteReader, ends: Ends): PeerMessage {
+function readMessage(kind: number, reader: ByteReader, ends: LinkEnds): PeerMessage {
   const message = readRaft(kind, reader, ends);
   if (message !== null) return { kind: "raft", message };
   switch (kind) {

@@ -34,7 +34,7 @@ export const PONG = 5;
  * The body of the pongs that the receiver sends more often while it reads a frame piece by piece.
  * Older versions take them for ordinary pongs.
  */
-export const PROGRESS = Uint8Array.of(1);
+export const PROGRESS_BODY = Uint8Array.of(1);
 /**
  * A frame without a body: the last one that its sender sends on this connection. It continues on a
  * new connection, on which it sent a renewal greeting.
@@ -169,7 +169,7 @@ export class FrameReader {
 }
 
 /** A frame that is no message. */
-export function encodeBare(hash: Hash, kind: number, body: Uint8Array = EMPTY): Uint8Array {
+export function encodeFrame(hash: Hash, kind: number, body: Uint8Array = EMPTY): Uint8Array {
   const writer = new ByteWriter(FRAME_HEADER_BYTES + body.length);
   writeFrame(writer, hash, kind, () => writer.raw(body));
   return writer.finish();

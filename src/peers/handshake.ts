@@ -125,7 +125,7 @@ export function isRefusal(frame: Frame): boolean {
 /** Checks that `greeting` is for this node. The error is sent to the other side and logged. */
 export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<void, string> {
   const { levels, cluster, from, to } = greeting;
-  const name = shown(from);
+  const name = printableNodeId(from);
   if (levels.max < self.levels.min) {
     return err(tooOld(name, { supports: levels.max, needed: self.levels.min }));
   }
@@ -139,13 +139,15 @@ export function checkGreeting(greeting: Greeting, self: SelfIdentity): Result<vo
         "same --after-revision",
     );
   }
-  if (to !== self.id) return err(`${name} wants to reach ${shown(to)}, but this is ${self.id}`);
+  if (to !== self.id) {
+    return err(`${name} wants to reach ${printableNodeId(to)}, but this is ${self.id}`);
+  }
   if (from === self.id) return err(`${name} ${NAMESAKE}`);
   return ok();
 }
 
 /** Whether a node has refused a greeting because it has the same name. */
-export function isNamesakeRefusal(reason: string): boolean {
+export function isSameNameRefusal(reason: string): boolean {
   return reason.endsWith(NAMESAKE);
 }
 
@@ -155,7 +157,7 @@ function tooOld(name: string, level: { supports: number; needed: number }): stri
 }
 
 /** An unverified node id, shortened and escaped for the log. */
-export function shown(id: NodeId): string {
+export function printableNodeId(id: NodeId): string {
   const text = printableText(id.slice(0, SHOWN_CHARACTERS_MAX));
   return id.length > SHOWN_CHARACTERS_MAX ? `${text}…` : text;
 }

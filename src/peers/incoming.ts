@@ -18,9 +18,9 @@ import {
   type Result,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { type Called, type Predecessors, serveCall } from "./call.ts";
+import { type PredecessorOptions, type ReceivedCall, serveCall } from "./call.ts";
 import { decodeMessage } from "./codec.ts";
-import { encodeBare, MOVED, PING, PONG, PROGRESS } from "./frame.ts";
+import { encodeFrame, MOVED, PING, PONG, PROGRESS_BODY } from "./frame.ts";
 import { closeWhenIdle, Liveness } from "./liveness.ts";
 import {
   checkGreeting,
@@ -30,17 +30,17 @@ import {
   type Greeting,
   isCall,
   isRenewal,
+  printableNodeId,
   type SelfIdentity,
-  shown,
 } from "./handshake.ts";
 import type { PeerIdentities } from "./peer_identities.ts";
 import type { LinkPorts } from "./outgoing.ts";
-import { type Refusal, Refusals } from "./refusals.ts";
+import { RecentRefusals, type RefusedConnection } from "./refusals.ts";
 import { FrameStream, type StreamEnd } from "./stream.ts";
 import type { Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
-export type IncomingOptions = Predecessors & {
+export type IncomingOptions = PredecessorOptions & {
   readonly ports: LinkPorts;
   readonly self: SelfIdentity;
   readonly identities: PeerIdentities;
@@ -49,7 +49,7 @@ export type IncomingOptions = Predecessors & {
   /** Why a later start of a peer cannot take the place of the one that is connected, or null. */
   readonly checkRival: (greeting: Greeting) => Promise<string | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
-  readonly onCall: (request: Called) => Promise<Uint8Array>;
+  readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   readonly onUp: (greeting: Greeting, key: PublicKeyBytes | null) => void;
   readonly onDown: (peer: NodeId) => void;
 };
@@ -91,7 +91,7 @@ export class IncomingLinks {
   readonly #halfOpen = new Map<Connection, string>();
   readonly #loggedAt = new Map<string, number>();
   readonly counters: IncomingCounters = { refused: 0, malformed: 0, received: new Map() };
-  readonly #refusals = new Refusals();
+  readonly #refusals = new RecentRefusals();
   #closed = false;
 
   constructor(options: IncomingOptions) {
@@ -244,7 +244,9 @@ export class IncomingLinks {
     const { self, isPeer, identities, transport, checkRival } = this.#options;
     const fits = checkGreeting(greeting, self);
     if (!fits.ok) return fits.error;
-    if (!isPeer(greeting.from)) return `${self.id} does not know a member ${shown(greeting.from)}`;
+    if (!isPeer(greeting.from)) {
+      return `${self.id} does not know a member ${printableNodeId(greeting.from)}`;
+    }
     const reason = transport.checkKey(greeting.from, key) ?? await checkRival(greeting) ??
       identities.admit(greeting);
     if (reason !== null) {
@@ -268,7 +270,7 @@ export class IncomingLinks {
     const answer = (body?: Uint8Array) => {
       if (answering) return;
       answering = true;
-      void stream.write(encodeBare(ports.hash, PONG, body)).then(() => answering = false);
+      void stream.write(encodeFrame(ports.hash, PONG, body)).then(() => answering = false);
     };
     let bytesSeen = stream.bytesRead;
     link.reportProgress = () => {
@@ -276,7 +278,7 @@ export class IncomingLinks {
       bytesSeen = stream.bytesRead;
       if (!isArriving) return false;
       link.reports++;
-      answer(PROGRESS);
+      answer(PROGRESS_BODY);
       return true;
     };
     const liveness = new Liveness({
@@ -315,7 +317,7 @@ export class IncomingLinks {
     this.#logSometimes("warn", `malformed ${peer}`, "malformed frame", { peer, reason });
   }
 
-  get refusals(): readonly Refusal[] {
+  get refusals(): readonly RefusedConnection[] {
     return this.#refusals.latest(this.#options.ports.clock.now());
   }
 

@@ -14,41 +14,41 @@ import {
   sleep,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { call, type Called, type CallRequest, type Predecessors } from "./call.ts";
+import { call, type CallRequest, type PredecessorOptions, type ReceivedCall } from "./call.ts";
 import type { Greeting, SelfIdentity } from "./handshake.ts";
 import {
   cloneRefusal,
   isCopyRefusal,
   type MemberCheck,
   PeerIdentities,
-  type Starts,
+  type PeerStartStore,
 } from "./peer_identities.ts";
 import { type IncomingCounters, IncomingLinks } from "./incoming.ts";
 import { type LinkPorts, OutgoingLink } from "./outgoing.ts";
-import type { Refusal } from "./refusals.ts";
-import { reasonOf } from "./stream.ts";
-import type { Authorised, Dialed, Transport } from "./transport.ts";
+import type { RefusedConnection } from "./refusals.ts";
+import { errorMessage } from "./stream.ts";
+import type { KeysByNode, PeerConnection, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
 /** The addresses at which each peer may be, the most likely one first. */
-export type Peers = ReadonlyMap<NodeId, readonly Address[]>;
+export type PeerAddresses = ReadonlyMap<NodeId, readonly Address[]>;
 
-export type LinksOptions = Predecessors & {
+export type LinksOptions = PredecessorOptions & {
   readonly ports: LinkPorts;
   readonly transport: Transport;
   readonly self: SelfIdentity;
   /** Where peers reach this node. */
   readonly listen: Address;
-  readonly peers: Peers;
+  readonly peers: PeerAddresses;
   /** Called in every handshake. */
   readonly checkMember: MemberCheck;
   /** Whether `peer` is a member of a running cluster that has never taken part in it. */
   readonly isUnbound?: (peer: NodeId) => boolean;
   /** Where the last start of each peer is stored. Absent: only in memory. */
-  readonly starts?: Starts;
+  readonly starts?: PeerStartStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   /** Returns the answer. Never rejects. */
-  readonly onCall: (request: Called) => Promise<Uint8Array>;
+  readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
   /** Asks `peer` something over the links, and resolves to whether it has answered in time. */
   readonly answers: (peer: NodeId) => Promise<boolean>;
   /** The link to `peer` is up, so messages can be sent. */
@@ -62,7 +62,7 @@ export type LinksOptions = Predecessors & {
 
 export type LinkKeys = {
   /** Undefined on links without keys. */
-  readonly authorised: Authorised | undefined;
+  readonly authorised: KeysByNode | undefined;
   readonly peers: readonly {
     readonly id: NodeId;
     /** The peer's key on its link to this node; null while that is down. */
@@ -74,7 +74,7 @@ export type LinkKeys = {
     readonly trouble: string | null;
   }[];
   /** Connections that this node refused recently. */
-  readonly refused: readonly Refusal[];
+  readonly refused: readonly RefusedConnection[];
 };
 
 export type CallTarget = {
@@ -145,7 +145,7 @@ export class Links {
   }
 
   /** Dials new peers, and closes the links of those that are missing in `peers`. */
-  setPeers(peers: Peers): void {
+  setPeers(peers: PeerAddresses): void {
     const { ports, transport, self, onUp, onDown } = this.#options;
     if (this.#isClosed) return;
     for (const [peer, link] of this.#outgoing) {
@@ -179,12 +179,12 @@ export class Links {
   async call(
     { peers, address, self = this.#options.self }: CallTarget,
     request: CallRequest,
-  ): Promise<Result<Called, string>> {
-    let dialed: Dialed;
+  ): Promise<Result<ReceivedCall, string>> {
+    let dialed: PeerConnection;
     try {
       dialed = await this.#options.transport.dial(peers, address, limits.dialTimeoutMs);
     } catch (error) {
-      return err(reasonOf(error));
+      return err(errorMessage(error));
     }
     if (this.#isClosed) dialed.connection.close();
     this.#calls.add(dialed.connection);
@@ -194,7 +194,7 @@ export class Links {
   }
 
   /** Whether the other side of a call has proven its name, as far as this cluster asks for that. */
-  isAuthorised({ id, key }: Called): boolean {
+  isAuthorised({ id, key }: ReceivedCall): boolean {
     return this.#options.transport.checkKey(id, key) === null;
   }
 
@@ -249,8 +249,8 @@ export class Links {
   }
 
   /** Why the link to `peer` is down; null while it is up, and before the first attempt has ended. */
-  troubleOf(peer: NodeId): string | null {
-    return this.#outgoing.get(peer)?.trouble ?? null;
+  problemOf(peer: NodeId): string | null {
+    return this.#outgoing.get(peer)?.problem ?? null;
   }
 
   /** Whether `peer` has a link to this node, which it needs to answer requests. */
@@ -300,7 +300,7 @@ export class Links {
   }
 
   /** Replaces the authorised keys. Links that use a removed key are closed immediately. */
-  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[] = []): void {
+  authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[] = []): void {
     this.#options.transport.authorise(authorised, guests);
     this.#incoming.reviewKeys();
     for (const link of this.#outgoing.values()) link.reviewKeys();
@@ -321,7 +321,7 @@ export class Links {
         proven: this.#incoming.keyOf(id),
         dialed: this.#outgoing.get(id)?.key ?? null,
         isUp: this.isUp(id),
-        trouble: this.troubleOf(id),
+        trouble: this.problemOf(id),
       })),
       refused: this.#incoming.refusals,
     };

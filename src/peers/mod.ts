@@ -7,17 +7,23 @@
  * May import: base; from raft its types and their codec.
  */
 
-export { answerCall, call, type Called, type CallRequest } from "./call.ts";
-export { isNamesakeRefusal, type SelfIdentity } from "./handshake.ts";
-export { type CallTarget, type LinkKeys, Links, type LinksOptions, type Peers } from "./links.ts";
+export { answerCall, call, type CallRequest, type ReceivedCall } from "./call.ts";
+export { isSameNameRefusal, type SelfIdentity } from "./handshake.ts";
 export {
-  type Authorised,
-  type Dialed,
+  type CallTarget,
+  type LinkKeys,
+  Links,
+  type LinksOptions,
+  type PeerAddresses,
+} from "./links.ts";
+export {
   KeyedTransport,
+  type KeysByNode,
+  type PeerConnection,
   PlainTransport,
   type Transport,
 } from "./transport.ts";
-export { isCloneRefusal, type Start, type Starts } from "./peer_identities.ts";
+export { isCloneRefusal, type PeerStart, type PeerStartStore } from "./peer_identities.ts";
 export type { LinkPorts } from "./outgoing.ts";
 export type {
   Forward,

@@ -32,9 +32,9 @@ import {
 import type { PeerIdentities } from "./peer_identities.ts";
 import { PONG } from "./frame.ts";
 import { closeWhenIdle, Liveness } from "./liveness.ts";
-import { type Opened, SendQueue } from "./send_queue.ts";
-import { FrameStream, reasonOf } from "./stream.ts";
-import type { Dialed, Transport } from "./transport.ts";
+import { type OpenConnection, SendQueue } from "./send_queue.ts";
+import { errorMessage, FrameStream } from "./stream.ts";
+import type { PeerConnection, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
 export type LinkPorts = {
@@ -69,7 +69,7 @@ export class OutgoingLink {
   #isRenewing = false;
   #renewAgain = false;
   /** The connection to which the link has moved, until the old one has ended. */
-  #movedTo: Opened | null = null;
+  #movedTo: OpenConnection | null = null;
   #addresses: readonly Address[];
   /** The address of the last connection, which is tried first. */
   #reachedAt: Address | null = null;
@@ -78,7 +78,7 @@ export class OutgoingLink {
   #retry: { readonly timer: Timer; readonly dial: () => void } | null = null;
   #reasonLogged = "";
   #refusal: string | null = null;
-  #trouble: string | null = null;
+  #problem: string | null = null;
   /** How often the peer has reported progress, and how many of these reports were taken. */
   #reports = 0;
   #reportsTaken = 0;
@@ -119,8 +119,8 @@ export class OutgoingLink {
   }
 
   /** Why the link is down; null while it is up, and before the first attempt has ended. */
-  get trouble(): string | null {
-    return this.up ? null : this.#trouble;
+  get problem(): string | null {
+    return this.up ? null : this.#problem;
   }
 
   /** Whether the peer has said since the last call that it is reading a long frame. */
@@ -223,7 +223,7 @@ export class OutgoingLink {
     while (!this.#closed) {
       const ended = await this.#connect();
       if (this.#closed) return;
-      this.#trouble = ended;
+      this.#problem = ended;
       this.#logOnce(ended);
       await this.#pause();
     }
@@ -251,7 +251,7 @@ export class OutgoingLink {
   }
 
   /** Tries all addresses of the peer. The error is that of the first. */
-  async #open(encode: typeof encodeHello): Promise<Result<Opened, string>> {
+  async #open(encode: typeof encodeHello): Promise<Result<OpenConnection, string>> {
     const rank = (one: Address) => this.#reachedAt && isSameAddress(one, this.#reachedAt) ? 0 : 1;
     let first: { readonly error: string; readonly refusal: string | null } | undefined;
     for (const address of this.#addresses.toSorted((a, b) => rank(a) - rank(b))) {
@@ -265,14 +265,17 @@ export class OutgoingLink {
   }
 
   /** Dials the peer and does the handshake. */
-  async #openAt(address: Address, encode: typeof encodeHello): Promise<Result<Opened, string>> {
+  async #openAt(
+    address: Address,
+    encode: typeof encodeHello,
+  ): Promise<Result<OpenConnection, string>> {
     const { ports, transport, peer } = this.#options;
-    let dialed: Dialed;
+    let dialed: PeerConnection;
     try {
       dialed = await transport.dial([peer], address, limits.dialTimeoutMs);
     } catch (error) {
       this.#refusal = null;
-      return err(reasonOf(error));
+      return err(errorMessage(error));
     }
     const { connection, key } = dialed;
     this.#connections.add(connection);
@@ -305,7 +308,7 @@ export class OutgoingLink {
   }
 
   /** Waits until the link ends, following it to new connections. Returns why it ended. */
-  async #untilLinkEnds(first: Opened): Promise<string> {
+  async #untilLinkEnds(first: OpenConnection): Promise<string> {
     for (let now = first;;) {
       const reason = await this.#untilConnectionEnds(now);
       this.#hangUp(now.connection);
@@ -321,7 +324,7 @@ export class OutgoingLink {
   }
 
   /** The peer only answers pings on this connection. Any other frame ends it. */
-  async #untilConnectionEnds({ stream, connection }: Opened): Promise<string> {
+  async #untilConnectionEnds({ stream, connection }: OpenConnection): Promise<string> {
     const liveness = new Liveness({
       clock: this.#options.ports.clock,
       bytesRead: () => stream.bytesRead,
@@ -364,7 +367,7 @@ export class OutgoingLink {
     return refused === null ? answer : err(refused);
   }
 
-  #moved(from: Opened, to: Opened, isMoved: boolean): void {
+  #moved(from: OpenConnection, to: OpenConnection, isMoved: boolean): void {
     if (!isMoved) {
       from.connection.close();
       return this.#hangUp(to.connection);

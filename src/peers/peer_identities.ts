@@ -17,12 +17,12 @@ import type { Greeting } from "./handshake.ts";
  */
 export type MemberCheck = (id: NodeId, directory: string) => string | null;
 
-export type Start = Pick<Greeting, "directory" | "boot" | "process">;
+export type PeerStart = Pick<Greeting, "directory" | "boot" | "process">;
 
 /** The last start of each peer that this node has seen, also in earlier processes. */
-export type Starts = {
-  get(peer: NodeId): Start | undefined;
-  set(peer: NodeId, start: Start): unknown;
+export type PeerStartStore = {
+  get(peer: NodeId): PeerStart | undefined;
+  set(peer: NodeId, start: PeerStart): unknown;
 };
 
 const COPY_REFUSAL =
@@ -43,14 +43,14 @@ export function isCopyRefusal(reason: string): boolean {
 }
 
 type Options = {
-  readonly starts?: Starts | undefined;
+  readonly starts?: PeerStartStore | undefined;
   /** Whether nothing relies on the data directory with which `peer` was seen. */
   readonly mayChange?: (peer: NodeId) => boolean;
 };
 
 export class PeerIdentities {
   readonly #seen = new Map<NodeId, Greeting>();
-  readonly #starts: Starts;
+  readonly #starts: PeerStartStore;
   readonly #checkMember: MemberCheck;
   readonly #mayChange: (peer: NodeId) => boolean;
 
@@ -116,7 +116,7 @@ export class PeerIdentities {
   }
 }
 
-function isCopy({ boot, process }: Start, last: Start): boolean {
+function isCopy({ boot, process }: PeerStart, last: PeerStart): boolean {
   const isOtherProcess = process !== undefined && (last.process ?? process) !== process;
   return boot < last.boot || (boot === last.boot && isOtherProcess);
 }

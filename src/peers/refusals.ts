@@ -3,7 +3,7 @@
  * number is limited, so that strangers cannot fill the memory.
  */
 
-export type Refusal = {
+export type RefusedConnection = {
   readonly host: string;
   readonly reason: string;
   readonly count: number;
@@ -15,7 +15,7 @@ const KINDS_MAX = 64;
 
 type Kind = { readonly host: string; readonly reason: string; count: number; lastAt: number };
 
-export class Refusals {
+export class RecentRefusals {
   /** In the order of their latest refusal, oldest first. */
   readonly #kinds = new Map<string, Kind>();
 
@@ -29,7 +29,7 @@ export class Refusals {
   }
 
   /** Newest first. */
-  latest(nowMs: number): Refusal[] {
+  latest(nowMs: number): RefusedConnection[] {
     return [...this.#kinds.values()].reverse().map(({ lastAt, ...kind }) => ({
       ...kind,
       lastMsAgo: Math.max(0, Math.round(nowMs - lastAt)),

@@ -7,13 +7,13 @@
 
 import { BoundedQueue, ByteWriter, type Hash, limits } from "../base/mod.ts";
 import { encodeMessage, messageBytes } from "./codec.ts";
-import { encodeBare, MOVED, PING } from "./frame.ts";
+import { encodeFrame, MOVED, PING } from "./frame.ts";
 import type { FrameStream } from "./stream.ts";
-import type { Dialed } from "./transport.ts";
+import type { PeerConnection } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
 /** A connection with a finished handshake. */
-export type Opened = Dialed & {
+export type OpenConnection = PeerConnection & {
   readonly stream: FrameStream;
   /** The boot counter of the peer's process. */
   readonly boot: number;
@@ -27,25 +27,28 @@ const WRITE_BYTES = 1024 * 1024;
 
 export class SendQueue {
   readonly #hash: Hash;
-  readonly #onMoved: (from: Opened, to: Opened, isMoved: boolean) => void;
+  readonly #onMoved: (from: OpenConnection, to: OpenConnection, isMoved: boolean) => void;
   readonly #urgent = newQueue();
   readonly #queue = newQueue();
   readonly #writer = new ByteWriter(undefined, WRITE_BYTES);
-  #connection: Opened | null = null;
+  #connection: OpenConnection | null = null;
   /** The connection to which the link moves before the next write. */
-  #next: Opened | null = null;
+  #next: OpenConnection | null = null;
   #isPingDue = false;
   #isFlushing = false;
   #dropped = 0;
 
   /** `onMoved` is called after `moveTo`. Without `isMoved`, neither connection is used any more. */
-  constructor(hash: Hash, onMoved: (from: Opened, to: Opened, isMoved: boolean) => void) {
+  constructor(
+    hash: Hash,
+    onMoved: (from: OpenConnection, to: OpenConnection, isMoved: boolean) => void,
+  ) {
     this.#hash = hash;
     this.#onMoved = onMoved;
   }
 
   /** Null while the link is down. */
-  get connection(): Opened | null {
+  get connection(): OpenConnection | null {
     return this.#connection;
   }
 
@@ -64,7 +67,7 @@ export class SendQueue {
     return this.#dropped;
   }
 
-  open(connection: Opened): void {
+  open(connection: OpenConnection): void {
     this.#connection = connection;
   }
 
@@ -93,13 +96,13 @@ export class SendQueue {
   }
 
   /** Sends all further messages on `next`, after telling the peer on the present connection. */
-  moveTo(next: Opened): void {
+  moveTo(next: OpenConnection): void {
     this.#next = next;
     this.#flushSoon();
   }
 
   /** Cancels a move that has not begun, and returns its connection. */
-  cancelMove(): Opened | null {
+  cancelMove(): OpenConnection | null {
     const next = this.#next;
     this.#next = null;
     return next;
@@ -123,9 +126,9 @@ export class SendQueue {
     this.#isFlushing = false;
   }
 
-  async #write({ stream, connection }: Opened): Promise<void> {
+  async #write({ stream, connection }: OpenConnection): Promise<void> {
     const writer = this.#writer.reset(); // the write before has finished, so its buffer is free
-    if (this.#isPingDue) writer.raw(encodeBare(this.#hash, PING));
+    if (this.#isPingDue) writer.raw(encodeFrame(this.#hash, PING));
     this.#isPingDue = false;
     for (const queue of [this.#urgent, this.#queue]) {
       while (queue.length > 0 && writer.length < WRITE_BYTES) {
@@ -138,9 +141,9 @@ export class SendQueue {
     }
   }
 
-  async #move(from: Opened, to: Opened): Promise<void> {
+  async #move(from: OpenConnection, to: OpenConnection): Promise<void> {
     this.#next = null;
-    const written = await from.stream.write(encodeBare(this.#hash, MOVED));
+    const written = await from.stream.write(encodeFrame(this.#hash, MOVED));
     const isMoved = written.ok && this.#connection === from;
     if (isMoved) this.#connection = to;
     this.#onMoved(from, to, isMoved);

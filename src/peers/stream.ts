@@ -78,7 +78,7 @@ export class FrameStream {
       this.#bytesRead += count;
       return ok(count);
     } catch (error) {
-      return err(reasonOf(error));
+      return err(errorMessage(error));
     }
   }
 
@@ -87,7 +87,7 @@ export class FrameStream {
       await this.#connection.write(bytes);
       return ok();
     } catch (error) {
-      return err(reasonOf(error));
+      return err(errorMessage(error));
     }
   }
 
@@ -112,6 +112,6 @@ export class FrameStream {
 
 const CLOSED = "closed by the other side";
 
-export function reasonOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -20,27 +20,30 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 
 /** The authorised keys of each node. A node has several while one replaces another. */
-export type Authorised = ReadonlyMap<NodeId, readonly PublicKeyBytes[]>;
+export type KeysByNode = ReadonlyMap<NodeId, readonly PublicKeyBytes[]>;
 
-export type Arrivals = {
+export type ListenHandlers = {
   /** `key` is the authenticated key of the other side; null without keys. */
   readonly accept: (connection: Connection, key: PublicKeyBytes | null) => void;
   readonly refused: (remote: Address, reason: string) => void;
 };
 
 /** `key` is the authenticated key of the other side; null without keys. */
-export type Dialed = { readonly connection: Connection; readonly key: PublicKeyBytes | null };
+export type PeerConnection = {
+  readonly connection: Connection;
+  readonly key: PublicKeyBytes | null;
+};
 
 export interface Transport {
-  listen(address: Address, arrivals: Arrivals): Promise<Listener>;
+  listen(address: Address, arrivals: ListenHandlers): Promise<Listener>;
   /** Connects to `address`, where one of `peers` is expected. */
-  dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed>;
+  dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<PeerConnection>;
   /** Why a peer with `key` cannot be `id`; null when it can. */
   checkKey(id: NodeId, key: PublicKeyBytes | null): string | null;
   /** Undefined without keys. */
-  readonly authorised: Authorised | undefined;
+  readonly authorised: KeysByNode | undefined;
   /** Replaces the authorised keys. Holders of the keys in `guests` may only make calls. */
-  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[]): void;
+  authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[]): void;
 }
 
 export class PlainTransport implements Transport {
@@ -51,11 +54,15 @@ export class PlainTransport implements Transport {
     this.#network = network;
   }
 
-  listen(address: Address, { accept }: Arrivals): Promise<Listener> {
+  listen(address: Address, { accept }: ListenHandlers): Promise<Listener> {
     return this.#network.listen(address, (connection) => accept(connection, null));
   }
 
-  async dial(_peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed> {
+  async dial(
+    _peers: readonly NodeId[],
+    address: Address,
+    timeoutMs: number,
+  ): Promise<PeerConnection> {
     return { connection: await this.#network.dial(address, timeoutMs), key: null };
   }
 
@@ -69,21 +76,21 @@ export class PlainTransport implements Transport {
 export class KeyedTransport implements Transport {
   readonly #endpoint: SecureEndpoint;
   readonly #self: NodeId;
-  #authorised: Authorised;
+  #authorised: KeysByNode;
   #guests: readonly PublicKeyBytes[] = [];
   #listener: SecureListener | undefined;
 
-  constructor(options: { endpoint: SecureEndpoint; self: NodeId; authorised: Authorised }) {
+  constructor(options: { endpoint: SecureEndpoint; self: NodeId; authorised: KeysByNode }) {
     this.#endpoint = options.endpoint;
     this.#self = options.self;
     this.#authorised = options.authorised;
   }
 
-  get authorised(): Authorised {
+  get authorised(): KeysByNode {
     return this.#authorised;
   }
 
-  async listen(address: Address, arrivals: Arrivals): Promise<Listener> {
+  async listen(address: Address, arrivals: ListenHandlers): Promise<Listener> {
     const listener = await this.#endpoint.listen(address, {
       trusted: this.#trusted(),
       ...arrivals,
@@ -93,7 +100,11 @@ export class KeyedTransport implements Transport {
   }
 
   /** Tries all keys of the peers, the last one first, because new keys are added at the end. */
-  async dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<Dialed> {
+  async dial(
+    peers: readonly NodeId[],
+    address: Address,
+    timeoutMs: number,
+  ): Promise<PeerConnection> {
     let wrong = new NetworkError("denied", `no key is authorised for ${peers.join(", ")}`);
     for (const key of peers.flatMap((peer) => this.#authorised.get(peer) ?? []).reverse()) {
       try {
@@ -112,7 +123,7 @@ export class KeyedTransport implements Transport {
     return `the key is not authorised for ${id} at ${this.#self}`;
   }
 
-  authorise(authorised: Authorised, guests: readonly PublicKeyBytes[]): void {
+  authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[]): void {
     this.#guests = guests;
     this.#authorised = authorised;
     this.#listener?.trust(this.#trusted());

@@ -75,4 +75,4 @@ export type PeerMessage =
   | { readonly kind: "history"; readonly history: History };
 
 /** The sender and the receiver of the messages on a link. */
-export type Ends = { readonly from: NodeId; readonly to: NodeId };
+export type LinkEnds = { readonly from: NodeId; readonly to: NodeId };

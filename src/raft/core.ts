@@ -13,12 +13,12 @@
 
 import { invariant, type Random, type Result } from "../base/mod.ts";
 import { decodeMembership } from "./codec.ts";
-import { latestStarts, termStartOf } from "./history.ts";
+import { latestTermStarts, termStartOf } from "./history.ts";
 import { Log } from "./log.ts";
 import { isBootstrapping, isVoter, memberIds, Memberships } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import { majority } from "./quorum.ts";
-import { type ReadState, startReads } from "./read_state.ts";
+import { initialReadState, type ReadState } from "./read_state.ts";
 import type {
   Entry,
   HardState,
@@ -28,7 +28,7 @@ import type {
   NodeId,
   Position,
   ReadPurpose,
-  Recovered,
+  RecoveredLog,
   Role,
   SnapshotRef,
   Term,
@@ -160,7 +160,7 @@ export class Core {
   elections = 0;
   readRounds = 0;
 
-  constructor(options: RaftOptions, recovered: Recovered) {
+  constructor(options: RaftOptions, recovered: RecoveredLog) {
     this.options = options;
     const { position, membership } = recovered.snapshot;
     this.snapshot = recovered.snapshot;
@@ -174,7 +174,7 @@ export class Core {
     this.termStarts = recovered.snapshot.termStarts ?? [];
     for (const entry of recovered.entries) this.#adopt(entry);
     this.ticksQuiet = options.electionTicks; // no leader is known, so any candidate can get a vote
-    this.reads = startReads(options.random);
+    this.reads = initialReadState(options.random);
     this.ticksTimeout = this.#firstTimeout();
     this.check();
   }
@@ -350,7 +350,7 @@ export class Core {
   trimTermStarts(): void {
     const { index } = this.snapshot.position;
     const later = this.termStarts.filter((start) => start.index > index);
-    const kept = [...latestStarts(this.termStarts, index), ...later];
+    const kept = [...latestTermStarts(this.termStarts, index), ...later];
     if (kept.length < this.termStarts.length) this.termStarts = kept;
   }
 

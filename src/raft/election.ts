@@ -3,7 +3,7 @@
  * (§4.2.3), unless the leader itself asks for the election in order to hand over (§3.10).
  */
 
-import { lead } from "./replication.ts";
+import { becomeLeader } from "./replication.ts";
 import type { Core } from "./core.ts";
 import type { NodeId, TimeoutNow, VoteReply, VoteRequest } from "./types.ts";
 
@@ -49,7 +49,7 @@ function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
       last: core.log.last,
     });
   }
-  // A pre-vote need not be stored. The real vote is counted in `voteStored`, when it is durable.
+  // A pre-vote need not be stored. The real vote is counted in `onVoteStored`, when it is durable.
   if (kind.pre) count(core, core.id, true);
 }
 
@@ -63,7 +63,7 @@ function retryTicks({ options: { electionTicks, random } }: Core): number {
 }
 
 /** This node's vote for itself is durable. */
-export function voteStored(core: Core): void {
+export function onVoteStored(core: Core): void {
   if (core.campaign === null || core.campaign.pre || core.vote !== core.id) return;
   core.ticksElapsed = 0; // the vote requests are sent only now
   count(core, core.id, true);
@@ -97,7 +97,7 @@ function isBetterRival({ campaign, id, log }: Core, { from, last }: VoteRequest)
 }
 
 /** Whether vote requests must be ignored because there is a leader (§4.2.3). */
-export function isLeaderHeard(core: Core): boolean {
+export function hasLiveLeader(core: Core): boolean {
   if (core.role === "leader") return true;
   return core.leader !== null && core.ticksQuiet < core.options.electionTicks;
 }
@@ -122,7 +122,7 @@ function count(core: Core, voter: NodeId, granted: boolean): void {
   const refusals = voters.filter(({ id }) => current.refused.has(id)).length;
   if (votes >= needed) {
     if (current.pre) campaign(core, { pre: false, transfer: false });
-    else lead(core);
+    else becomeLeader(core);
   } else if (voters.length - refusals < needed) {
     core.becomeFollower(core.term, null);
   }
@@ -133,7 +133,7 @@ function count(core: Core, voter: NodeId, granted: boolean): void {
  * no longer refuses other candidates and starts an election soon. If the leader is alive after all,
  * the other nodes still hear from it and refuse the pre-vote.
  */
-export function leaderLost(core: Core, peer: NodeId): void {
+export function onLinkLost(core: Core, peer: NodeId): void {
   if (core.leader !== peer || core.role !== "follower") return;
   const { electionTicks, random } = core.options;
   core.ticksQuiet = electionTicks;

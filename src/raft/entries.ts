@@ -8,7 +8,7 @@
  */
 
 import { assert, EMPTY, limits, withoutRest } from "../base/mod.ts";
-import type { Entry, EntryKind, Evicted, Index, Term } from "./types.ts";
+import type { Entry, EntryKind, EvictedEntries, Index, Term } from "./types.ts";
 
 const BLOCK_BYTES = 64 * 1024;
 const EVICTED_BLOCK_ENTRIES = 1024;
@@ -41,7 +41,7 @@ export class Entries {
   #sizeBytes = 0;
 
   /** `next` is the index of the first entry. */
-  constructor(next: Index, evicted?: Evicted) {
+  constructor(next: Index, evicted?: EvictedEntries) {
     this.#next = next;
     const { terms = [], lengths = [] } = evicted ?? {};
     for (let from = 0; from < terms.length; from += EVICTED_BLOCK_ENTRIES) {

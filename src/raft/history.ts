@@ -29,7 +29,7 @@ export function termStartOf({ kind, index, term, payload }: Entry): TermStart | 
 }
 
 /** The term starts up to `index`, as many as a snapshot or a message takes. */
-export function latestStarts(starts: readonly TermStart[], index = Infinity): TermStart[] {
+export function latestTermStarts(starts: readonly TermStart[], index = Infinity): TermStart[] {
   return starts.filter((start) => start.index <= index).slice(-TERM_STARTS_MAX);
 }
 
@@ -42,7 +42,7 @@ export type Fork = {
   readonly theirs: readonly TermStart[];
 };
 
-export function forkOf(ours: readonly TermStart[], theirs: readonly TermStart[]): Fork {
+export function findFork(ours: readonly TermStart[], theirs: readonly TermStart[]): Fork {
   const from = Math.max(knownFrom(ours), knownFrom(theirs));
   const only = (some: readonly TermStart[], others: readonly TermStart[]) => {
     const ids = new Set(others.map(({ id }) => id));
@@ -60,7 +60,7 @@ export function forkOf(ours: readonly TermStart[], theirs: readonly TermStart[])
 export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean {
   if (ref.position.index > known.position.index) return false;
   if (ref.termStarts?.length && known.termStarts?.length) {
-    return forkOf(ref.termStarts, known.termStarts).ours.length > 0;
+    return findFork(ref.termStarts, known.termStarts).ours.length > 0;
   }
   const [its, ours] = [ref, known].map(({ membership }) =>
     membership.voters.map(({ directory }) => directory).filter(Boolean)
@@ -75,7 +75,7 @@ function knownFrom(starts: readonly TermStart[]): Index {
 }
 
 /** What one side of a fork has reached. */
-export type Reached = { readonly commit: Index; readonly term: Term };
+export type ForkSide = { readonly commit: Index; readonly term: Term };
 
 /**
  * Whether the fork is one that Raft cannot produce. Logs often end in different entries, but only
@@ -83,14 +83,14 @@ export type Reached = { readonly commit: Index; readonly term: Term };
  */
 export function isContradiction(
   { index, ours, theirs }: Fork,
-  we: Reached,
-  they: Reached,
+  we: ForkSide,
+  they: ForkSide,
 ): boolean {
   if (index === Infinity) return false;
   if (we.commit >= index && they.commit >= index) return true;
   const hasTwoLeaders = ours.some(({ term }) => theirs.some((one) => one.term === term));
   // A leader has all entries that were committed in its term or before (§3.6.1).
-  const overrules = (starts: readonly TermStart[], other: Reached) =>
+  const overrules = (starts: readonly TermStart[], other: ForkSide) =>
     other.commit >= index && (starts.at(-1)?.term ?? -1) >= other.term;
   return hasTwoLeaders || overrules(theirs, we) || overrules(ours, they);
 }
@@ -100,7 +100,7 @@ export function isContradiction(
  * of members. Undefined if both have changed their members since the fork. Clocks and the lengths of
  * the logs say nothing about this, because a copy may have run first, or longer.
  */
-export function restoredOf(fork: Fork, one: History, other: History): History | undefined {
+export function findRestoredCopy(fork: Fork, one: History, other: History): History | undefined {
   if (Math.min(one.membersChangedAt, other.membersChangedAt) >= fork.index) return undefined;
   // Without a node that joins or leaves, only spares can have become voters.
   const lead = one.membersChangedAt - other.membersChangedAt ||

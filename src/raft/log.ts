@@ -12,7 +12,7 @@
 
 import { invariant } from "../base/mod.ts";
 import { Entries } from "./entries.ts";
-import type { Entry, Evicted, Index, Position, Term, WriteId } from "./types.ts";
+import type { Entry, EvictedEntries, Index, Position, Term, WriteId } from "./types.ts";
 
 /** An unfinished write. A truncation lowers `last`. */
 type Pending = { readonly id: WriteId; readonly truncateFrom: Index | undefined; last: Index };
@@ -36,8 +36,8 @@ export class Log {
    */
   #truncatedFrom: Index | undefined;
 
-  /** The entries come from disk, so they are stable; see `Recovered`. */
-  constructor(base: Position, entries: readonly Entry[], evicted?: Evicted) {
+  /** The entries come from disk, so they are stable; see `RecoveredLog`. */
+  constructor(base: Position, entries: readonly Entry[], evicted?: EvictedEntries) {
     const { terms = [] } = evicted ?? {};
     const index = base.index + terms.length;
     this.#base = base;

@@ -94,8 +94,10 @@ export function checkChange(current: Membership, next: Membership): string | nul
   if (next.voters.length === 0) return "a cluster needs at least one voter";
   const ids = memberIds(next);
   if (new Set(ids).size < ids.length) return "a member is listed twice";
-  const added = next.voters.filter((is) => !current.voters.some((was) => isSame(was, is))).length;
-  const removed = current.voters.filter((was) => !next.voters.some((is) => isSame(was, is))).length;
+  const added =
+    next.voters.filter((is) => !current.voters.some((was) => isSameMember(was, is))).length;
+  const removed =
+    current.voters.filter((was) => !next.voters.some((is) => isSameMember(was, is))).length;
   if (added + removed > 1) return "only one voter may be added or removed at a time";
   if (isBootstrapping(current)) return null;
   const unbound = next.voters.find(({ id, directory }) =>
@@ -107,6 +109,6 @@ export function checkChange(current: Membership, next: Membership): string | nul
 }
 
 /** Whether `was` and `is` are the same member. It may have been bound to a directory in between. */
-export function isSame(was: Member, is: Member): boolean {
+export function isSameMember(was: Member, is: Member): boolean {
   return was.id === is.id && (was.directory === "" || was.directory === is.directory);
 }

@@ -11,13 +11,13 @@ export * from "./codec.ts";
 export type { LogDamage, RaftOptions } from "./core.ts";
 export {
   canBothServe,
+  findFork,
+  findRestoredCopy,
   type Fork,
-  forkOf,
   hasMajorityWithout,
   HISTORY_LEVEL,
   isContradiction,
   isOfOtherHistory,
-  restoredOf,
   TERM_ID_BYTES,
   TERM_STARTS_MAX,
   termStartOf,

@@ -10,15 +10,15 @@ import { assert, err, ok, type Result, unreachable } from "../base/mod.ts";
 import { encodeMembership } from "./codec.ts";
 import { Core, type LogDamage, type RaftOptions } from "./core.ts";
 import {
-  isLeaderHeard,
-  leaderLost,
+  hasLiveLeader,
+  onLinkLost,
   onTimeoutNow,
   onVoteReply,
   onVoteRequest,
+  onVoteStored,
   tickElection,
-  voteStored,
 } from "./election.ts";
-import { latestStarts } from "./history.ts";
+import { latestTermStarts } from "./history.ts";
 import { checkChange, isBootstrapping } from "./membership.ts";
 import type { ConfirmedReads, ReadTicket } from "./read_state.ts";
 import {
@@ -31,7 +31,7 @@ import {
 } from "./reads.ts";
 import {
   advanceCommit,
-  appendOwn,
+  appendAsLeader,
   onAccepted,
   onAppend,
   onHeartbeat,
@@ -54,7 +54,7 @@ import type {
   Message,
   NodeId,
   Position,
-  Recovered,
+  RecoveredLog,
   Role,
   SnapshotRef,
   Term,
@@ -120,7 +120,7 @@ export class Raft {
     readonly hasSnapshotRef: boolean;
   }[] = [];
 
-  constructor(options: RaftOptions, recovered: Recovered) {
+  constructor(options: RaftOptions, recovered: RecoveredLog) {
     const { electionTicks, heartbeatTicks } = options;
     assert(heartbeatTicks >= 1 && electionTicks >= 3 * heartbeatTicks, "heartbeats are frequent");
     this.#core = new Core(options, recovered);
@@ -168,14 +168,14 @@ export class Raft {
     const core = this.#core;
     if (core.leadership === null || core.halted !== null) return err("notLeader");
     if (core.leadership.transfer) return err("transferring");
-    return ok(appendOwn(core, "command", commands));
+    return ok(appendAsLeader(core, "command", commands));
   }
 
   /** As leader: appends the id of a term that has begun without one, before the level allowed it. */
   identifyTerm(id: Uint8Array): void {
     const core = this.#core;
     const hasId = core.termStarts.at(-1)?.term === core.term;
-    if (core.leadership?.transfer === null && !hasId) appendOwn(core, "noop", [id]);
+    if (core.leadership?.transfer === null && !hasId) appendAsLeader(core, "noop", [id]);
   }
 
   /** Whether a majority may bootstrap the cluster (R12). */
@@ -198,7 +198,7 @@ export class Raft {
     const refused = checkChange(core.membership, membership);
     if (refused !== null) return err({ refused });
     const before = core.membership;
-    const position = appendOwn(core, "membership", [encodeMembership(membership)]);
+    const position = appendAsLeader(core, "membership", [encodeMembership(membership)]);
     trackMembers(core, before);
     return ok(position);
   }
@@ -218,7 +218,7 @@ export class Raft {
     core.log.stored(id);
     while (this.#writes.length > 0 && this.#writes[0]!.id <= id) {
       const hard = this.#writes.shift()!.hard;
-      if (hard && hard.term === core.term && hard.vote === core.id) voteStored(core);
+      if (hard && hard.term === core.term && hard.vote === core.id) onVoteStored(core);
     }
     advanceCommit(core);
     core.check();
@@ -311,7 +311,7 @@ export class Raft {
    */
   disconnected(peer: NodeId): void {
     this.lost(peer);
-    leaderLost(this.#core, peer);
+    onLinkLost(this.#core, peer);
   }
 
   /** Starts to hand leadership to another voter outside of `unfit`. False when there is none. */
@@ -374,7 +374,7 @@ export class Raft {
   snapshotAt(index: Index): SnapshotRef {
     const term = this.#core.log.term(index);
     assert(term !== undefined && index <= this.#core.applied, "a snapshot holds applied state");
-    const termStarts = latestStarts(this.#core.termStarts, index);
+    const termStarts = latestTermStarts(this.#core.termStarts, index);
     const membership = this.#core.memberships.at(index);
     return { position: { index, term }, membership, ...termStarts.length > 0 && { termStarts } };
   }
@@ -490,7 +490,7 @@ export class Raft {
   #enterTermOf(message: Message): boolean {
     const core = this.#core;
     const { kind, term } = message;
-    if (kind === "voteRequest" && !message.transfer && isLeaderHeard(core)) {
+    if (kind === "voteRequest" && !message.transfer && hasLiveLeader(core)) {
       if (term >= core.term) return false;
     }
     const preVote = (kind === "voteRequest" && message.pre) ||

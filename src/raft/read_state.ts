@@ -13,7 +13,7 @@ export type ReadTicket = number;
 export type ConfirmedReads = { readonly through: ReadTicket; readonly index: Index };
 
 /** A batch whose request was sent. */
-export type ReadFlight = {
+export type ReadInFlight = {
   /** Unique, so that a late answer to an earlier request is recognised. */
   readonly attempt: number;
   readonly through: ReadTicket;
@@ -21,7 +21,7 @@ export type ReadFlight = {
 };
 
 /** The latest read request of one node, which waits until `round` is confirmed. */
-export type Asked = {
+export type WaitingReadRequest = {
   readonly attempt: number;
   readonly index: Index;
   readonly round: number;
@@ -32,7 +32,7 @@ export type ReadState = {
   ticket: ReadTicket;
   /** Whether any read has joined the next batch. */
   joined: boolean;
-  flight: ReadFlight | null;
+  flight: ReadInFlight | null;
   attempt: number;
   /** The request must be sent again, because the leader or the term has changed, or by timeout. */
   restart: boolean;
@@ -41,13 +41,13 @@ export type ReadState = {
   /** On the leader: attempts that are not part of a round yet, by node. */
   arrived: Map<NodeId, number>;
   /** On the leader: requests that wait for the confirmation of their round. */
-  asked: Map<NodeId, Asked>;
+  asked: Map<NodeId, WaitingReadRequest>;
   /** On the leader: the latest round of this term. */
   round: number;
   confirmed: ConfirmedReads[];
 };
 
-export function startReads(random: Random): ReadState {
+export function initialReadState(random: Random): ReadState {
   return {
     ticket: 1,
     joined: false,

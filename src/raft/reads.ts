@@ -17,7 +17,7 @@
 
 import type { Core, Leadership } from "./core.ts";
 import { reachedByMajority } from "./quorum.ts";
-import { sendHeartbeat, tellCommit } from "./replication.ts";
+import { sendCommitIndex, sendHeartbeat } from "./replication.ts";
 import type { ReadTicket } from "./read_state.ts";
 import type { HeartbeatResponse, NodeId, ReadReply, ReadRequest } from "./types.ts";
 
@@ -122,7 +122,7 @@ function answer(core: Core, to: NodeId, attempt: number, index: number): void {
   core.send.push({ kind: "readReply", from, to, term, attempt, index });
   // The node needs this commit index before it can serve the reads.
   const progress = core.leadership?.progress.get(to);
-  if (progress) tellCommit(core, to, progress);
+  if (progress) sendCommitIndex(core, to, progress);
 }
 
 export function onReadReply(core: Core, reply: ReadReply): void {

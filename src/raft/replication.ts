@@ -6,10 +6,10 @@
 import { assert, EMPTY, limits } from "../base/mod.ts";
 import type { Core, Leadership } from "./core.ts";
 import { entryBytes } from "./log.ts";
-import { isSame, memberOf } from "./membership.ts";
+import { isSameMember, memberOf } from "./membership.ts";
 import { Progress } from "./progress.ts";
 import { reachedByMajority } from "./quorum.ts";
-import { noteTransferProgress } from "./transfer.ts";
+import { advanceTransfer } from "./transfer.ts";
 import {
   type Accepted,
   type Append,
@@ -17,9 +17,9 @@ import {
   type EntryKind,
   type Heartbeat,
   type Index,
+  LOG_START,
   type Membership,
   type NodeId,
-  ORIGIN,
   type Position,
   type Rejected,
   type Term,
@@ -31,7 +31,7 @@ const PROBE_BYTES_MAX = 1024;
 // --- Leader --------------------------------------------------------------------------------------
 
 /** Becomes leader and appends a no-op, because only an entry of the new term can be committed. */
-export function lead(core: Core): void {
+export function becomeLeader(core: Core): void {
   assert(core.campaign !== null && !core.campaign.pre, "only an elected candidate leads");
   core.role = "leader";
   core.campaign = null;
@@ -45,12 +45,12 @@ export function lead(core: Core): void {
   core.reads.round = 0;
   core.reads.arrived.clear();
   core.reads.asked.clear();
-  appendOwn(core, "noop", [core.options.termId?.() ?? EMPTY]);
+  appendAsLeader(core, "noop", [core.options.termId?.() ?? EMPTY]);
   trackMembers(core, core.membership);
 }
 
 /** Appends entries of the current term and returns the position of the first. */
-export function appendOwn(
+export function appendAsLeader(
   core: Core,
   kind: EntryKind,
   payloads: readonly Uint8Array[],
@@ -71,7 +71,7 @@ export function trackMembers(core: Core, before: Membership): void {
   const { progress } = leadershipOf(core);
   for (const id of progress.keys()) {
     const [was, is] = [memberOf(before, id), memberOf(core.membership, id)];
-    if (!was || !is || !isSame(was, is)) progress.delete(id);
+    if (!was || !is || !isSameMember(was, is)) progress.delete(id);
   }
   for (const id of core.others) {
     if (!progress.has(id)) progress.set(id, new Progress(core.log.last.index));
@@ -93,12 +93,12 @@ export function replicate(core: Core): void {
     while (progress.ready && progress.next <= core.log.last.index) {
       if (!sendEntries(core, id, progress)) break;
     }
-    if (!progress.isPipelining) tellCommit(core, id, progress);
+    if (!progress.isPipelining) sendCommitIndex(core, id, progress);
   }
 }
 
 /** Sends the commit index without entries, unless the follower has it or further entries follow. */
-export function tellCommit(core: Core, to: NodeId, progress: Progress): void {
+export function sendCommitIndex(core: Core, to: NodeId, progress: Progress): void {
   const hasAll = progress.next > core.log.last.index;
   if (hasAll && progress.ready && progress.commitSent < core.commit) {
     sendAppend(core, to, progress, []);
@@ -217,7 +217,7 @@ function revive(core: Core, to: NodeId, progress: Progress): void {
  */
 function askPosition(core: Core, to: NodeId): void {
   const { id: from, term } = core;
-  core.send.push({ kind: "append", from, to, term, previous: ORIGIN, commit: 0, entries: [] });
+  core.send.push({ kind: "append", from, to, term, previous: LOG_START, commit: 0, entries: [] });
 }
 
 export function sendHeartbeat(core: Core, to: NodeId, progress: Progress): void {
@@ -260,7 +260,7 @@ export function onAccepted(core: Core, message: Accepted): void {
   progress.ticksSilent = 0;
   progress.accepted(message.matched);
   advanceCommit(core);
-  noteTransferProgress(core, message.from);
+  advanceTransfer(core, message.from);
 }
 
 export function onRejected(core: Core, message: Rejected): void {
@@ -286,7 +286,7 @@ export function advanceCommit(core: Core): void {
   const removed = !core.isVoter && core.memberships.index <= index;
   if (removed) {
     replicate(core);
-    for (const [id, progress] of leadership.progress) tellCommit(core, id, progress);
+    for (const [id, progress] of leadership.progress) sendCommitIndex(core, id, progress);
     core.becomeFollower(core.term, null);
   }
 }

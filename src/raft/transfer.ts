@@ -24,12 +24,12 @@ export function transfer(core: Core, unfit: ReadonlySet<NodeId>): boolean {
   }
   if (best === null) return false;
   leadership.transfer = { to: best, ordered: false, ticks: 0 };
-  noteTransferProgress(core, best);
+  advanceTransfer(core, best);
   return true;
 }
 
 /** Tells the successor to start an election when it has the whole log, so that it can win. */
-export function noteTransferProgress(core: Core, from: NodeId): void {
+export function advanceTransfer(core: Core, from: NodeId): void {
   const handover = core.leadership?.transfer;
   if (!handover || handover.to !== from || handover.ordered) return;
   if (core.leadership?.progress.get(from)?.matched !== core.log.last.index) return;

@@ -14,7 +14,7 @@ export type Index = number;
 /** Identifies a log entry. Two logs that both have it are equal up to it (Raft paper, §5.3). */
 export type Position = { readonly index: Index; readonly term: Term };
 
-export const ORIGIN: Position = { index: 0, term: 0 };
+export const LOG_START: Position = { index: 0, term: 0 };
 
 /**
  * - `noop`: a new leader appends it to commit the entries of earlier terms. From level 4 on, its
@@ -103,16 +103,16 @@ export type LogWrite = {
  * The state that storage read at the start. `entries` follow `snapshot`, whose position is ORIGIN
  * on a new node.
  */
-export type Recovered = {
+export type RecoveredLog = {
   readonly hard: HardState;
   readonly snapshot: SnapshotRef;
   /** Of the evicted entries, this has only memberships and those that the node has asked for. */
   readonly entries: readonly Entry[];
-  readonly evicted?: Evicted;
+  readonly evicted?: EvictedEntries;
 };
 
 /** The first entries after the snapshot, which are committed. Their payloads were left on disk. */
-export type Evicted = {
+export type EvictedEntries = {
   readonly terms: readonly Term[];
   /** The length of each payload. */
   readonly lengths: readonly number[];

@@ -1,6 +1,6 @@
 /** What a node is started with. */
 
-import type { Outside } from "../backup/mod.ts";
+import type { S3Environment } from "../backup/mod.ts";
 import type { CertificateSigner, Log, SecureNetwork, TlsNetwork } from "../base/mod.ts";
 import type { Config } from "../config/mod.ts";
 import type { Ports } from "../node/mod.ts";
@@ -21,7 +21,7 @@ export type KevaNodeOptions = {
   /** The content of the files that `config.tls` names. */
   readonly tls?: NodeTls | undefined;
   /** How to reach stores for backups. Absent: with the variables of this process. */
-  readonly outside?: Outside;
+  readonly outside?: S3Environment;
   /** False: only this program reaches the node, by `KevaNode.client()`. */
   readonly http?: boolean;
   /** For `keva replica`. `tend` gets the inner node, whose type is no part of the library. */

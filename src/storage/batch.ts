@@ -9,7 +9,7 @@ import { assert, invariant, limits } from "../base/mod.ts";
 import type { Index, LogWrite } from "../raft/mod.ts";
 import type { FrameWriter } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
-import { isEmpty, type LogRecord, recordBytes, recordsOf, writeRecord } from "./records.ts";
+import { hasNoRecords, type LogRecord, recordBytes, recordsOf, writeRecord } from "./records.ts";
 
 /** The content of one frame. */
 export type Batch = {
@@ -57,7 +57,7 @@ export class WriteQueue {
    */
   takeEmpty(): readonly LogWrite[] {
     if (this.#rest !== undefined) return [];
-    const first = this.#writes.findIndex((write) => !isEmpty(write));
+    const first = this.#writes.findIndex((write) => !hasNoRecords(write));
     return this.#writes.splice(0, first === -1 ? this.#writes.length : first);
   }
 

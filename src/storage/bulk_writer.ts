@@ -20,7 +20,7 @@ type AppendedFile = {
 };
 
 /** `syncHandle` is a second handle of the same file, because one handle does one thing at a time. */
-export function appendedFile(file: DiskFile, syncHandle: DiskFile): AppendedFile {
+export function appendOnlyFile(file: DiskFile, syncHandle: DiskFile): AppendedFile {
   return {
     async append(bytes): Promise<void> {
       await (file.writeInBackground?.(file.size(), bytes) ?? file.writeAt(file.size(), bytes));
@@ -73,7 +73,7 @@ export class BulkWriter {
   async #flush(): Promise<void> {
     await this.#writing;
     this.#isWriting = true;
-    this.#writing = inBackground(this.#write(this.#piece.subarray(0, this.#lengthBytes)));
+    this.#writing = awaitedLater(this.#write(this.#piece.subarray(0, this.#lengthBytes)));
     [this.#piece, this.#spare] = [this.#spare, this.#piece];
     this.#lengthBytes = 0;
   }
@@ -81,14 +81,14 @@ export class BulkWriter {
   async #write(piece: Uint8Array): Promise<void> {
     await this.#file.append(piece);
     await this.#syncing;
-    this.#syncing = inBackground(this.#file.sync());
+    this.#syncing = awaitedLater(this.#file.sync());
     if (!this.#file.appendsDuringSync) await this.#syncing;
     this.#isWriting = false;
   }
 }
 
 /** Prevents an unhandled rejection. A failure is reported when the work is waited for. */
-export function inBackground<T>(work: Promise<T>): Promise<T> {
+export function awaitedLater<T>(work: Promise<T>): Promise<T> {
   work.catch(() => {});
   return work;
 }

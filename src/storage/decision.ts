@@ -22,7 +22,7 @@ export type Verdict<A extends string> = {
 };
 
 /** A row matches if each condition that it names has one of the listed values. */
-export type Row<C extends Conditions, A extends string> = Verdict<A> & {
+export type DecisionRow<C extends Conditions, A extends string> = Verdict<A> & {
   readonly when: { readonly [K in keyof C]?: readonly C[K][] };
 };
 
@@ -30,7 +30,7 @@ type Conditions = Readonly<Record<string, string | boolean>>;
 
 /** The one row that matches. */
 export function decide<C extends Conditions, A extends string>(
-  table: readonly Row<C, A>[],
+  table: readonly DecisionRow<C, A>[],
   conditions: NoInfer<C>,
 ): Verdict<A> {
   const rows = table.filter((row) => matches(row, conditions));
@@ -38,7 +38,7 @@ export function decide<C extends Conditions, A extends string>(
   return rows[0] as Verdict<A>;
 }
 
-function matches<C extends Conditions>(row: Row<C, string>, conditions: C): boolean {
+function matches<C extends Conditions>(row: DecisionRow<C, string>, conditions: C): boolean {
   return Object.entries(row.when).every(([name, values]) =>
     (values as readonly unknown[]).includes(conditions[name])
   );
@@ -53,7 +53,7 @@ export type DirectoryConditions = {
   snapshots: boolean;
 };
 
-export const DIRECTORY_TABLE: readonly Row<
+export const DIRECTORY_TABLE: readonly DecisionRow<
   DirectoryConditions,
   "open" | "initialise" | "refuse"
 >[] = [
@@ -139,7 +139,7 @@ export type SegmentConditions = {
   place: "oldest" | "follows" | "gap" | "misnamed" | "unchained" | "contradicts";
 };
 
-export const SEGMENT_TABLE: readonly Row<SegmentConditions, "accept" | "refuse">[] = [
+export const SEGMENT_TABLE: readonly DecisionRow<SegmentConditions, "accept" | "refuse">[] = [
   {
     id: "S1",
     when: { head: ["valid"], owner: ["same"], place: ["oldest", "follows"] },
@@ -226,7 +226,7 @@ export type FrameConditions = {
   followed: boolean;
 };
 
-export const FRAME_TABLE: readonly Row<FrameConditions, "accept" | "cut" | "refuse">[] = [
+export const FRAME_TABLE: readonly DecisionRow<FrameConditions, "accept" | "cut" | "refuse">[] = [
   { id: "F1", when: { frame: ["valid"] }, action: "accept", reason: "the frame is sound" },
   {
     id: "F2",
@@ -290,7 +290,7 @@ export type EndConditions = {
   short: boolean;
 };
 
-export const END_TABLE: readonly Row<EndConditions, "accept" | "refuse">[] = [
+export const END_TABLE: readonly DecisionRow<EndConditions, "accept" | "refuse">[] = [
   {
     id: "E1",
     when: { short: [false] },
@@ -319,7 +319,10 @@ export type SnapshotConditions = {
   fallback: boolean;
 };
 
-export const SNAPSHOT_TABLE: readonly Row<SnapshotConditions, "start" | "fallBack" | "refuse">[] = [
+export const SNAPSHOT_TABLE: readonly DecisionRow<
+  SnapshotConditions,
+  "start" | "fallBack" | "refuse"
+>[] = [
   {
     id: "N1",
     when: { marked: ["none", "valid"], logReaches: [true] },

@@ -14,22 +14,28 @@ import {
   type Result,
   u32At,
 } from "../base/mod.ts";
-import type { Index, Recovered } from "../raft/mod.ts";
+import type { Index, RecoveredLog } from "../raft/mod.ts";
 import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
-import { clusterOf, identityBytes, identityPath, readIdentity, renewIdentity } from "./identity.ts";
+import {
+  clusterIdOf,
+  identityBytes,
+  identityPath,
+  readIdentity,
+  renewIdentity,
+} from "./identity.ts";
 import {
   emptyLog,
-  FOLDERS,
   initialise,
   joiningPath,
   lockDirectory,
   makeFolders,
   restoringPath,
+  SUBFOLDERS,
 } from "./initialise.ts";
 import { joinedFile } from "./joining.ts";
-import { KeptFile } from "./kept_file.ts";
+import { RepairableFile } from "./repairable_file.ts";
 import { checkNotHalted, writeMarkerFile } from "./marker_files.ts";
 import {
   type Decision,
@@ -40,7 +46,7 @@ import {
 } from "./recovery.ts";
 import { makeReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
-import { compareOwner, recordsSeed, segmentName, TEMPORARY, writeDurably } from "./segment.ts";
+import { compareOwner, recordsSeed, segmentName, TEMP_SUFFIX, writeDurably } from "./segment.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
 import { SyncedEndWriter } from "./synced_end.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
@@ -64,7 +70,7 @@ export async function openDataDirectory(
     return opened;
   }
   const { wal, identity, scrub } = opened.value;
-  const identityFile = new KeptFile(disk, identityPath(path), identityBytes(hash, identity));
+  const identityFile = new RepairableFile(disk, identityPath(path), identityBytes(hash, identity));
   scrub.keep(identityFile);
   scrub.keep(joinedFile(options));
   const synced = new SyncedEndWriter(options, identity);
@@ -85,8 +91,8 @@ export async function openDataDirectory(
     checkPlace() {
       if (!wal.checkPlace()) return false;
       synced.follow(wal.syncedEnd);
-      attempt(() =>
-        FOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
+      tryDisk(() =>
+        SUBFOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
       );
       if (lock.isAtPath?.() !== false) return true;
       // Without its file, the lock keeps no second process out.
@@ -112,7 +118,7 @@ type LockedOptions = OpenOptions & Pick<WalOptions, "onDisplaced">;
 
 async function openLocked(options: LockedOptions): Promise<Result<Opened, StorageError>> {
   const { disk, path } = options;
-  const isUnfinished = attempt(() =>
+  const isUnfinished = tryDisk(() =>
     disk.exists(restoringPath(path)) && !disk.exists(identityPath(path))
   );
   if (!isUnfinished.ok) return isUnfinished;
@@ -134,7 +140,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
       const reason = "it has been in use, but its identity and its log are gone";
       options.log.warn("data directory starts empty", { path, reason });
     }
-    const initialised = await attemptAsync(() => initialise(options, emptyLog(bootstrap)));
+    const initialised = await tryDiskAsync(() => initialise(options, emptyLog(bootstrap)));
     if (!initialised.ok) return initialised;
   }
   const mayRun = checkNotHalted(options);
@@ -150,9 +156,9 @@ function judgeDirectory(options: OpenOptions): Result<Identity | undefined, Stor
   const { disk, hash, path } = options;
   const read = readIdentity(disk, hash, identityPath(path));
   if (!read.ok && read.error.code !== "corrupt" && read.error.code !== "version") return read;
-  const found = attempt(() => ({
+  const found = tryDisk(() => ({
     log: logCondition(options),
-    snapshots: disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMPORARY)),
+    snapshots: disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMP_SUFFIX)),
   }));
   if (!found.ok) return found;
   const identity = identityCondition(read, options);
@@ -171,7 +177,7 @@ function identityCondition(
   if (!read.ok) return read.error.code === "version" ? "newer" : "damaged";
   if (read.value === undefined) return "absent";
   const { directory, epoch } = read.value;
-  const cluster = clusterOf({ ...options, epoch });
+  const cluster = clusterIdOf({ ...options, epoch });
   const owner = compareOwner(read.value, { cluster, node: options.node, directory });
   return owner === "otherCluster" || owner === "otherNode" ? owner : "valid";
 }
@@ -184,7 +190,7 @@ function describeIdentity(
   if (read.value === undefined) return undefined;
   const { cluster, epoch, node } = read.value;
   return `it is node ${node} of cluster ${hex(cluster)}, ` +
-    `this process is node ${options.node} of cluster ${hex(clusterOf({ ...options, epoch }))}`;
+    `this process is node ${options.node} of cluster ${hex(clusterIdOf({ ...options, epoch }))}`;
 }
 
 function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {
@@ -192,7 +198,7 @@ function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {
   const sequences = segmentSequences(disk, walPath);
   if (sequences.length === 0) return "none";
   if (sequences.length > 1 || sequences[0] !== 1) return "used";
-  const file = attempt(() => disk.open(`${walPath}/${segmentName(1)}`, "read"));
+  const file = tryDisk(() => disk.open(`${walPath}/${segmentName(1)}`, "read"));
   if (!file.ok) return "used"; // it exists, so it must not be overwritten
   try {
     // Fresh if nothing follows the head frame. Its check is not verified here: recovery finds
@@ -213,7 +219,7 @@ async function recover(
   if (!found.ok) return found;
   const { log, state } = found.value;
   const identity = { ...before, boot: before.boot + 1 };
-  const settled = await attemptAsync(async () => {
+  const settled = await tryDiskAsync(async () => {
     await settle(options, log, identity);
     const hasReserve = await makeReserve(options.disk, `${options.path}/wal`);
     return { hasReserve, file: options.disk.open(log.lastFrame.path, "write") };
@@ -243,7 +249,7 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
   makeFolders(disk, path);
   for (const folder of ["wal", "snapshots"]) {
     const folderPath = `${path}/${folder}`;
-    const names = disk.list(folderPath).filter((name) => name.endsWith(TEMPORARY));
+    const names = disk.list(folderPath).filter((name) => name.endsWith(TEMP_SUFFIX));
     for (const name of names) disk.remove(`${folderPath}/${name}`);
     await disk.syncDirectory(folderPath);
   }
@@ -304,7 +310,7 @@ function assemble(
       newSegment: log.cut !== undefined || state.fellBack,
     },
   );
-  let recovered: Recovered | null = state.recovered;
+  let recovered: RecoveredLog | null = state.recovered;
   return {
     identity,
     get recovered() {
@@ -344,12 +350,12 @@ async function explainDisplaced(
   if (lock.isAtPath?.() === false) {
     return storageError("displaced", path, `the data directory ${HAPPENED}`);
   }
-  const isAlone = attempt(() => disk.exists(`${path}/wal`) && !disk.exists(segment.path));
+  const isAlone = tryDisk(() => disk.exists(`${path}/wal`) && !disk.exists(segment.path));
   if (!isAlone.ok || !isAlone.value) {
     return storageError("displaced", `${path}/wal`, `the log ${HAPPENED}`);
   }
   // The older segments look like a complete log, so the next start would lose writes unnoticed.
-  const saved = await attemptAsync(() => {
+  const saved = await tryDiskAsync(() => {
     const bytes = new Uint8Array(segment.size());
     return writeDurably(disk, segment.path, bytes.subarray(0, segment.readAt(0, bytes)));
   });

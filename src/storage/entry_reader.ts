@@ -5,7 +5,7 @@
 
 import { type Disk, EMPTY, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Entry, Index, ReadPurpose, Term } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { parseFrame } from "./frame.ts";
 import { readRecords } from "./records.ts";
 import { HEAD_SEED, segmentName } from "./segment.ts";
@@ -20,11 +20,11 @@ export type Segment = {
   /** The largest index among its entries, 0 for none. */
   indexMax: Index;
   /** Where a search may begin, in ascending order. */
-  places?: Place[];
+  places?: SeekPoint[];
 };
 
 /** The start of a frame, and the largest index before it in its segment. */
-export type Place = { readonly offset: number; readonly indexMax: Index };
+export type SeekPoint = { readonly offset: number; readonly indexMax: Index };
 
 /** The frames of a segment from one place to the next. */
 type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
@@ -48,7 +48,7 @@ type ReaderOptions = {
 const STEP_BYTES = 128 * 1024;
 
 /** Adds the start of a frame after all `places`, unless the last one is near. */
-export function addPlace(places: Place[], offset: number, indexMax: Index): void {
+export function addSeekPoint(places: SeekPoint[], offset: number, indexMax: Index): void {
   if (offset >= (places.at(-1)?.offset ?? 0) + STEP_BYTES) places.push({ offset, indexMax });
 }
 
@@ -102,7 +102,7 @@ export class EntryReader {
     const { disk, hash, seed } = this.#options;
     const path = `${this.#options.path}/${segmentName(span.firstSequence)}`;
     const entries: Entry[] = [];
-    const bytes = attempt(() => {
+    const bytes = tryDisk(() => {
       const file = disk.open(path, "read");
       try {
         return buffer.subarray(0, file.readAt(span.offset, buffer));

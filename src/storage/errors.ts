@@ -99,7 +99,7 @@ export function fromDiskError(error: DiskError): StorageError {
  * Runs disk calls and returns a {@link DiskError} as Result. Any other exception is a bug and is
  * thrown on.
  */
-export function attempt<T>(run: () => T): Result<T, StorageError> {
+export function tryDisk<T>(run: () => T): Result<T, StorageError> {
   try {
     return ok(run());
   } catch (error) {
@@ -108,8 +108,8 @@ export function attempt<T>(run: () => T): Result<T, StorageError> {
   }
 }
 
-/** {@link attempt} for asynchronous disk calls. */
-export async function attemptAsync<T>(run: () => Promise<T>): Promise<Result<T, StorageError>> {
+/** {@link tryDisk} for asynchronous disk calls. */
+export async function tryDiskAsync<T>(run: () => Promise<T>): Promise<Result<T, StorageError>> {
   try {
     return ok(await run());
   } catch (error) {

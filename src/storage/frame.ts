@@ -53,7 +53,7 @@ export type Frame = {
 };
 
 /** Where a frame belongs. */
-export type FramePlace = {
+export type FramePosition = {
   readonly kind: FrameKind;
   readonly sequence: number;
   /** The check of the frame before it. */
@@ -98,13 +98,13 @@ export class FrameWriter {
   }
 
   /** Completes the frame. The result is valid until the next `begin`. */
-  seal(place: FramePlace): { bytes: Uint8Array; check: number } {
+  seal(place: FramePosition): { bytes: Uint8Array; check: number } {
     const { pieces, lengthBytes, check } = this.sealPieces(place);
     return { bytes: joined(pieces, 0, lengthBytes), check };
   }
 
   /** Does the same without copying long values. */
-  sealPieces({ kind, sequence, previous, offset, seed }: FramePlace): FramePieces {
+  sealPieces({ kind, sequence, previous, offset, seed }: FramePosition): FramePieces {
     const lengthBytes = this.lengthBytes;
     const writer = this.payload.pad(ALIGNMENT);
     const pieces = writer.pieces();
@@ -130,7 +130,7 @@ export class FrameWriter {
  * They end at borders of sectors. If the process ends between two of them, whole sectors are missing,
  * which recovery can tell from damage.
  */
-export function* partsOf(
+export function* splitFrame(
   { pieces, lengthBytes }: FramePieces,
   offset: number,
 ): Generator<Uint8Array, void, undefined> {
@@ -161,11 +161,11 @@ function joined(pieces: readonly Uint8Array[], from: number, to: number): Uint8A
  * - `header`, `payload`: the check of this part does not match.
  * - `newer`: valid, but of an unknown version.
  */
-export type Damage = "cut" | "header" | "payload" | "newer";
+export type FrameDamage = "cut" | "header" | "payload" | "newer";
 
 export type ParsedFrame =
   | { readonly state: "valid"; readonly frame: Frame }
-  | { readonly state: Damage; readonly header?: FrameHeader };
+  | { readonly state: FrameDamage; readonly header?: FrameHeader };
 
 /**
  * Reads the frame at `offset`. Accepts any bytes, and allocates nothing for sizes that they claim.

@@ -13,9 +13,9 @@ import {
   ok,
   type Result,
 } from "../base/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FrameWriter, parseFrame } from "./frame.ts";
-import { ID_BYTES, readOwner, renewFile, writeDurably, writeOwner } from "./segment.ts";
+import { ID_BYTES, readOwner, rewriteSmallFile, writeDurably, writeOwner } from "./segment.ts";
 import type { Identity } from "./types.ts";
 
 const SEED = 0;
@@ -30,7 +30,7 @@ export function identityPath(directory: string): string {
 }
 
 /** The id of a cluster. `cluster` is made from its name, and is the id while there is no epoch. */
-export function clusterOf(
+export function clusterIdOf(
   { hash, cluster, epoch = NO_EPOCH }: { hash: Hash; cluster: Uint8Array; epoch?: Uint8Array },
 ): Uint8Array {
   if (epoch.every((byte) => byte === 0)) return cluster;
@@ -55,7 +55,7 @@ export async function renewIdentity(
   directory: string,
   identity: Identity,
 ): Promise<void> {
-  await renewFile(disk, identityPath(directory), identityBytes(hash, identity));
+  await rewriteSmallFile(disk, identityPath(directory), identityBytes(hash, identity));
 }
 
 export function identityBytes(hash: Hash, identity: Identity): Uint8Array {
@@ -73,7 +73,7 @@ export function readIdentity(
   hash: Hash,
   path: string,
 ): Result<Identity | undefined, StorageError> {
-  const bytes = attempt(() => disk.read(path, IDENTITY_BYTES_MAX));
+  const bytes = tryDisk(() => disk.read(path, IDENTITY_BYTES_MAX));
   if (!bytes.ok) return bytes.error.code === "missing" ? ok(undefined) : bytes;
   return parseIdentity(bytes.value, hash, path);
 }

@@ -4,10 +4,10 @@
  */
 
 import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from "../base/mod.ts";
-import { type Membership, ORIGIN } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { LOG_START, type Membership } from "../raft/mod.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
-import { clusterOf, EPOCH_LEVEL, NO_EPOCH, writeIdentity } from "./identity.ts";
+import { clusterIdOf, EPOCH_LEVEL, NO_EPOCH, writeIdentity } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
 import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
@@ -22,7 +22,7 @@ const NO_CHECK = 0;
 export function lockDirectory(
   { disk, path }: Pick<OpenOptions, "disk" | "path">,
 ): Result<DiskLock, StorageError> {
-  const locked = attempt(() => {
+  const locked = tryDisk(() => {
     disk.makeDirectory(path);
     return disk.lock(`${path}/LOCK`);
   });
@@ -41,14 +41,14 @@ export function restoringPath(directory: string): string {
   return `${directory}/restoring`;
 }
 
-export const FOLDERS = ["wal", "snapshots", "incoming"];
+export const SUBFOLDERS = ["wal", "snapshots", "incoming"];
 
 export function makeFolders(disk: Disk, path: string): void {
-  for (const folder of FOLDERS) disk.makeDirectory(`${path}/${folder}`);
+  for (const folder of SUBFOLDERS) disk.makeDirectory(`${path}/${folder}`);
 }
 
 /** What a new data directory is made with. */
-export type NewDirectory =
+export type InitialiseOptions =
   & Pick<OpenOptions, "disk" | "hash" | "random" | "clock" | "path" | "cluster" | "node">
   & {
     /** See {@link Identity}. Absent: the cluster begins without data. */
@@ -60,7 +60,7 @@ export type NewDirectory =
   };
 
 /** `start`: the state in which the log begins. Throws DiskError. */
-export async function initialise(options: NewDirectory, start: Checkpoint): Promise<void> {
+export async function initialise(options: InitialiseOptions, start: Checkpoint): Promise<void> {
   const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
   // These may be left from data that was deleted by hand.
@@ -71,7 +71,7 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
     await writeDurably(disk, `${path}/members`, sideFileBytes(hash, joined.registry));
   }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
-  const owner = { cluster: clusterOf(options), node, directory };
+  const owner = { cluster: clusterIdOf(options), node, directory };
   const level = Math.max(
     options.level ?? LEVELS.min,
     epoch === NO_EPOCH ? LEVELS.min : EPOCH_LEVEL,
@@ -93,7 +93,7 @@ export async function initialise(options: NewDirectory, start: Checkpoint): Prom
 /** The beginning of a cluster without data. */
 export function emptyLog(membership: Membership): Checkpoint {
   const hard = { term: 0, vote: null, commit: 0 };
-  return { hard, snapshotRef: { position: ORIGIN, membership }, last: ORIGIN };
+  return { hard, snapshotRef: { position: LOG_START, membership }, last: LOG_START };
 }
 
 /**
@@ -102,7 +102,7 @@ export function emptyLog(membership: Membership): Checkpoint {
  */
 export async function syncAncestors(disk: Disk, path: string): Promise<void> {
   const device = disk.deviceOf?.(path);
-  for (const ancestor of ancestors(path)) {
+  for (const ancestor of parentFolders(path)) {
     try {
       if (disk.deviceOf?.(ancestor) !== device) return;
       await disk.syncDirectory(ancestor);
@@ -113,7 +113,7 @@ export async function syncAncestors(disk: Disk, path: string): Promise<void> {
 }
 
 /** The parent folders of `path`, innermost first. */
-export function ancestors(path: string): string[] {
+export function parentFolders(path: string): string[] {
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
   const root = path.startsWith("/") ? "/" : ".";
   const folders: string[] = [];

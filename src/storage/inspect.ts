@@ -17,11 +17,11 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { Entry, HardState, Membership, Position, SnapshotRef } from "../raft/mod.ts";
-import { attempt, describeStorageError, type StorageError } from "./errors.ts";
+import { describeStorageError, type StorageError, tryDisk } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
-import { judgeEnd, readSegment, segmentSequences } from "./recovery.ts";
+import { judgeLogEnd, readSegment, segmentSequences } from "./recovery.ts";
 import {
   type Owner,
   recordsSeed,
@@ -31,7 +31,7 @@ import {
 } from "./segment.ts";
 import { SnapshotDecoder, type SnapshotPart, snapshotPosition } from "./snapshot_file.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import { type ChainEnd, validFrameBehind, walkSegment, withDetail } from "./walk.ts";
+import { type ChainEnd, findValidFrameAfter, walkSegment, withDetail } from "./walk.ts";
 
 export type InspectOptions = {
   readonly disk: Disk;
@@ -74,7 +74,7 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
     records: (frame, offset) => printRecords(options, frame, offset),
   });
   if (walk.row.action !== "refuse" && walk.end !== undefined && !place.newerSegments) {
-    const judged = judgeEnd(walk.end, place.synced);
+    const judged = judgeLogEnd(walk.end, place.synced);
     if (judged.row.action === "refuse") walk = { ...walk, ...judged };
   }
   if (walk.row.action === "accept") {
@@ -86,7 +86,7 @@ function inspectOne(options: InspectOptions, place: Place): ChainEnd | undefined
   print(`  at ${walk.offset}: stop, ${verdict} (${walk.row.id}): ${reason}`);
   if (seed === undefined || walk.end === undefined) return undefined;
   const damaged = { offset: walk.offset, end: walk.end, seed };
-  const behind = validFrameBehind({ bytes: bytes.value, hash }, damaged);
+  const behind = findValidFrameAfter({ bytes: bytes.value, hash }, damaged);
   if (behind !== undefined) print(`  at ${behind}: the next sound frame`);
   return undefined;
 }
@@ -177,10 +177,10 @@ function baseName(path: string): string {
 /** Prints the head, blocks and trailer of one snapshot file. */
 export function inspectSnapshot(options: InspectOptions): void {
   const { disk, hash, path, print } = options;
-  const opened = attempt(() => disk.open(path, "read"));
+  const opened = tryDisk(() => disk.open(path, "read"));
   if (!opened.ok) return print(describeStorageError(opened.error));
   const file = opened.value;
-  const size = attempt(() => file.size());
+  const size = tryDisk(() => file.size());
   print(`snapshot ${path}, ${size.ok ? size.value : "unknown"} bytes`);
   const named = snapshotPosition(baseName(path));
   if (named === undefined) print("  its name is not the name of a snapshot");
@@ -198,7 +198,7 @@ export function inspectSnapshot(options: InspectOptions): void {
     }
     for (const line of showPart(part.value)) print(`  at ${offset}: ${line}`);
   }
-  attempt(() => file.close());
+  tryDisk(() => file.close());
 }
 
 function showPart(part: SnapshotPart): string[] {
@@ -246,7 +246,7 @@ function inspectSegments(options: InspectOptions, owner: Owner | undefined): voi
   const walPath = `${options.path}/wal`;
   // Read before the log, so that it is never ahead of it while a node runs.
   const synced = owner && readSyncedEnd(options, owner);
-  const sequences = attempt(() => segmentSequences(options.disk, walPath));
+  const sequences = tryDisk(() => segmentSequences(options.disk, walPath));
   if (!sequences.ok) return options.print(describeStorageError(sequences.error));
   if (sequences.value.length === 0) options.print(`  no log segment in ${walPath}`);
   let after: ChainEnd | undefined;
@@ -258,7 +258,7 @@ function inspectSegments(options: InspectOptions, owner: Owner | undefined): voi
 }
 
 function listed(options: InspectOptions, path: string): string[] {
-  const names: Result<string[], StorageError> = attempt(() => options.disk.list(path));
+  const names: Result<string[], StorageError> = tryDisk(() => options.disk.list(path));
   if (names.ok) return names.value;
   options.print(describeStorageError(names.error));
   return [];

@@ -5,20 +5,20 @@
  */
 
 import { bytesEqual, err, hex, ok, type Result } from "../base/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
-import { clusterOf, identityPath, readIdentity } from "./identity.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
+import { clusterIdOf, identityPath, readIdentity } from "./identity.ts";
 import {
   emptyLog,
-  FOLDERS,
   initialise,
+  type InitialiseOptions,
   joiningPath,
   lockDirectory,
   makeFolders,
-  type NewDirectory,
+  SUBFOLDERS,
   syncAncestors,
 } from "./initialise.ts";
-import { KeptFile } from "./kept_file.ts";
-import { isUsed } from "./restore.ts";
+import { RepairableFile } from "./repairable_file.ts";
+import { hasData } from "./restore.ts";
 import { ID_BYTES, writeDurably } from "./segment.ts";
 
 /** The file that says with which invitation the node has joined. */
@@ -38,7 +38,7 @@ export type JoiningDirectory = {
 
 /** Refuses a directory with the data of another node or cluster. */
 export async function openJoiningDirectory(
-  options: NewDirectory,
+  options: InitialiseOptions,
   invitationHash: Uint8Array,
 ): Promise<Result<JoiningDirectory, StorageError>> {
   const { disk, path } = options;
@@ -56,24 +56,24 @@ export async function openJoiningDirectory(
     id,
     isComplete: state === "complete",
     complete: (registry) =>
-      attemptAsync(async () => {
+      tryDiskAsync(async () => {
         await writeDurably(disk, `${path}/${JOINED}`, invitationHash);
         await initialise({ ...options, joined: { id, registry } }, start);
       }),
-    abandon: () => void (state === "new" && attempt(() => disk.remove(joiningPath(path)))),
+    abandon: () => void (state === "new" && tryDisk(() => disk.remove(joiningPath(path)))),
     release: () => lock.value.release(),
   });
 }
 
 export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array): boolean {
-  const used = attempt(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
+  const used = tryDisk(() => disk.read(`${path}/${JOINED}`, invitationHash.length));
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
 /** The file `joined`, for the scrub. It has no content if the node has not joined. */
-export function joinedFile({ disk, path }: Place): KeptFile {
-  const found = attempt(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
-  return new KeptFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
+export function joinedFile({ disk, path }: Place): RepairableFile {
+  const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
+  return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
 }
 
 /** Whether a node has asked to join with this directory, and may have been admitted. */
@@ -83,7 +83,7 @@ export function mayHaveJoined({ disk, path }: Place): boolean {
 
 /** Whether the directory has an identity file, or that cannot be found out. */
 export function mayHaveIdentity({ disk, path }: Place): boolean {
-  const exists = attempt(() => disk.exists(identityPath(path)));
+  const exists = tryDisk(() => disk.exists(identityPath(path)));
   return !exists.ok || exists.value;
 }
 
@@ -95,12 +95,12 @@ export async function discardData(place: Place): Promise<Result<void, StorageErr
   const { disk, path } = place;
   const lock = lockDirectory(place);
   if (!lock.ok) return lock;
-  return await attemptAsync(async () => {
+  return await tryDiskAsync(async () => {
     for (const file of [identityPath(path), joiningPath(path), `${path}/${JOINED}`]) {
       disk.remove(file);
     }
     makeFolders(disk, path);
-    for (const folder of FOLDERS.map((name) => `${path}/${name}`)) {
+    for (const folder of SUBFOLDERS.map((name) => `${path}/${name}`)) {
       for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`);
       await disk.syncDirectory(folder);
     }
@@ -108,11 +108,11 @@ export async function discardData(place: Place): Promise<Result<void, StorageErr
   }).finally(() => lock.value.release());
 }
 
-type Place = Pick<NewDirectory, "disk" | "path">;
+type Place = Pick<InitialiseOptions, "disk" | "path">;
 type Found = { readonly id: Uint8Array; readonly state: "new" | "interrupted" | "complete" };
 
 async function findId(
-  options: NewDirectory,
+  options: InitialiseOptions,
   invitationHash: Uint8Array,
 ): Promise<Result<Found, StorageError>> {
   const { disk, hash, random, path } = options;
@@ -123,7 +123,7 @@ async function findId(
     if (node === options.node && hasJoinedWith(options, invitationHash)) {
       return ok({ id: directory, state: "complete" });
     }
-    const isForeign = !bytesEqual(cluster, clusterOf(options));
+    const isForeign = !bytesEqual(cluster, clusterIdOf(options));
     if (isForeign || node !== options.node) {
       const owner = isForeign ? `${node} of another cluster (${hex(cluster)})` : node;
       return err(storageError("used", path, `it has the data of ${owner}`));
@@ -134,14 +134,14 @@ async function findId(
     return err({ ...storageError("used", path, `it has the data of ${node} already`), remedy });
   }
   const file = joiningPath(path);
-  const earlier = attempt(() => disk.read(file, ID_BYTES));
+  const earlier = tryDisk(() => disk.read(file, ID_BYTES));
   if (earlier.ok && earlier.value.length === ID_BYTES) {
     return ok({ id: earlier.value, state: "interrupted" });
   }
-  const used = attempt(() => isUsed(options));
+  const used = tryDisk(() => hasData(options));
   if (!used.ok) return used;
   if (used.value) return err(storageError("used", path, "there is data already"));
-  return await attemptAsync(async () => {
+  return await tryDiskAsync(async () => {
     const id = random.bytes(ID_BYTES);
     await writeDurably(disk, file, id);
     await syncAncestors(disk, path);

@@ -4,7 +4,7 @@
  */
 
 import { err, ok, printableText, type Result, utf8 } from "../base/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "path">;
@@ -17,9 +17,9 @@ const TEXT_BYTES_MAX = 4096;
 
 /** Undefined if there is no such file; empty if it has no text. */
 export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): string | undefined {
-  const read = attempt(() => disk.read(`${path}/${marker}`, TEXT_BYTES_MAX));
+  const read = tryDisk(() => disk.read(`${path}/${marker}`, TEXT_BYTES_MAX));
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
-  const exists = attempt(() => disk.exists(`${path}/${marker}`));
+  const exists = tryDisk(() => disk.exists(`${path}/${marker}`));
   return exists.ok && exists.value ? "" : undefined;
 }
 
@@ -29,13 +29,13 @@ export function writeMarkerFile(
   marker: MarkerFile,
   text: string,
 ): Promise<Result<void, StorageError>> {
-  return attemptAsync(async () => {
+  return tryDiskAsync(async () => {
     const name = `${path}/${marker}`;
     if (disk.exists(name)) return;
-    const file = attempt(() => disk.open(name, "create"));
+    const file = tryDisk(() => disk.open(name, "create"));
     if (file.ok) {
-      attempt(() => file.value.writeAt(0, utf8(`${text}\n`)));
-      await attemptAsync(() => file.value.sync());
+      tryDisk(() => file.value.writeAt(0, utf8(`${text}\n`)));
+      await tryDiskAsync(() => file.value.sync());
       file.value.close();
     } else if (marker === "halted") {
       // Without space or a free descriptor, a file can still be renamed. No start needs this one.
@@ -47,7 +47,7 @@ export function writeMarkerFile(
 
 /** If this fails, the file only makes the next start more careful than necessary. */
 export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
-  await attemptAsync(() => {
+  await tryDiskAsync(() => {
     disk.remove(`${path}/${marker}`);
     return disk.syncDirectory(path);
   });
@@ -55,7 +55,7 @@ export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile
 
 /** Refuses a directory whose node has halted for good. */
 export function checkNotHalted(place: Place): Result<void, StorageError> {
-  const exists = attempt(() => place.disk.exists(`${place.path}/halted`));
+  const exists = tryDisk(() => place.disk.exists(`${place.path}/halted`));
   if (!exists.ok) return exists;
   if (!exists.value) return ok();
   const text = readMarkerFile(place, "halted") ?? "";

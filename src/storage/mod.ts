@@ -20,7 +20,7 @@
  */
 
 export { BackupReader, type BackupSource } from "./backup.ts";
-export { BulkWriter, inBackground } from "./bulk_writer.ts";
+export { awaitedLater, BulkWriter } from "./bulk_writer.ts";
 export { openDataDirectory } from "./directory.ts";
 export {
   describeFault,
@@ -28,7 +28,7 @@ export {
   type StorageError,
   type StorageErrorCode,
 } from "./errors.ts";
-export { clusterOf, ownerName } from "./identity.ts";
+export { clusterIdOf, ownerName } from "./identity.ts";
 export {
   inspectDirectory,
   type InspectOptions,
@@ -56,5 +56,5 @@ export {
 } from "./restore.ts";
 export { readMarkerFile, removeMarkerFile, writeMarkerFile } from "./marker_files.ts";
 export { digestAtEnd, snapshotFrames, SnapshotStream, TRAILER_BYTES } from "./snapshot_file.ts";
-export { isDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
+export { isDataDamage, openStoppedDirectory, type StoppedDirectory } from "./stopped.ts";
 export * from "./types.ts";

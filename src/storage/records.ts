@@ -42,7 +42,7 @@ export function recordsOf(write: LogWrite): LogRecord[] {
 }
 
 /** Whether the write contains no records, and only has to wait for the writes before it. */
-export function isEmpty(write: LogWrite): boolean {
+export function hasNoRecords(write: LogWrite): boolean {
   return write.entries.length === 0 && write.hard === undefined &&
     write.truncateFrom === undefined && write.snapshot === undefined;
 }

@@ -13,7 +13,7 @@ import {
   ok,
   type Result,
 } from "../base/mod.ts";
-import type { Entry, Position, Recovered, SnapshotRef } from "../raft/mod.ts";
+import type { Entry, Position, RecoveredLog, SnapshotRef } from "../raft/mod.ts";
 import {
   decide,
   END_TABLE,
@@ -21,8 +21,8 @@ import {
   type SnapshotConditions,
   type Verdict,
 } from "./decision.ts";
-import { addPlace, type Place } from "./entry_reader.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { addSeekPoint, type SeekPoint } from "./entry_reader.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
 import { LogShape } from "./log_shape.ts";
 import { Replay } from "./replay.ts";
@@ -31,12 +31,12 @@ import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import type { Loader, LoadStep, SnapshotStore } from "./types.ts";
+import type { LoadProgress, RecoveryLoader, SnapshotStore } from "./types.ts";
 import type { Segment } from "./wal.ts";
 import { type ChainEnd, type SegmentWalk, walkSegment, withDetail } from "./walk.ts";
 
 /** Where a data directory is, and what is needed to read it. */
-export type DirectoryPlace = {
+export type DirectoryContext = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly clock: Clock;
@@ -51,7 +51,7 @@ export type FoundContent = {
 
 /** Reads the directory of `owner`. */
 export function recoverContent(
-  place: DirectoryPlace,
+  place: DirectoryContext,
   owner: Owner,
 ): Result<FoundContent, StorageError> {
   const log = recoverLog(sourceOf(place, owner));
@@ -67,7 +67,7 @@ export function recoverContent(
  * snapshot, and committed entries are evicted.
  */
 export async function loadContent(
-  place: DirectoryPlace & { readonly loader?: Loader },
+  place: DirectoryContext & { readonly loader?: RecoveryLoader },
   owner: Owner,
 ): Promise<Result<FoundContent, StorageError>> {
   const { path, loader } = place;
@@ -85,12 +85,12 @@ export async function loadContent(
   return state.ok ? ok({ log: log.value, state: state.value, snapshots }) : state;
 }
 
-function sourceOf(place: DirectoryPlace, owner: Owner): LogSource {
+function sourceOf(place: DirectoryContext, owner: Owner): LogSource {
   return { ...place, walPath: `${place.path}/wal`, owner, synced: readSyncedEnd(place, owner) };
 }
 
 export function snapshotsOf(
-  { path, disk, hash, clock }: DirectoryPlace,
+  { path, disk, hash, clock }: DirectoryContext,
   owner: Owner,
 ): SnapshotFiles {
   return new SnapshotFiles({
@@ -154,9 +154,9 @@ export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
 function* readLog(
   source: LogSource,
   isNeeded?: (entry: Entry) => boolean,
-): Generator<LoadStep, Result<FoundLog, StorageError>> {
+): Generator<LoadProgress, Result<FoundLog, StorageError>> {
   const { disk, walPath } = source;
-  const listed = attempt(() => segmentSequences(disk, walPath));
+  const listed = tryDisk(() => segmentSequences(disk, walPath));
   if (!listed.ok) return listed;
   const sequences = listed.value;
   const segments: Segment[] = [];
@@ -171,7 +171,7 @@ function* readLog(
     const newerSegments = position < sequences.length - 1;
     const { hash, owner } = source;
     const input = { bytes: bytes.value, hash, named, owner, after: end, newerSegments };
-    const places: Place[] = [];
+    const places: SeekPoint[] = [];
     const walk = walkSegment(input, {
       head(head) {
         if (replay !== undefined) return replay.shape.resume(head);
@@ -179,7 +179,7 @@ function* readLog(
         return ok();
       },
       records(frame, offset) {
-        addPlace(places, offset, (replay as Replay).segmentIndexMax);
+        addSeekPoint(places, offset, (replay as Replay).segmentIndexMax);
         return (replay as Replay).read(frame.payload);
       },
     });
@@ -192,7 +192,7 @@ function* readLog(
     yield { bytes: walk.offset, share: (position + 1) / sequences.length };
     end = walk.end;
     if (!newerSegments) {
-      const last = { ...walk, ...judgeEnd(end as ChainEnd, source.synced) };
+      const last = { ...walk, ...judgeLogEnd(end as ChainEnd, source.synced) };
       if (last.row.action === "refuse") return err(refusalOf(path, last));
       return ok(found(path, bytes.value, { walk, segments, replay: read }));
     }
@@ -200,7 +200,10 @@ function* readLog(
   return err(storageError("missing", walPath, "there is no log segment"));
 }
 
-export function judgeEnd(end: ChainEnd, synced?: SyncedEnd): Pick<SegmentWalk, "row" | "detail"> {
+export function judgeLogEnd(
+  end: ChainEnd,
+  synced?: SyncedEnd,
+): Pick<SegmentWalk, "row" | "detail"> {
   const sequence = synced?.sequence ?? 0;
   return {
     row: decide(END_TABLE, { short: end.sequence < sequence }),
@@ -228,7 +231,7 @@ export function readSegment(
   path: string,
   spare: Uint8Array = EMPTY,
 ): Result<Uint8Array, StorageError> {
-  return attempt(() => {
+  return tryDisk(() => {
     const file = disk.open(path, "read");
     try {
       const size = file.size();
@@ -262,7 +265,7 @@ function decisionOf(
 // --- Snapshots --------------------------------------------------------------------------------
 
 export type FoundState = {
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredLog;
   /** The state of the log with which the writer continues. */
   readonly shape: LogShape;
   /** The snapshot to load. Undefined: the log starts at the origin. */
@@ -351,7 +354,7 @@ function findFallback(
 function startAt(
   replay: Replay,
   snapshot: SnapshotRef,
-): { recovered: Recovered; shape: LogShape } {
+): { recovered: RecoveredLog; shape: LogShape } {
   const { hard } = replay.shape;
   const { index } = snapshot.position;
   const { entries, terms, lengths } = replay.after(index);

@@ -7,7 +7,7 @@
  */
 
 import type { Result } from "../base/mod.ts";
-import type { Entry, Evicted, Index, Position, Term } from "../raft/mod.ts";
+import type { Entry, EvictedEntries, Index, Position, Term } from "../raft/mod.ts";
 import { type Checkpoint, LogShape } from "./log_shape.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 
@@ -63,8 +63,8 @@ export class Replay {
     return (this.#terms[at] ?? this.#entries[at - this.#terms.length]?.term) === term;
   }
 
-  /** The log after `index`; see `Recovered`. */
-  after(index: Index): { entries: Entry[] } & Evicted {
+  /** The log after `index`; see `RecoveredLog`. */
+  after(index: Index): { entries: Entry[] } & EvictedEntries {
     const from = Math.max(0, index - this.#startIndex);
     return {
       terms: this.#terms.slice(from),

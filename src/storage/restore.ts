@@ -6,23 +6,23 @@
 
 import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
 import { encodeMembership, type Membership, type SnapshotRef } from "../raft/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
-import { clusterOf, identityPath, readIdentity } from "./identity.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
+import { clusterIdOf, identityPath, readIdentity } from "./identity.ts";
 import {
   emptyLog,
   initialise,
+  type InitialiseOptions,
   lockDirectory,
   makeFolders,
-  type NewDirectory,
   restoringPath,
 } from "./initialise.ts";
 import { segmentSequences } from "./recovery.ts";
-import { segmentName, TEMPORARY } from "./segment.ts";
+import { segmentName, TEMP_SUFFIX } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import type { SnapshotWriter } from "./types.ts";
 
-type Place = Pick<NewDirectory, "disk" | "path">;
+type Place = Pick<InitialiseOptions, "disk" | "path">;
 
 export type RestoredState<E> = {
   readonly ref: SnapshotRef;
@@ -44,14 +44,14 @@ export type RestoredRole =
   /** The voters of the new cluster, which may differ from those in `ref`. */
   | { readonly kind: "founder"; readonly membership: Membership }
   /** The node keeps no data, because it gets all from the leader. */
-  | { readonly kind: "joiner"; readonly joined: NonNullable<NewDirectory["joined"]> };
+  | { readonly kind: "joiner"; readonly joined: NonNullable<InitialiseOptions["joined"]> };
 
 /**
  * Refuses a directory with data. After any other failure, what was written is removed, also if
  * `snapshotData` throws.
  */
 export async function restoreDataDirectory<E>(
-  options: NewDirectory,
+  options: InitialiseOptions,
   state: RestoredState<E>,
 ): Promise<Result<void, StorageError | E>> {
   const lock = lockDirectory(options);
@@ -65,7 +65,7 @@ export async function restoreDataDirectory<E>(
       const restored = await restore(options, state);
       isRestored = restored.ok;
       // If the file stays, the first start removes it.
-      if (isRestored) attempt(() => options.disk.remove(restoringPath(options.path)));
+      if (isRestored) tryDisk(() => options.disk.remove(restoringPath(options.path)));
       return restored;
     } finally {
       if (!isRestored) removeRestored(options, state, isRepeated);
@@ -83,21 +83,21 @@ export async function markRestoring({ disk, path }: Place): Promise<void> {
 }
 
 /** Whether a restore was interrupted here, and no node has run since. */
-function isUnfinished({ disk, hash, path }: Place & Pick<NewDirectory, "hash">): boolean {
-  const isMarked = attempt(() => disk.exists(restoringPath(path)));
+function isUnfinished({ disk, hash, path }: Place & Pick<InitialiseOptions, "hash">): boolean {
+  const isMarked = tryDisk(() => disk.exists(restoringPath(path)));
   if (!isMarked.ok || !isMarked.value) return false;
   const identity = readIdentity(disk, hash, identityPath(path));
   return identity.ok && (identity.value?.boot ?? 0) === 0;
 }
 
 export function checkRestorable(
-  place: Place & Pick<NewDirectory, "hash">,
+  place: Place & Pick<InitialiseOptions, "hash">,
 ): Result<void, StorageError> {
   return isUnfinished(place) ? ok() : checkUnused(place);
 }
 
 export function checkUnused(place: Place): Result<void, StorageError> {
-  const used = attempt(() => isUsed(place));
+  const used = tryDisk(() => hasData(place));
   if (!used.ok) return used;
   return used.value
     ? err(storageError("used", place.path, "there is data already"))
@@ -109,7 +109,7 @@ export function checkUnused(place: Place): Result<void, StorageError> {
  * because a missing identity alone does not prove that.
  */
 export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
-  return attempt(() => {
+  return tryDisk(() => {
     if (disk.exists(identityPath(path))) return;
     removeData({ disk, path });
     disk.remove(restoringPath(path));
@@ -123,18 +123,18 @@ function removeData({ disk, path }: Place): void {
   }
 }
 
-export function isUsed({ disk, path }: Place): boolean {
+export function hasData({ disk, path }: Place): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
-    disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMPORARY));
+    disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMP_SUFFIX));
 }
 
 async function restore<E>(
-  options: NewDirectory,
+  options: InitialiseOptions,
   state: RestoredState<E>,
 ): Promise<Result<void, StorageError | E>> {
   const { disk, path } = options;
   const { ref, level } = state;
-  const made = await attemptAsync(async () => {
+  const made = await tryDiskAsync(async () => {
     await markRestoring(options);
     removeData(options);
     makeFolders(disk, path);
@@ -144,7 +144,7 @@ async function restore<E>(
   if (!made.ok) return made;
   const snapshots = new SnapshotFiles({
     ...options,
-    cluster: clusterOf(options),
+    cluster: clusterIdOf(options),
     path: `${path}/snapshots`,
     incomingPath: `${path}/incoming`,
     isOffline: true,
@@ -155,7 +155,7 @@ async function restore<E>(
   if (!role.ok) return role;
   if (role.value.kind === "joiner") {
     const { joined } = role.value;
-    return await attemptAsync(async () => {
+    return await tryDiskAsync(async () => {
       disk.remove(`${path}/snapshots/${snapshotName(ref.position)}`);
       await disk.syncDirectory(`${path}/snapshots`);
       await initialise({ ...options, joined }, emptyLog({ voters: [], learners: [] }));
@@ -169,7 +169,7 @@ async function restore<E>(
   const { index, term } = ref.position;
   const hard = { term, vote: null, commit: index };
   const start = { hard, snapshotRef, last: ref.position };
-  return await attemptAsync(() => initialise({ ...options, level }, start));
+  return await tryDiskAsync(() => initialise({ ...options, level }, start));
 }
 
 /** The membership is in the first frame, on which the checks of all others depend. */
@@ -217,7 +217,7 @@ async function copy<E>(
 }
 
 function removeRestored(
-  { disk, path }: NewDirectory,
+  { disk, path }: InitialiseOptions,
   { ref, onLeft }: RestoredState<unknown>,
   isRepeated: boolean,
 ): void {
@@ -226,11 +226,11 @@ function removeRestored(
     `${path}/wal/${segmentName(1)}`,
     `${path}/snapshots/${snapshotName(ref.position)}`,
   ];
-  for (const file of files.flatMap((file) => [file, file + TEMPORARY])) {
-    if (attempt(() => disk.remove(file)).ok) continue;
-    const exists = attempt(() => disk.exists(file));
+  for (const file of files.flatMap((file) => [file, file + TEMP_SUFFIX])) {
+    if (tryDisk(() => disk.remove(file)).ok) continue;
+    const exists = tryDisk(() => disk.exists(file));
     if (!exists.ok || exists.value) onLeft?.(file);
   }
   // If it stays, it is no obstacle to a repetition.
-  if (!isRepeated) attempt(() => disk.remove(restoringPath(path)));
+  if (!isRepeated) tryDisk(() => disk.remove(restoringPath(path)));
 }

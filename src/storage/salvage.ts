@@ -19,18 +19,18 @@ import {
   type Entry,
   type Index,
   isOfOtherHistory,
-  ORIGIN,
+  LOG_START,
   type Position,
-  type Recovered,
+  type RecoveredLog,
   type SnapshotRef,
 } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { allZero, type Frame, frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
 import { identityPath, NO_EPOCH, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 import {
   checkSnapshot,
-  type DirectoryPlace,
+  type DirectoryContext,
   recoverLog,
   segmentSequences,
   snapshotsOf,
@@ -48,15 +48,15 @@ import { decodeHead, type SnapshotHead, snapshotName, snapshotPosition } from ".
 import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
-export type Salvaged = {
+export type SalvagedDirectory = {
   /** Without its file, the epoch is unknown. Without a log too, the node is unknown, and empty. */
   readonly identity: Identity;
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
-  readonly salvage: Salvage;
+  readonly salvage: SalvageReport;
 };
 
-export type Salvage = {
+export type SalvageReport = {
   readonly hasIdentity: boolean;
   /** The last index of which the directory has any trace. */
   readonly knownThrough: Index;
@@ -66,9 +66,9 @@ export type Salvage = {
   readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
 };
 
-export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, StorageError> {
+export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirectory, StorageError> {
   const { disk, hash, path } = place;
-  const listed = attempt(() => ({
+  const listed = tryDisk(() => ({
     segments: segmentSequences(disk, `${path}/wal`).map((one) => `${path}/wal/${segmentName(one)}`),
     positions: disk.list(`${path}/snapshots`).flatMap((name) => snapshotPosition(name) ?? [])
       .reverse(),
@@ -99,7 +99,7 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
     NO_START;
   const valid = positions.values().map((one) => checkSnapshot(one, snapshots)).find(({ ok }) => ok);
   let log = logAfter(valid?.ok ? valid.value : origin);
-  let partial: Salvage["partial"];
+  let partial: SalvageReport["partial"];
   if (log.last.index === 0) {
     const head = positions.values().map((position) =>
       snapshotHeadOf(place, fileOf(position)) ??
@@ -125,9 +125,9 @@ export function salvageDirectory(place: DirectoryPlace): Result<Salvaged, Storag
 }
 
 const NOTHING = "neither a snapshot nor the beginning of the log can be read";
-const NO_START: SnapshotRef = { position: ORIGIN, membership: { voters: [], learners: [] } };
+const NO_START: SnapshotRef = { position: LOG_START, membership: { voters: [], learners: [] } };
 
-function firstFrame(place: DirectoryPlace, path: string): Frame | undefined {
+function firstFrame(place: DirectoryContext, path: string): Frame | undefined {
   const [frame] = validFrames(place, path);
   return frame ?? undefined;
 }
@@ -137,7 +137,7 @@ function segmentHeadOf(frame: Frame | undefined): SegmentHead | undefined {
   return head?.ok ? head.value : undefined;
 }
 
-function snapshotHeadOf(place: DirectoryPlace, path: string): SnapshotHead | undefined {
+function snapshotHeadOf(place: DirectoryContext, path: string): SnapshotHead | undefined {
   const frame = firstFrame(place, path);
   if (frame?.header.kind !== "snapshot") return undefined;
   const head = decodeHead(frame.payload, frame.header.version);
@@ -146,7 +146,7 @@ function snapshotHeadOf(place: DirectoryPlace, path: string): SnapshotHead | und
 
 /** The name of the file has the position, each block the level, and the log the members. */
 function lostHeadOf(
-  place: DirectoryPlace,
+  place: DirectoryContext,
   path: string,
   known: { position: Position; cluster: Uint8Array; heads: readonly SegmentHead[] },
 ): SnapshotHead | undefined {
@@ -164,7 +164,7 @@ function identityOf(owner?: Owner, snapshot?: SnapshotHead): Identity | undefine
     { cluster, node, directory, epoch: NO_EPOCH, boot: 0, formatVersion: LEVELS.min };
 }
 
-function* validBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array> {
+function* validBlocks(place: DirectoryContext, path: string): Generator<Uint8Array> {
   let sequence = 0;
   for (const frame of validFrames(place, path)) {
     if (frame?.header.kind !== "block" || frame.header.sequence <= sequence) continue;
@@ -174,7 +174,7 @@ function* validBlocks(place: DirectoryPlace, path: string): Generator<Uint8Array
 }
 
 function readLog(
-  place: DirectoryPlace,
+  place: DirectoryContext,
   { segments, owner, start }: { segments: readonly string[]; owner: Owner; start: SnapshotRef },
 ): ValidLog {
   const log = new ValidLog(start);
@@ -282,11 +282,11 @@ function* validFrames(
   path: string,
   seed = 0,
 ): Generator<Frame | null, void, undefined> {
-  const opened = attempt(() => disk.open(path, "read"));
+  const opened = tryDisk(() => disk.open(path, "read"));
   if (!opened.ok) return yield null;
   const file = opened.value;
   try {
-    const size = attempt(() => file.size());
+    const size = tryDisk(() => file.size());
     if (!size.ok || size.value === 0) return yield null;
     let [start, bytes] = [0, EMPTY];
     const read = (offset: number, lengthBytes: number): Uint8Array => {
@@ -307,17 +307,17 @@ function* validFrames(
       offset += lengthBytes;
     }
   } finally {
-    attempt(() => file.close());
+    tryDisk(() => file.close());
   }
 }
 
 /** Pages that the device cannot read are filled with ones, because zeros would look like unused room. */
 function readAround(file: DiskFile, offset: number, lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
-  if (attempt(() => file.readAt(offset, bytes)).ok) return bytes;
+  if (tryDisk(() => file.readAt(offset, bytes)).ok) return bytes;
   for (let at = 0; at < lengthBytes;) {
     const page = bytes.subarray(at, at + PAGE_BYTES - (offset + at) % PAGE_BYTES);
-    if (!attempt(() => file.readAt(offset + at, page)).ok) page.fill(0xff);
+    if (!tryDisk(() => file.readAt(offset + at, page)).ok) page.fill(0xff);
     at += page.length;
   }
   return bytes;

@@ -5,15 +5,15 @@
 
 import { type Disk, type DiskFile, type Hash, limits } from "../base/mod.ts";
 import type { Position } from "../raft/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
-import type { KeptFile } from "./kept_file.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
+import type { RepairableFile } from "./repairable_file.ts";
 import { segmentSequences } from "./recovery.ts";
-import { Rereader } from "./reread.ts";
+import { FileVerifier } from "./file_verifier.ts";
 import { reservePath } from "./reserve.ts";
 import { segmentName } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
-import type { Damage, Pause, RepairHelp, Scrub } from "./types.ts";
+import type { FileDamage, RepairContext, Scrub, ScrubPause } from "./types.ts";
 import type { Segment, SegmentedWal } from "./wal.ts";
 
 export type ScrubOptions = {
@@ -26,21 +26,21 @@ export type ScrubOptions = {
   readonly snapshots: SnapshotFiles;
 };
 
-type Check = (reader: Rereader, file: DiskFile) => Promise<StorageError | undefined>;
+type Check = (reader: FileVerifier, file: DiskFile) => Promise<StorageError | undefined>;
 
 export class DirectoryScrub implements Scrub {
   readonly #options: ScrubOptions;
-  readonly #kept = new Set<KeptFile>();
+  readonly #kept = new Set<RepairableFile>();
 
   constructor(options: ScrubOptions) {
     this.#options = options;
   }
 
-  keep(file: KeptFile): void {
+  keep(file: RepairableFile): void {
     this.#kept.add(file);
   }
 
-  async *all(pause: Pause): AsyncGenerator<Damage> {
+  async *all(pause: ScrubPause): AsyncGenerator<FileDamage> {
     for (const file of this.#kept) {
       const fault = await file.check();
       if (fault === undefined || !isConclusive(fault)) continue;
@@ -57,7 +57,7 @@ export class DirectoryScrub implements Scrub {
     }
   }
 
-  async *neededSnapshots(pause: Pause): AsyncGenerator<Damage> {
+  async *neededSnapshots(pause: ScrubPause): AsyncGenerator<FileDamage> {
     const { wal, snapshots } = this.#options;
     const { snapshotRef } = wal.status();
     const latest = snapshots.latest()?.position ?? snapshotRef;
@@ -66,9 +66,9 @@ export class DirectoryScrub implements Scrub {
   }
 
   /** Segments that somebody has copied into the log would make the next start refuse it. */
-  *#strays(): Generator<Damage> {
+  *#strays(): Generator<FileDamage> {
     const { disk, path, wal } = this.#options;
-    const listed = attempt(() => segmentSequences(disk, `${path}/wal`));
+    const listed = tryDisk(() => segmentSequences(disk, `${path}/wal`));
     for (const sequence of listed.ok ? listed.value.filter((one) => !wal.owns(one)) : []) {
       const file = `${path}/wal/${segmentName(sequence)}`;
       const moveAside = async () => {
@@ -76,11 +76,11 @@ export class DirectoryScrub implements Scrub {
         await disk.syncDirectory(`${path}/wal`);
       };
       const fault = storageError("foreign", file, "it is no segment of this log");
-      yield { fault, repair: async () => (await attemptAsync(moveAside)).ok };
+      yield { fault, repair: async () => (await tryDiskAsync(moveAside)).ok };
     }
   }
 
-  async *#reserve(pause: Pause): AsyncGenerator<Damage> {
+  async *#reserve(pause: ScrubPause): AsyncGenerator<FileDamage> {
     const { wal, path } = this.#options;
     if (!wal.hasReserve) return;
     const fault = await this.#read(reservePath(`${path}/wal`), pause, async (reader, file) => {
@@ -97,7 +97,7 @@ export class DirectoryScrub implements Scrub {
     yield { fault, repair };
   }
 
-  async *#segment(segment: Segment, pause: Pause): AsyncGenerator<Damage> {
+  async *#segment(segment: Segment, pause: ScrubPause): AsyncGenerator<FileDamage> {
     const { wal, path, seed } = this.#options;
     const { firstSequence, sizeBytes: endOffset, cuts } = segment;
     const check: Check = async (reader) =>
@@ -110,7 +110,7 @@ export class DirectoryScrub implements Scrub {
     yield { fault, repair: (help) => this.#dropSegment(segment, help) };
   }
 
-  async #dropSegment(segment: Segment, help: RepairHelp): Promise<boolean> {
+  async #dropSegment(segment: Segment, help: RepairContext): Promise<boolean> {
     const { wal, snapshots } = this.#options;
     if (!wal.segments.includes(segment)) return true;
     const needed = wal.leave(segment);
@@ -129,11 +129,11 @@ export class DirectoryScrub implements Scrub {
     return !wal.segments.includes(segment);
   }
 
-  async *#snapshot(position: Position, pause: Pause): AsyncGenerator<Damage> {
+  async *#snapshot(position: Position, pause: ScrubPause): AsyncGenerator<FileDamage> {
     const fault = await this.#readSnapshot(position, pause);
     if (!fault) return;
     const { snapshots } = this.#options;
-    const repair = async ({ needSnapshot }: RepairHelp) => {
+    const repair = async ({ needSnapshot }: RepairContext) => {
       if (!snapshots.isDamaged(position)) return true;
       if (!this.#isNeeded(position)) await snapshots.discard(position);
       else needSnapshot(position.index);
@@ -142,7 +142,7 @@ export class DirectoryScrub implements Scrub {
     yield { fault, repair };
   }
 
-  async #readSnapshot(position: Position, pause: Pause): Promise<Finding> {
+  async #readSnapshot(position: Position, pause: ScrubPause): Promise<Finding> {
     const { snapshots, path } = this.#options;
     const name = `${path}/snapshots/${snapshotName(position)}`;
     const fault = await this.#read(name, pause, async (reader, file) => {
@@ -168,16 +168,16 @@ export class DirectoryScrub implements Scrub {
       index <= (snapshots.latest()?.position.index ?? 0);
   }
 
-  async #read(path: string, pause: Pause, check: Check): Promise<Finding> {
+  async #read(path: string, pause: ScrubPause, check: Check): Promise<Finding> {
     const { disk, hash } = this.#options;
-    const opened = attempt(() => disk.open(path, "read"));
+    const opened = tryDisk(() => disk.open(path, "read"));
     if (!opened.ok) return isConclusive(opened.error) ? opened.error : undefined;
     const file = opened.value;
-    const reader = new Rereader(file, { hash, pause });
-    const checked = await attemptAsync(() => check(reader, file));
+    const reader = new FileVerifier(file, { hash, pause });
+    const checked = await tryDiskAsync(() => check(reader, file));
     // The node may have deleted the file meanwhile, which also truncates a large one.
     const isVoid = reader.isCancelled || file.isAtPath?.() === false;
-    attempt(() => file.close());
+    tryDisk(() => file.close());
     const fault = checked.ok ? checked.value : checked.error;
     if (isVoid) return undefined;
     return fault === undefined ? null : isConclusive(fault) ? fault : undefined;

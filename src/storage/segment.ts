@@ -40,7 +40,7 @@ export type SegmentHead = Owner & Checkpoint;
 export const ID_BYTES = 16;
 /** Segment heads contain their owner, so they must be readable before the owner is known. */
 export const HEAD_SEED = 0;
-export const TEMPORARY = ".tmp";
+export const TEMP_SUFFIX = ".tmp";
 const SEGMENT_NAME = /^(\d{16})\.wal$/;
 
 export function segmentName(firstSequence: number): string {
@@ -137,7 +137,7 @@ export async function createSegment(
 
 /** Writes a small file atomically: temporary name, sync, rename, sync of the directory. */
 export async function writeDurably(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
-  await replaceFile(disk, { path, temporary: `${path}${TEMPORARY}` }, bytes);
+  await replaceFile(disk, { path, temporary: `${path}${TEMP_SUFFIX}` }, bytes);
   await disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
 }
 
@@ -145,12 +145,12 @@ export async function writeDurably(disk: Disk, path: string, bytes: Uint8Array):
  * {@link writeDurably} for a file that keeps its length and fits into one sector. A full device has no
  * space for a temporary file, so the old file is then overwritten, which is safe for such a file.
  */
-export async function renewFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+export async function rewriteSmallFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   try {
     await writeDurably(disk, path, bytes);
   } catch (error) {
     if (!(error instanceof DiskError && error.code === "full")) throw error;
-    disk.remove(`${path}${TEMPORARY}`);
+    disk.remove(`${path}${TEMP_SUFFIX}`);
     if (!disk.exists(path)) throw error;
     const file = disk.open(path, "write");
     try {

@@ -10,8 +10,8 @@
  */
 
 import { ByteWriter, err, type Hash, ok, type Result, u32At } from "../base/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
-import { KeptFile } from "./kept_file.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
+import { RepairableFile } from "./repairable_file.ts";
 import type { OpenOptions } from "./types.ts";
 
 type Place = Pick<OpenOptions, "disk" | "hash" | "path">;
@@ -26,7 +26,7 @@ export function readSideFile(
   name: SideFileName,
 ): Result<Uint8Array | undefined, StorageError> {
   const file = `${path}/${name}`;
-  const read = attempt(() => disk.read(file, FILE_BYTES_MAX));
+  const read = tryDisk(() => disk.read(file, FILE_BYTES_MAX));
   if (!read.ok) return read.error.code === "missing" ? ok(undefined) : read;
   const content = read.value.subarray(CHECK_BYTES);
   const isValid = content.length > 0 && hash.crc32(content) === u32At(read.value, 0);
@@ -34,7 +34,7 @@ export function readSideFile(
 }
 
 /** A side file for its only writer. A running node replaces it if it is damaged. */
-export class SideFile extends KeptFile {
+export class SideFile extends RepairableFile {
   /** What {@link readSideFile} returned when this was created. */
   readonly found: ReturnType<typeof readSideFile>;
   readonly #hash: Hash;

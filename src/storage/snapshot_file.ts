@@ -16,7 +16,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { type Position, readSnapshotRef, type SnapshotRef, writeSnapshotRef } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import {
   type Frame,
   FRAME_BYTES_MAX,
@@ -200,7 +200,7 @@ export class SnapshotDecoder {
 
   #readFrame(): Result<Frame, StorageError> {
     const beginning = new Uint8Array(HEADER_BYTES);
-    const begun = attempt(() => this.#file.readAt(this.#offset, beginning));
+    const begun = tryDisk(() => this.#file.readAt(this.#offset, beginning));
     if (!begun.ok) return begun;
     if (begun.value < HEADER_BYTES) return this.#corrupt("the file ends early");
     const options = { hash: this.#hash, seed: SEED };
@@ -209,14 +209,14 @@ export class SnapshotDecoder {
     const size = frameBytes(header.lengthBytes);
     if (size > FRAME_BYTES_MAX) return this.#corrupt(`a frame of ${size} bytes`);
     if (size > limits.turnBytesMax) { // otherwise damage could take much memory
-      const left = attempt(() => this.#file.size() - this.#offset);
+      const left = tryDisk(() => this.#file.size() - this.#offset);
       if (!left.ok) return left;
       if (size > left.value) return this.#corrupt("the file ends early");
     }
     const bytes = this.#bufferFor(size);
     bytes.set(beginning);
     const rest = bytes.subarray(HEADER_BYTES);
-    const filled = attempt(() => this.#file.readAt(this.#offset + HEADER_BYTES, rest));
+    const filled = tryDisk(() => this.#file.readAt(this.#offset + HEADER_BYTES, rest));
     if (!filled.ok) return filled;
     if (filled.value < rest.length) return this.#corrupt("the file ends early");
     const parsed = parseFrame(bytes, 0, options);
@@ -254,7 +254,7 @@ export class SnapshotDecoder {
   }
 
   #expectEnd(): Result<undefined, StorageError> {
-    const size = attempt(() => this.#file.size());
+    const size = tryDisk(() => this.#file.size());
     if (!size.ok) return size;
     if (size.value !== this.#offset) return this.#corrupt("bytes follow the trailer");
     return ok(undefined);

@@ -4,7 +4,7 @@
 
 import { type Clock, type DiskFile, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Position, SnapshotRef } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import {
   headFault,
   SnapshotDecoder,
@@ -43,10 +43,10 @@ export class SnapshotFileReader implements SnapshotReader {
     expected: { hash: Hash; closed: () => void } & Partial<Expected>,
   ): Result<SnapshotFileReader, StorageError> {
     const decoder = new SnapshotDecoder(file, expected.hash);
-    const size = attempt(() => file.size());
+    const size = tryDisk(() => file.size());
     const head = size.ok ? checkHead(decoder.next(), file.path, expected) : size;
     if (!head.ok || !size.ok) {
-      attempt(() => file.close());
+      tryDisk(() => file.close());
       return head.ok ? size as Result<never, StorageError> : head;
     }
     const parts = { head: head.value, sizeBytes: size.value, decoder, closed: expected.closed };
@@ -75,14 +75,14 @@ export class SnapshotFileReader implements SnapshotReader {
 
   readRaw(offset: number, lengthBytes: number): Result<Uint8Array, StorageError> {
     const buffer = new Uint8Array(Math.max(0, Math.min(lengthBytes, this.sizeBytes - offset)));
-    const read = attempt(() => this.#file.readAt(offset, buffer));
+    const read = tryDisk(() => this.#file.readAt(offset, buffer));
     return read.ok ? ok(buffer.subarray(0, read.value)) : read;
   }
 
   close(): void {
     if (!this.#open) return;
     this.#open = false;
-    attempt(() => this.#file.close());
+    tryDisk(() => this.#file.close());
     this.#closed();
   }
 }

@@ -6,7 +6,7 @@
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { type SnapshotHead, snapshotName } from "./snapshot_file.ts";
 import { SnapshotFileReader, verifyInTurns } from "./snapshot_reader.ts";
@@ -63,7 +63,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     if (offset + bytes.length > this.#sizeBytes) {
       return this.#mismatch(`more bytes than the ${this.#sizeBytes} announced`);
     }
-    const written = attempt(() => this.#open().writeAt(offset, bytes));
+    const written = tryDisk(() => this.#open().writeAt(offset, bytes));
     if (!written.ok) return this.#cutBack(written.error);
     this.#offset += bytes.length;
     this.#dirtyBytes += bytes.length;
@@ -80,10 +80,10 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     const verified = await this.#verify();
     if (!verified.ok) {
       this.suspend();
-      attempt(() => disk.remove(this.#path)); // the next transfer starts from the beginning
+      tryDisk(() => disk.remove(this.#path)); // the next transfer starts from the beginning
       return verified;
     }
-    const placed = await attemptAsync(async () => {
+    const placed = await tryDiskAsync(async () => {
       await this.#rewriteResumed();
       await this.#open().sync();
       this.suspend();
@@ -99,12 +99,12 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   suspend(): void {
     const file = this.#file;
     this.#file = undefined;
-    if (file !== undefined) attempt(() => file.close());
+    if (file !== undefined) tryDisk(() => file.close());
   }
 
   async #verify(): Promise<Result<SnapshotHead, StorageError>> {
     const { disk, hash, clock, cluster } = this.#context;
-    const file = attempt(() => disk.open(this.#path, "read"));
+    const file = tryDisk(() => disk.open(this.#path, "read"));
     if (!file.ok) return file;
     const { position } = this.#ref;
     const expected = { hash, cluster, position, closed: () => {} };
@@ -135,7 +135,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
    * which a continued transfer starts.
    */
   #cutBack(error: StorageError): Result<never, StorageError> {
-    const cut = attempt(() => this.#open().truncate(this.#offset));
+    const cut = tryDisk(() => this.#open().truncate(this.#offset));
     if (!cut.ok) this.#failure = cut.error;
     return err(error);
   }
@@ -145,7 +145,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     if (this.#syncing || this.#dirtyBytes < DIRTY_BYTES_MAX) return;
     this.#syncing = true;
     this.#dirtyBytes = 0;
-    attemptAsync(() => this.#open().sync()).then((synced) => {
+    tryDiskAsync(() => this.#open().sync()).then((synced) => {
       this.#syncing = false;
       if (!synced.ok) this.#failure = synced.error;
     });

@@ -5,10 +5,10 @@
 
 import { assert, concat, type DiskFile, inTurns, lengthOf, ok, type Result } from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
-import { appendedFile, BulkWriter } from "./bulk_writer.ts";
-import { attempt, attemptAsync, type StorageError } from "./errors.ts";
+import { appendOnlyFile, BulkWriter } from "./bulk_writer.ts";
+import { type StorageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
-import { TEMPORARY } from "./segment.ts";
+import { TEMP_SUFFIX } from "./segment.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { SnapshotEncoder, snapshotName, type SnapshotPart } from "./snapshot_file.ts";
 import type { SnapshotWriter } from "./types.ts";
@@ -38,38 +38,38 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#ref = ref;
     this.#path = `${context.path}/${snapshotName(ref.position)}`;
     this.#encoder = new SnapshotEncoder(new FrameWriter(context.hash));
-    context.disk.remove(this.#path + TEMPORARY);
-    this.#file = context.disk.open(this.#path + TEMPORARY, "create");
+    context.disk.remove(this.#path + TEMP_SUFFIX);
+    this.#file = context.disk.open(this.#path + TEMP_SUFFIX, "create");
     const head = { cluster: context.cluster, ref, level };
     const { offset, pieces } = this.#encoder.encode({ kind: "head", head });
     this.#file.writeAt(offset, concat(pieces));
     if (!context.isOffline) return;
     this.#syncHandle = context.disk.open(this.#file.path, "write");
-    this.#bulk = new BulkWriter(appendedFile(this.#file, this.#syncHandle));
+    this.#bulk = new BulkWriter(appendOnlyFile(this.#file, this.#syncHandle));
   }
 
   async append(...block: Uint8Array[]): Promise<Result<void, StorageError>> {
     const lengthBytes = lengthOf(block);
     assert(lengthBytes > 0, "a block has bytes"); // the frame limits its size
-    const written = await attemptAsync(() => this.#write({ kind: "block", block }));
+    const written = await tryDiskAsync(() => this.#write({ kind: "block", block }));
     if (!written.ok) return written;
     this.#blocks++;
     this.#bytes += lengthBytes;
     const syncBytes = this.isUrgent ? SYNC_BYTES.urgent : SYNC_BYTES.usual;
-    return this.#dirtyBytes < syncBytes ? ok() : await attemptAsync(() => this.#sync());
+    return this.#dirtyBytes < syncBytes ? ok() : await tryDiskAsync(() => this.#sync());
   }
 
   async finish(digest: string): Promise<Result<void, StorageError>> {
     assert(digest.length <= DIGEST_BYTES_MAX, "a digest of reasonable length");
     const { disk, path } = this.#context;
-    const finished = await attemptAsync(async () => {
+    const finished = await tryDiskAsync(async () => {
       const trailer = { blocks: this.#blocks, bytes: this.#bytes, digest };
       await this.#write({ kind: "trailer", trailer });
       await (this.#bulk?.finish() ?? this.#sync());
       this.#syncHandle?.close();
       this.#open().close();
       this.#file = undefined;
-      disk.rename(this.#path + TEMPORARY, this.#path);
+      disk.rename(this.#path + TEMP_SUFFIX, this.#path);
       await disk.syncDirectory(path);
     });
     if (finished.ok) this.#context.added(this.#ref);
@@ -82,9 +82,9 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (file === undefined) return;
     this.#file = undefined;
     // If this fails, the next snapshot at this position or the next start removes the file.
-    attempt(() => this.#syncHandle?.close());
-    attempt(() => file.close());
-    attempt(() => this.#context.disk.remove(this.#path + TEMPORARY));
+    tryDisk(() => this.#syncHandle?.close());
+    tryDisk(() => file.close());
+    tryDisk(() => this.#context.disk.remove(this.#path + TEMP_SUFFIX));
   }
 
   async #write(part: SnapshotPart<readonly Uint8Array[]>): Promise<void> {

@@ -5,7 +5,7 @@
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
 import { type Index, isOfOtherHistory, type Position, type SnapshotRef } from "../raft/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { snapshotName, snapshotPosition } from "./snapshot_file.ts";
 import { MemorySnapshotReceiver } from "./memory_receiver.ts";
@@ -45,7 +45,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   /** Removes a damaged file that nothing needs. */
   discard(position: Position): Promise<Result<void, StorageError>> {
-    return attemptAsync(() => {
+    return tryDiskAsync(() => {
       this.#remove(snapshotName(position));
       return this.#context.disk.syncDirectory(this.#context.path);
     });
@@ -58,7 +58,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError> {
     assert(ref.position.index > 0, "the origin needs no snapshot");
-    return attempt(() => new SnapshotFileWriter(this.#context, ref, level));
+    return tryDisk(() => new SnapshotFileWriter(this.#context, ref, level));
   }
 
   open(position: Position): Result<SnapshotReader, StorageError> {
@@ -70,7 +70,7 @@ export class SnapshotFiles implements SnapshotStore {
       return SnapshotFileReader.open(this.#inMemory.file, { hash, cluster, position, closed });
     }
     const name = snapshotName(position);
-    const file = attempt(() => disk.open(`${path}/${name}`, "read"));
+    const file = tryDisk(() => disk.open(`${path}/${name}`, "read"));
     if (!file.ok) return file;
     this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1);
     const closed = (): void => this.#closed(name);
@@ -88,7 +88,7 @@ export class SnapshotFiles implements SnapshotStore {
     if (sizeBytes <= 0) {
       return err(storageError("mismatch", this.#context.incomingPath, "an empty snapshot"));
     }
-    return attempt(() => new SnapshotFileReceiver(this.#context, { ref, sizeBytes }));
+    return tryDisk(() => new SnapshotFileReceiver(this.#context, { ref, sizeBytes }));
   }
 
   receiveInMemory(ref: SnapshotRef, sizeBytes: number): SnapshotReceiver {
@@ -101,7 +101,7 @@ export class SnapshotFiles implements SnapshotStore {
 
   /** Positions of all snapshot files, oldest first, whether readable or not. */
   positions(): Result<Position[], StorageError> {
-    const names = attempt(() => this.#context.disk.list(this.#context.path));
+    const names = tryDisk(() => this.#context.disk.list(this.#context.path));
     if (!names.ok) return names;
     const positions = names.value.map(snapshotPosition);
     return ok(positions.filter((position) => position !== undefined));
@@ -116,7 +116,7 @@ export class SnapshotFiles implements SnapshotStore {
       position.index < index && position.index !== this.#latest?.position.index
     );
     if (old.length === 0) return ok();
-    return await attemptAsync(async () => {
+    return await tryDiskAsync(async () => {
       for (const position of old) this.#remove(snapshotName(position));
       await disk.syncDirectory(path);
     });
@@ -133,7 +133,7 @@ export class SnapshotFiles implements SnapshotStore {
     if (left > 0) return void this.#readers.set(name, left);
     this.#readers.delete(name);
     // If this fails, the next `retire` removes the file.
-    if (this.#removeOnClose.delete(name)) attempt(() => this.#remove(name));
+    if (this.#removeOnClose.delete(name)) tryDisk(() => this.#remove(name));
   }
 
   #added(ref: SnapshotRef): void {

@@ -1,49 +1,49 @@
 /** Reads the data directory of a stopped node, for a recovery. Nothing in it is changed. */
 
 import { err, ok, type Result } from "../base/mod.ts";
-import type { Recovered } from "../raft/mod.ts";
-import { attempt, type StorageError, storageError } from "./errors.ts";
+import type { RecoveredLog } from "../raft/mod.ts";
+import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { readMarkerFile } from "./marker_files.ts";
-import { type DirectoryPlace, recoverContent } from "./recovery.ts";
-import { type Salvage, salvageDirectory } from "./salvage.ts";
+import { type DirectoryContext, recoverContent } from "./recovery.ts";
+import { salvageDirectory, type SalvageReport } from "./salvage.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type StoppedDirectory = {
   readonly identity: Identity;
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
   /** Why its node has stopped for good; undefined if it has not. */
   readonly halted: string | undefined;
   /** Its state differed from that of a majority, and was not replaced yet. */
   readonly isDiverged: boolean;
   /** Set only if the directory is damaged. */
-  readonly salvage?: Salvage & { readonly fault: StorageError };
+  readonly salvage?: SalvageReport & { readonly fault: StorageError };
   /** Releases the lock. Until then, no node can start on the directory. */
   release(): void;
 };
 
 /** Whether a salvage is the way past this refusal. The other ones are about the process, not the data. */
-export function isDamage({ code }: StorageError): boolean {
+export function isDataDamage({ code }: StorageError): boolean {
   return ["corrupt", "missing", "foreign", "io"].includes(code);
 }
 
 /** `maySalvage`: a damaged directory is read as far as it is valid. */
 export function openStoppedDirectory(
-  place: DirectoryPlace,
+  place: DirectoryContext,
   maySalvage = false,
 ): Result<StoppedDirectory, StorageError> {
   const { disk, path } = place;
   // A node creates this file before any other. A copy of a directory may lack it.
   const lockPath = `${path}/LOCK`;
-  const locked = attempt(() => disk.exists(lockPath) ? disk.lock(lockPath) : undefined);
+  const locked = tryDisk(() => disk.exists(lockPath) ? disk.lock(lockPath) : undefined);
   if (!locked.ok) return locked;
   if (locked.value?.ok === false) {
     return err(storageError("busy", path, "a node is running on this data directory"));
   }
   const release = () => locked.value?.ok && locked.value.value.release();
   let read = readStopped(place);
-  if (!read.ok && maySalvage && isDamage(read.error)) {
+  if (!read.ok && maySalvage && isDataDamage(read.error)) {
     const [fault, saved] = [read.error, salvageDirectory(place)];
     read = saved.ok ? ok({ ...saved.value, salvage: { ...saved.value.salvage, fault } }) : saved;
   }
@@ -56,13 +56,13 @@ export function openStoppedDirectory(
 }
 
 function readStopped(
-  place: DirectoryPlace,
+  place: DirectoryContext,
 ): Result<Omit<StoppedDirectory, "halted" | "isDiverged" | "release">, StorageError> {
   const { disk, hash, path } = place;
   const identity = readIdentity(disk, hash, identityPath(path));
   if (!identity.ok) return identity;
   if (identity.value === undefined) {
-    const used = attempt(() =>
+    const used = tryDisk(() =>
       ["wal", "snapshots"].some((name) => disk.list(`${path}/${name}`).length > 0)
     );
     return used.ok && used.value

@@ -8,8 +8,8 @@
 
 import { bytesEqual, ByteWriter, decode, ok, type Result } from "../base/mod.ts";
 import type { Index } from "../raft/mod.ts";
-import { attemptAsync, type StorageError } from "./errors.ts";
-import { ID_BYTES, type Owner, renewFile } from "./segment.ts";
+import { type StorageError, tryDiskAsync } from "./errors.ts";
+import { ID_BYTES, type Owner, rewriteSmallFile } from "./segment.ts";
 import { readSideFile, sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
@@ -79,7 +79,7 @@ export class SyncedEndWriter {
     const { disk, hash, path } = this.#options;
     const content = new ByteWriter().raw(this.#owner.directory).u64(sequence).u64(lastIndex);
     const bytes = sideFileBytes(hash, content.finish());
-    const written = await attemptAsync(() => renewFile(disk, `${path}/synced`, bytes));
+    const written = await tryDiskAsync(() => rewriteSmallFile(disk, `${path}/synced`, bytes));
     if (written.ok) this.#written = sequence;
     return written;
   }

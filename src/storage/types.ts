@@ -11,12 +11,12 @@ import type {
   NodeId,
   Position,
   ReadPurpose,
-  Recovered,
+  RecoveredLog,
   SnapshotRef,
   Term,
 } from "../raft/mod.ts";
 import type { StorageError } from "./errors.ts";
-import type { KeptFile } from "./kept_file.ts";
+import type { RepairableFile } from "./repairable_file.ts";
 import type { SnapshotHead } from "./snapshot_file.ts";
 
 export type StorageSettings = {
@@ -58,15 +58,15 @@ export type OpenOptions = {
   readonly settings: StorageSettings;
   readonly events: WalEvents;
   /** Absent: the directory is read without a pause, its snapshot is only checked, and no entry is evicted. */
-  readonly loader?: Loader;
+  readonly loader?: RecoveryLoader;
 };
 
 /** A part of the log or of a snapshot was read. `share`: how much of the whole is done, up to 1. */
-export type LoadStep = { readonly bytes: number; readonly share: number };
+export type LoadProgress = { readonly bytes: number; readonly share: number };
 
 /** Takes part in recovery, which holds the lock of the directory and has not changed anything yet. */
-export type Loader = {
-  segmentRead(step: LoadStep): Promise<void>;
+export type RecoveryLoader = {
+  segmentRead(step: LoadProgress): Promise<void>;
   /** Whether `recovered.entries` must have this entry even if it is evicted. */
   readonly needs: (entry: Entry) => boolean;
   /**
@@ -79,7 +79,7 @@ export type Loader = {
 export type DataDirectory = {
   readonly identity: Identity;
   /** The state found by recovery. Not available after `forgetRecovered`. */
-  readonly recovered: Recovered;
+  readonly recovered: RecoveredLog;
   /**
    * Frees `recovered` once Raft has taken it over. Otherwise its entries would stay in memory
    * twice.
@@ -111,24 +111,24 @@ export type DataDirectory = {
 /** Rereads the files of a running node. */
 export interface Scrub {
   /** Includes a small file from now on. */
-  keep(file: KeptFile): void;
+  keep(file: RepairableFile): void;
   /** Reads every file once. */
-  all(pause: Pause): AsyncIterable<Damage>;
+  all(pause: ScrubPause): AsyncIterable<FileDamage>;
   /** Reads the snapshots from which the node would start, and which it sends. */
-  neededSnapshots(pause: Pause): AsyncIterable<Damage>;
+  neededSnapshots(pause: ScrubPause): AsyncIterable<FileDamage>;
 }
 
 /** Called before each piece of a file is read. After false, the rest of the file is skipped. */
-export type Pause = () => Promise<boolean>;
+export type ScrubPause = () => Promise<boolean>;
 
-export type Damage = {
+export type FileDamage = {
   readonly fault: StorageError;
   /** Takes the next step, and returns true if the damage is gone. Otherwise call it again later. */
-  repair(help: RepairHelp): Promise<boolean>;
+  repair(help: RepairContext): Promise<boolean>;
 };
 
-export type RepairHelp = {
-  readonly pause: Pause;
+export type RepairContext = {
+  readonly pause: ScrubPause;
   /** Asks for a new snapshot of at least `index`. */
   needSnapshot(index: Index): void;
 };

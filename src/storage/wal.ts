@@ -17,9 +17,9 @@ import {
 } from "../base/mod.ts";
 import type { Entry, Index, LogWrite, Position, ReadPurpose, Term } from "../raft/mod.ts";
 import { type Batch, WriteQueue } from "./batch.ts";
-import { addPlace, EntryReader, type Segment } from "./entry_reader.ts";
+import { addSeekPoint, EntryReader, type Segment } from "./entry_reader.ts";
 import { fromDiskError, type StorageError } from "./errors.ts";
-import { type FramePieces, FrameWriter, partsOf } from "./frame.ts";
+import { type FramePieces, FrameWriter, splitFrame } from "./frame.ts";
 import type { LogShape } from "./log_shape.ts";
 import { makeReserve, reservePath, useReserve } from "./reserve.ts";
 import {
@@ -365,7 +365,7 @@ export class SegmentedWal implements Wal {
     this.#current.begunBytes = Math.max(this.#current.begunBytes ?? 0, endOffset);
     try {
       let at = offset;
-      for (const part of partsOf(sealed, offset)) {
+      for (const part of splitFrame(sealed, offset)) {
         if (at > offset) await this.#options.clock.yield();
         this.#file.writeAt(at, part);
         at += part.length;
@@ -441,7 +441,7 @@ export class SegmentedWal implements Wal {
     const segment = this.#current;
     segment.sizeBytes += lengthBytes;
     segment.indexMax = Math.max(segment.indexMax, batch.indexMax);
-    addPlace(segment.places ??= [], segment.sizeBytes, segment.indexMax);
+    addSeekPoint(segment.places ??= [], segment.sizeBytes, segment.indexMax);
     this.#rollDue = segment.sizeBytes >= this.#options.settings.segmentBytes;
     this.#count.frames++;
     this.#count.bytes += lengthBytes;

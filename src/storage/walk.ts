@@ -157,7 +157,7 @@ function judgeFrame(
   return decide(FRAME_TABLE, {
     frame,
     missingSector: harmed && sectorMissing(input.bytes, offset, parsed),
-    followed: harmed && (input.newerSegments || validFrameBehind(input, place) !== undefined),
+    followed: harmed && (input.newerSegments || findValidFrameAfter(input, place) !== undefined),
   });
 }
 
@@ -187,7 +187,7 @@ function sectorMissing(bytes: Uint8Array, offset: number, parsed: ParsedFrame): 
 }
 
 /** The offset of a valid records frame after `offset` with a greater sequence than expected. */
-export function validFrameBehind(
+export function findValidFrameAfter(
   input: { bytes: Uint8Array; hash: Hash },
   place: { offset: number; end: ChainEnd; seed: number },
 ): number | undefined {

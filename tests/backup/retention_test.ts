@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { backupName, parseBackupName } from "../../src/backup/name.ts";
-import { expiredBackups, type Keep } from "../../src/backup/retention.ts";
+import { expiredBackups, type RetentionPeriods } from "../../src/backup/retention.ts";
 import { err, ok } from "../../src/base/mod.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const NOW_MS = Date.UTC(2026, 5, 15, 12, 30);
-const KEEP: Keep = { allMs: 48 * HOUR_MS, daysMs: 30 * DAY_MS, monthsMs: 365 * DAY_MS };
+const KEEP: RetentionPeriods = { allMs: 48 * HOUR_MS, daysMs: 30 * DAY_MS, monthsMs: 365 * DAY_MS };
 
 function name(atMs: number, revision = atMs / 1000): string {
   return backupName({ cluster: "shop", id: "aaaaaaaa", revision, atMs });
@@ -19,7 +19,7 @@ function hourly(count: number): string[] {
 }
 
 type Given = {
-  readonly keep?: Keep;
+  readonly keep?: RetentionPeriods;
   readonly damaged?: readonly string[];
   readonly nowMs?: number;
 };

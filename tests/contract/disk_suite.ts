@@ -10,7 +10,7 @@ import {
 } from "../../src/base/mod.ts";
 import { Stopwatch } from "../support/processor.ts";
 import { systemClock } from "../../src/platform/mod.ts";
-import { appendedFile, BulkWriter } from "../../src/storage/bulk_writer.ts";
+import { appendOnlyFile, BulkWriter } from "../../src/storage/bulk_writer.ts";
 
 /** A disk and an empty folder on it. */
 export type DiskUnderTest = { disk: Disk; root: string; dispose: () => void };
@@ -94,7 +94,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     const file = disk.open(`${root}/a`, "create");
     file.writeAt(0, large.subarray(0, 5));
     const syncHandle = disk.open(file.path, "write");
-    const writer = new BulkWriter(appendedFile(file, syncHandle));
+    const writer = new BulkWriter(appendOnlyFile(file, syncHandle));
     for (let at = 5; at < large.length; at *= 7) await writer.append(large.subarray(at, 7 * at));
     await writer.finish();
     syncHandle.close();

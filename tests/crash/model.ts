@@ -3,7 +3,7 @@
  * a part of a write, and the log is valid after each part.
  */
 
-import type { Entry, HardState, LogWrite, Position, Recovered } from "../../src/raft/mod.ts";
+import type { Entry, HardState, LogWrite, Position, RecoveredLog } from "../../src/raft/mod.ts";
 import { recordsOf } from "../../src/storage/records.ts";
 
 type State = { hard: HardState; snapshotRef: Position; entries: readonly Entry[] };
@@ -17,7 +17,7 @@ export class Model {
   /** The index of the latest confirmed state. Later ones may be on disk too. */
   promised = 0;
 
-  constructor(recovered: Recovered) {
+  constructor(recovered: RecoveredLog) {
     const { hard, snapshot, entries } = recovered;
     this.#state = { hard, snapshotRef: snapshot.position, entries };
     this.lines = [lineOf(this.#state)];
@@ -75,7 +75,7 @@ export class Model {
   }
 }
 
-export function lineOfRecovered({ hard, snapshot, entries }: Recovered): string {
+export function lineOfRecovered({ hard, snapshot, entries }: RecoveredLog): string {
   return lineOf({ hard, snapshotRef: snapshot.position, entries });
 }
 

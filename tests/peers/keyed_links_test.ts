@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import type { PublicKeyBytes } from "../../src/base/mod.ts";
-import { type Authorised, KeyedTransport } from "../../src/peers/mod.ts";
+import { KeyedTransport, type KeysByNode } from "../../src/peers/mod.ts";
 import { simEndpoint, UNPROVEN } from "../support/sim_secure_network.ts";
 import { note, type Talker, World } from "./world.ts";
 
@@ -16,7 +16,7 @@ const [K1, K2, K2B, K3] = [1, 2, 22, 3].map((seed) => new Uint8Array(32).fill(se
   PublicKeyBytes,
 ];
 
-const ALL: Authorised = new Map([["n1", [K1]], ["n2", [K2]], ["n3", [K3]]]);
+const ALL: KeysByNode = new Map([["n1", [K1]], ["n2", [K2]], ["n3", [K3]]]);
 const IDS = ["n1", "n2", "n3"];
 
 /** The node `id` with the private key `own`, on the machine `host`. */
@@ -107,7 +107,7 @@ Deno.test("keyed Links end at once when their key is taken off the list", async 
 Deno.test("keyed Links stay up while a second key is added, and change over to it", async () => {
   const world = new World();
   const [n1, n2] = await pair(world);
-  const both: Authorised = new Map([["n1", [K1]], ["n2", [K2, K2B]]]);
+  const both: KeysByNode = new Map([["n1", [K1]], ["n2", [K2, K2B]]]);
   n1.links.authorise(both);
   await world.clock.advance(5_000);
   assert.deepEqual(n1.events, ["up n2"]);
@@ -126,7 +126,7 @@ Deno.test("keyed Links stay up while a second key is added, and change over to i
 Deno.test("keyed Links move to a new key one by one, and lose and reorder nothing", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World({ delayMsMax: 20, fragment: true }, seed);
-    const both: Authorised = new Map([["n1", [K1]], ["n2", [K2, K2B]]]);
+    const both: KeysByNode = new Map([["n1", [K1]], ["n2", [K2, K2B]]]);
     const endpoint = simEndpoint(world.net.on("n2"), K2);
     const transport = new KeyedTransport({ endpoint, self: "n2", authorised: both });
     const n1 = await start(world, "n1", K1, both);
@@ -175,7 +175,7 @@ Deno.test("keyed Links stay where they are when the new key is not known", async
 
 Deno.test("keyed Links dial at once when a missing key is added", async () => {
   const world = new World();
-  const without: Authorised = new Map([["n1", [K1]]]);
+  const without: KeysByNode = new Map([["n1", [K1]]]);
   const n1 = await start(world, "n1", K1, without);
   await start(world, "n2", K2);
   await world.clock.advance(60_000); // by now both dial once per second

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { ByteWriter, decode, hex } from "../../src/base/mod.ts";
 import {
   canBothServe,
-  forkOf,
+  findFork,
+  findRestoredCopy,
   type History,
   isContradiction,
   readHistory,
   readSnapshotRef,
-  restoredOf,
   TERM_STARTS_MAX,
   type TermStart,
   writeHistory,
@@ -40,7 +40,7 @@ for (const [what, one, other, expected] of CASES) {
   Deno.test(`isContradiction() is ${expected} on both sides if ${what}`, () => {
     for (const [[ours, ...we], [theirs, ...they]] of [[one, other], [other, one]] as const) {
       const reached = ([commit, term]: readonly [number, number]) => ({ commit, term });
-      const fork = forkOf(starts(ours), starts(theirs));
+      const fork = findFork(starts(ours), starts(theirs));
       assert.equal(isContradiction(fork, reached(we), reached(they)), expected);
     }
   });
@@ -51,15 +51,15 @@ Deno.test("forkOf() does not take the term starts that a full list has lost for 
     .map((start) => ({ ...start, id: String(start.term) }));
   for (const count of [1, 100, 250]) {
     const [behind, ahead] = [all.slice(0, count), all].map((one) => one.slice(-TERM_STARTS_MAX));
-    assert.ok(forkOf(behind!, ahead!).index > count, `after ${count} terms`);
+    assert.ok(findFork(behind!, ahead!).index > count, `after ${count} terms`);
   }
 });
 
 Deno.test("restoredOf() names the side that lacks a change of members, if only one does", () => {
-  const fork = forkOf(starts("1@1a 9@2a"), starts("1@1a 9@2b"));
+  const fork = findFork(starts("1@1a 9@2a"), starts("1@1a 9@2b"));
   const restored = (one: History, other: History) => {
-    assert.equal(restoredOf(fork, one, other), restoredOf(fork, other, one));
-    return restoredOf(fork, one, other)?.voters.map(({ id }) => id).join("");
+    assert.equal(findRestoredCopy(fork, one, other), findRestoredCopy(fork, other, one));
+    return findRestoredCopy(fork, one, other)?.voters.map(({ id }) => id).join("");
   };
   assert.equal(restored(history("a"), history("abc", 12)), "a");
   assert.equal(restored(history("abcde", 5), history("ab", 12)), "abcde", "it has shrunk");

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../src/base/mod.ts";
 import { Log } from "../../src/raft/log.ts";
-import { type Entry, type Index, ORIGIN, type Position, type Term } from "../../src/raft/mod.ts";
+import { type Entry, type Index, LOG_START, type Position, type Term } from "../../src/raft/mod.ts";
 import { fc } from "../support/property.ts";
 import { Disk } from "./explore/disk.ts";
 
@@ -15,16 +15,16 @@ function entryAt(index: Index, term: Term): Entry {
  * Compares a Log with a plain array of the same entries, and with the disk that gets its writes.
  */
 class Model {
-  readonly log = new Log(ORIGIN, []);
+  readonly log = new Log(LOG_START, []);
   readonly disk = new Disk({
     hard: { term: 0, vote: null, commit: 0 },
-    snapshot: { position: ORIGIN, membership: NOBODY },
+    snapshot: { position: LOG_START, membership: NOBODY },
     entries: [],
   });
   entries: Entry[] = [];
-  base: Position = ORIGIN;
+  base: Position = LOG_START;
   /** The snapshot. Entries that it covers are never truncated. */
-  snapshotRef: Position = ORIGIN;
+  snapshotRef: Position = LOG_START;
   #isMarkNew = false;
   #term = 1;
   #writeId = 0;
@@ -162,7 +162,7 @@ Deno.test("R1 R2 R3 Log agrees with an array, and with the disk that replays its
 });
 
 Deno.test("R3 a late completion does not vouch for an entry re-appended at its position", () => {
-  const log = new Log(ORIGIN, []);
+  const log = new Log(LOG_START, []);
   log.append(entryAt(1, 1));
   log.append(entryAt(2, 1));
   log.takeUnwritten(1);
@@ -178,7 +178,7 @@ Deno.test("R3 a late completion does not vouch for an entry re-appended at its p
 });
 
 Deno.test("R3 a write from before a snapshot does not vouch for entries after it", () => {
-  const log = new Log(ORIGIN, []);
+  const log = new Log(LOG_START, []);
   for (let index = 1; index <= 9; index++) log.append(entryAt(index, 1));
   log.takeUnwritten(1);
   log.reset({ index: 5, term: 2 }, 0);
@@ -189,7 +189,7 @@ Deno.test("R3 a write from before a snapshot does not vouch for entries after it
 });
 
 Deno.test("Log.slice() respects its bounds, but never returns nothing where there is something", () => {
-  const log = new Log(ORIGIN, []);
+  const log = new Log(LOG_START, []);
   for (let index = 1; index <= 9; index++) log.append(entryAt(index, 1));
   const indexes = (entries: Entry[]): number[] => entries.map(({ index }) => index);
   assert.deepEqual(indexes(log.slice(3, 9, 2, 1e9)), [3, 4]);
@@ -210,7 +210,7 @@ Deno.test("R1 Log refuses gaps, terms that decrease, and truncation outside of i
 });
 
 Deno.test("Log.notAheadOf() compares the last term before the length", () => {
-  const log = new Log(ORIGIN, [entryAt(1, 1), entryAt(2, 3)]);
+  const log = new Log(LOG_START, [entryAt(1, 1), entryAt(2, 3)]);
   assert.equal(log.notAheadOf({ index: 2, term: 3 }), true);
   assert.equal(log.notAheadOf({ index: 1, term: 4 }), true);
   assert.equal(log.notAheadOf({ index: 1, term: 3 }), false);

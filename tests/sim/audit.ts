@@ -16,7 +16,7 @@ import {
   majority,
   type Member,
   type Message,
-  type Recovered,
+  type RecoveredLog,
   type VoteReply,
 } from "../../src/raft/mod.ts";
 import { identityPath, readIdentity } from "../../src/storage/identity.ts";
@@ -92,8 +92,8 @@ export class Audit {
   }
 
   /** The voters may have changed since the commit, but no majority of them may lack the entry. */
-  #isInEveryMajority(holders: readonly string[], logs: readonly (Recovered | null)[]): boolean {
-    const termOf = (log: Recovered) => (log.entries.at(-1) ?? log.snapshot.position).term;
+  #isInEveryMajority(holders: readonly string[], logs: readonly (RecoveredLog | null)[]): boolean {
+    const termOf = (log: RecoveredLog) => (log.entries.at(-1) ?? log.snapshot.position).term;
     const [recovered] = logs.filter((log) => log !== null)
       .sort((a, b) => termOf(b) - termOf(a) || lastIndex(b) - lastIndex(a));
     if (recovered === undefined) return false;
@@ -161,7 +161,7 @@ export class Audit {
   }
 
   /** The state that recovery finds after a loss of all unsynced data. Null: a new directory. */
-  #durable(id: string): Recovered | null {
+  #durable(id: string): RecoveredLog | null {
     this.looks++;
     const cluster = this.#cluster();
     const disk = cluster.disk(id).afterCrash("drop");
@@ -180,6 +180,6 @@ export class Audit {
   }
 }
 
-function lastIndex(durable: Recovered | null): number {
+function lastIndex(durable: RecoveredLog | null): number {
   return durable?.entries.at(-1)?.index ?? durable?.snapshot.position.index ?? 0;
 }

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
-import type { Entry, HardState, LogWrite, Recovered } from "../../src/raft/mod.ts";
+import type { Entry, HardState, LogWrite, RecoveredLog } from "../../src/raft/mod.ts";
 import { openDataDirectory } from "../../src/storage/mod.ts";
 import { type CrashMode, SimDisk } from "../support/sim_disk.ts";
 import {
@@ -90,7 +90,7 @@ async function settle(): Promise<void> {
 /**
  * The recovered state must be the one after some number of writes, at least the acknowledged ones.
  */
-function check(recovered: Recovered, run: { appended: LogWrite[]; storedCount: number }): void {
+function check(recovered: RecoveredLog, run: { appended: LogWrite[]; storedCount: number }): void {
   const found = describe({
     hard: recovered.hard,
     snapshotRef: recovered.snapshot.position.index,

@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import {
   decide,
+  type DecisionRow,
   DIRECTORY_TABLE,
   END_TABLE,
   FRAME_TABLE,
-  type Row,
   SEGMENT_TABLE,
   SNAPSHOT_TABLE,
 } from "../../src/storage/decision.ts";
 
 type Values = Record<string, readonly (string | boolean)[]>;
-type AnyRow = Row<Record<string, string | boolean>, string>;
+type AnyRow = DecisionRow<Record<string, string | boolean>, string>;
 
 const BOTH = [false, true];
 const TABLES: [name: string, table: readonly AnyRow[], values: Values][] = [

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import { nativeDisk, systemClock } from "../../src/platform/mod.ts";
-import { ancestors } from "../../src/storage/initialise.ts";
+import { parentFolders } from "../../src/storage/initialise.ts";
 import { MemoryLog } from "../support/memory_log.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import {
@@ -178,8 +178,8 @@ async function storedOnDevice({ events }: { events: { stored: unknown[] } }, cou
 }
 
 Deno.test("ancestors() returns the parent folders, innermost first", () => {
-  assert.deepEqual(ancestors("a/b/c"), ["a/b", "a", "."]);
-  assert.deepEqual(ancestors("./a"), ["."]);
-  assert.deepEqual(ancestors("/x/y"), ["/x", "/"]);
-  assert.deepEqual(ancestors("/x/"), ["/"]);
+  assert.deepEqual(parentFolders("a/b/c"), ["a/b", "a", "."]);
+  assert.deepEqual(parentFolders("./a"), ["."]);
+  assert.deepEqual(parentFolders("/x/y"), ["/x", "/"]);
+  assert.deepEqual(parentFolders("/x/"), ["/"]);
 });

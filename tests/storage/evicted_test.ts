@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Entry } from "../../src/raft/mod.ts";
-import type { Loader } from "../../src/storage/mod.ts";
+import type { RecoveryLoader } from "../../src/storage/mod.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import {
   appendAll,
@@ -19,7 +19,7 @@ import {
   write,
 } from "./support.ts";
 
-const loader: Loader = {
+const loader: RecoveryLoader = {
   segmentRead: () => Promise.resolve(),
   needs: ({ index }) => index === 3,
   load: () => Promise.resolve(false),

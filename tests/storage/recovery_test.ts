@@ -2,7 +2,11 @@
 
 import assert from "node:assert/strict";
 import { concat, utf8 } from "../../src/base/mod.ts";
-import { describeStorageError, type Loader, openDataDirectory } from "../../src/storage/mod.ts";
+import {
+  describeStorageError,
+  openDataDirectory,
+  type RecoveryLoader,
+} from "../../src/storage/mod.ts";
 import { segmentName } from "../../src/storage/segment.ts";
 import { SeededRandom } from "../support/seeded_random.ts";
 import { SimDisk } from "../support/sim_disk.ts";
@@ -350,7 +354,7 @@ Deno.test("openDataDirectory() opens each segment and the marked snapshot once",
     if (mode === "read" && /\.(wal|snap)$/.test(path)) read.push(path);
     return open(path, mode);
   };
-  const loader: Loader = {
+  const loader: RecoveryLoader = {
     segmentRead: () => Promise.resolve(),
     needs: () => false,
     load: (snapshots, { position }) => Promise.resolve(snapshots.open(position).ok),

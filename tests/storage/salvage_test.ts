@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../src/base/mod.ts";
 import type { LogWrite } from "../../src/raft/mod.ts";
-import { type Salvaged, salvageDirectory } from "../../src/storage/salvage.ts";
+import { type SalvagedDirectory, salvageDirectory } from "../../src/storage/salvage.ts";
 import { SimDisk } from "../support/sim_disk.ts";
 import {
   appendAll,
@@ -34,7 +34,7 @@ async function logOf(writes: readonly Partial<LogWrite>[], segmentBytes = 1 << 2
   return { disk, ends };
 }
 
-function salvaged(disk: SimDisk): Salvaged {
+function salvaged(disk: SimDisk): SalvagedDirectory {
   return value(salvageDirectory(optionsFor(disk)));
 }
 

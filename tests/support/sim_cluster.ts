@@ -26,7 +26,7 @@ import {
   type NodeMember,
   startNode,
 } from "../../src/node/mod.ts";
-import type { Authorised } from "../../src/peers/mod.ts";
+import type { KeysByNode } from "../../src/peers/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { type CrashMode, SimDisk } from "./sim_disk.ts";
@@ -80,7 +80,7 @@ export class SimCluster {
   /** Of nodes with keys. */
   readonly keys = new Map<string, Uint8Array>();
   /** The keys in the files of a node, if they are not the first keys of the founders. */
-  readonly keysInFiles = new Map<string, Authorised>();
+  readonly keysInFiles = new Map<string, KeysByNode>();
   /** The nodes in the configuration of a node, if they are not the usual ones. */
   readonly listed = new Map<string, readonly string[]>();
   /** Machines that run under the name of another one. */

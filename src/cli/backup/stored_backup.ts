@@ -1,6 +1,7 @@
 /** Backups in files and in stores that arguments name, for `keva backup` and `keva restore`. */
 
 import {
+  BACKUP_SUFFIX,
   type BackupFault,
   type BackupStore,
   checkBackup,
@@ -9,14 +10,13 @@ import {
   loadBackup,
   type LoadedBackup,
   openStore,
-  pathIn,
+  pathInStore,
   readBackupEnd,
   type RestorableBackup,
   saveBackup,
   splitLocation,
   Spool,
   type StoredFile,
-  SUFFIX,
   unpackBackup,
 } from "../../backup/mod.ts";
 import {
@@ -103,7 +103,7 @@ async function open(
   const { place, name } = splitLocation(backupLocation(argument));
   const store = await storeAt(context, place, config);
   interruptBy(signal, store);
-  return { path: pathIn(store, name), chunks: store.read(name) };
+  return { path: pathInStore(store, name), chunks: store.read(name) };
 }
 
 function piped(context: Context, signal = new AbortController().signal): StoredFile {
@@ -207,7 +207,7 @@ export async function backupDestination(
   signal?: AbortSignal,
 ): Promise<{ readonly store: BackupStore; readonly name: string }> {
   const location = backupLocation(target);
-  const { place, name } = target.endsWith(SUFFIX)
+  const { place, name } = target.endsWith(BACKUP_SUFFIX)
     ? splitLocation(location)
     : { place: location, name: "" };
   const store = await storeAt(context, place);

@@ -3,7 +3,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { backupName, type LoadedBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
+import { BACKUP_SUFFIX, backupName, type LoadedBackup, pathInStore } from "../../backup/mod.ts";
 import { OutputError, printableText } from "../../base/mod.ts";
 import type { BackupStream, KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
@@ -66,14 +66,14 @@ export function backupCommand(context: Context) {
     .description("Saves all data of the cluster in a file, or writes it to standard output (-).")
     .argument(
       "[target]",
-      `a directory, a new file that ends in ${SUFFIX}, or -; s3://… for a store`,
+      `a directory, a new file that ends in ${BACKUP_SUFFIX}, or -; s3://… for a store`,
     )
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
       if (target === undefined) {
         throw usageError(
-          `say where to: a directory, a file that ends in ${SUFFIX}, or - for standard output`,
+          `say where to: a directory, a file that ends in ${BACKUP_SUFFIX}, or - for standard output`,
         );
       }
       const keva = await connect(context, options);
@@ -171,7 +171,7 @@ async function save(context: Context, keva: KevaClient, { target, signal }: Targ
   const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, signal });
   const time = utcTime(atMs);
   context.stdout.write(
-    `Wrote ${printableText(pathIn(store, name))} (${itemCountText(size)}, ${
+    `Wrote ${printableText(pathInStore(store, name))} (${itemCountText(size)}, ${
       sizeText(sizeBytes)
     }).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +

@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { EtcdClient } from "../../api/mod.ts";
-import { backupName, foreignBackup, pathIn, SUFFIX } from "../../backup/mod.ts";
+import { BACKUP_SUFFIX, backupName, encodeForeignBackup, pathInStore } from "../../backup/mod.ts";
 import { hex, limits, printableText, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { connectEtcd } from "../backup/etcd_connect.ts";
@@ -33,7 +33,10 @@ export function backupEtcdCommand(context: Context) {
   return new Command("backup-etcd")
     .summary("save the data of a running etcd as a backup, to move to Keva")
     .description("Saves all keys and leases of a running etcd as a backup of Keva.")
-    .argument("<target>", `a directory, or a new file that ends in ${SUFFIX}; s3://… for a store`)
+    .argument(
+      "<target>",
+      `a directory, or a new file that ends in ${BACKUP_SUFFIX}; s3://… for a store`,
+    )
     .option(
       "-e, --endpoints <host:port>",
       "members of etcd, separated by commas (default: $ETCDCTL_ENDPOINTS, else 127.0.0.1:2379)",
@@ -88,10 +91,10 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
   counter.itemsTotal = data.size;
   const id = hex(hash.sha256(utf8(data.source)));
   const name = place.name || backupName({ cluster: "etcd", id, revision, atMs });
-  const chunks = foreignBackup(hash, data);
+  const chunks = encodeForeignBackup(hash, data);
   const { size, sizeBytes } = await saveBackupTo(context, { ...place, name, chunks })
     .finally(() => counter.clear());
-  const path = printableText(pathIn(place.store, name));
+  const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;
   context.stdout.write(
     `Wrote ${path} (${itemCountText(size)}, ${leases}, ${

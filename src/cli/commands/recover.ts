@@ -4,7 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { pathIn, SUFFIX } from "../../backup/mod.ts";
+import { BACKUP_SUFFIX, pathInStore } from "../../backup/mod.ts";
 import { DiskError, listText, printableText, shellPath, utf8 } from "../../base/mod.ts";
 import { loadConfig } from "../../config/mod.ts";
 import { openRecovery, type RecoveredState, type Recovery } from "../../node/mod.ts";
@@ -55,13 +55,18 @@ export function recoverCommand(context: Context) {
     .summary("make a new cluster from the data that is left of an old one")
     .description("Makes a new cluster from data directories that are left of an old one.")
     .argument("<dirs...>", "the data directories of the old nodes that are left")
-    .requiredOption("--to <target>", `a new file that ends in ${SUFFIX}, or a new data directory`)
+    .requiredOption(
+      "--to <target>",
+      `a new file that ends in ${BACKUP_SUFFIX}, or a new data directory`,
+    )
     .option("--cluster-name <name>", "the name of the cluster, which is asked for otherwise")
     .option("--salvage", "use the sound parts of damaged directories, although writes may be lost")
     .addHelpText("after", EPILOGUE)
     .action(async (directories, { clusterName, to, salvage }) => {
       const target = givenFile(context, { flag: "--to", given: to }) as string;
-      const file = target.endsWith(SUFFIX) ? await backupDestination(context, target) : undefined;
+      const file = target.endsWith(BACKUP_SUFFIX)
+        ? await backupDestination(context, target)
+        : undefined;
       const opened = openRecovery({
         ports: context.ports,
         paths: directories,
@@ -88,7 +93,7 @@ export function recoverCommand(context: Context) {
             return await toDirectory(context, loaded, single);
           }
           await toFile(context, loaded, { ...file, signal });
-          const path = pathIn(file.store, file.name);
+          const path = pathInStore(file.store, file.name);
           const step = ownConfig(context, old, node) === undefined
             ? `restore it for all nodes of the new one: keva restore ${shellPath(path)}`
             : `make a new one, which the other machines join: keva init --from ${shellPath(path)}`;
@@ -145,7 +150,7 @@ function report(
       ...rivals.map(rivalLine),
       `This is the history of ${used.path} alone, so acknowledged writes may be missing.`,
       "To save the writes of another history, or to choose it, recover from its directories alone: " +
-        `keva recover ${shellPath(rivals[0]?.node.path as string)} --to OTHER${SUFFIX}`,
+        `keva recover ${shellPath(rivals[0]?.node.path as string)} --to OTHER${BACKUP_SUFFIX}`,
     );
   } else {
     lines.push(
@@ -226,7 +231,7 @@ async function toFile(
 ): Promise<void> {
   const { chunks } = backupOf(context, recovered);
   const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks });
-  const path = printableText(pathIn(place.store, place.name));
+  const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
 }
 

@@ -7,7 +7,7 @@
  * cases two nodes make one, which does no harm.
  */
 
-import { type BackupPlan, CLEANUP_MS, Keeper, StoreError } from "../../backup/mod.ts";
+import { BackupKeeper, type BackupPlan, CLEANUP_MS, StoreError } from "../../backup/mod.ts";
 import { hex, limits } from "../../base/mod.ts";
 import { doubtfulMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
@@ -50,7 +50,7 @@ export class Backups {
   readonly #plan: BackupPlan;
   /** The id that follows from the name of the cluster. */
   readonly #clusterId: string;
-  readonly #keeper: Keeper;
+  readonly #keeper: BackupKeeper;
   readonly #maker: BackupMaker;
   readonly #pace: Pacer;
   #closed = false;
@@ -79,7 +79,7 @@ export class Backups {
     this.#clusterId = hex(directory.identity.cluster);
     this.#pace = new Pacer(clock);
     const pause = () => this.#pause();
-    this.#keeper = new Keeper({
+    this.#keeper = new BackupKeeper({
       plan,
       hash,
       log,

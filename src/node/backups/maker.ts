@@ -3,7 +3,7 @@
  * and old versions of items are not kept for it.
  */
 
-import { type Keeper, type StoredBackup, StoreError } from "../../backup/mod.ts";
+import { type BackupKeeper, type StoredBackup, StoreError } from "../../backup/mod.ts";
 import { err, type Hash, limits, type Result } from "../../base/mod.ts";
 import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
 import type { NodeContext } from "../context.ts";
@@ -12,7 +12,7 @@ import type { Snapshots } from "../snapshots/snapshots.ts";
 export type MakerContext = NodeContext & { readonly snapshots: Snapshots };
 
 type BackupMakerOptions = {
-  readonly keeper: Keeper;
+  readonly keeper: BackupKeeper;
   /** Returns cluster time. */
   readonly nowMs: () => number;
   readonly pause: () => Promise<void>;

@@ -19,7 +19,7 @@ import {
   type StoredInvitation,
   type StoredRegistry,
 } from "../../members/mod.ts";
-import type { Called } from "../../peers/mod.ts";
+import type { ReceivedCall } from "../../peers/mod.ts";
 import type { Member, NodeId } from "../../raft/mod.ts";
 
 /** Machines of the same size report slightly different amounts of memory. */
@@ -27,7 +27,7 @@ const SIZE_TOLERANCE = 0.95;
 
 /** The version stays empty until the node has all data and records it. */
 export function admissionChange(
-  { id, directory, host }: Called,
+  { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,
   { location, keys, isSpare }: Pick<Application, "location" | "keys" | "isSpare">,
 ): Required<RegistryChange> {

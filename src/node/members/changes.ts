@@ -50,7 +50,7 @@ import {
   type StoredInvitation,
   type StoredRegistry,
 } from "../../members/mod.ts";
-import type { Called } from "../../peers/mod.ts";
+import type { ReceivedCall } from "../../peers/mod.ts";
 import { isVoter, type NodeId } from "../../raft/mod.ts";
 import type { Removal } from "../../wire/mod.ts";
 import { checkReadiness } from "../cluster_view.ts";
@@ -202,7 +202,7 @@ export class MemberChanges implements MemberOperations {
   }
 
   /** Adds a new node and uses up its invitation, in one command. */
-  async admit(caller: Called, application: Application): MemberAnswer<MemberRegistry> {
+  async admit(caller: ReceivedCall, application: Application): MemberAnswer<MemberRegistry> {
     const { node: { ports, self, clusterName }, steadyTimeMs } = this.#parts;
     const { id, directory } = caller;
     const { secret, location, keys, isSpare } = application;
@@ -248,7 +248,7 @@ export class MemberChanges implements MemberOperations {
 
   /** Adds a node that had joined the old cluster, and was restored from the same backup. */
   readmit(
-    caller: Called,
+    caller: ReceivedCall,
     { location, registry: theirs }: Introduction,
   ): MemberAnswer<MemberRegistry> {
     const { node: { ports: { clock, hash }, self }, steadyTimeMs } = this.#parts;

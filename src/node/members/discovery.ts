@@ -23,7 +23,7 @@ import {
   REGISTRY_LEVEL,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
-import type { Called, CallTarget } from "../../peers/mod.ts";
+import type { CallTarget, ReceivedCall } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, type Member, type NodeId } from "../../raft/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { ForeignRegistry } from "./foreign_registry.ts";
@@ -108,7 +108,7 @@ export class Discovery {
     return { ...answer.value, location: message.value.location };
   }
 
-  async #call(target: CallTarget): Promise<Result<Called, string>> {
+  async #call(target: CallTarget): Promise<Result<ReceivedCall, string>> {
     const { registry, links, level, isStopped } = this.#parts;
     const request = (levelMax: number, receipt?: Receipt) => {
       const withHistory = Math.min(levelMax, level.max) >= HISTORY_LEVEL;
@@ -118,7 +118,7 @@ export class Discovery {
     return answer.ok || isStopped() ? answer : await this.#checks.receipts.call(target, request);
   }
 
-  answer(caller: Called, introduction: Introduction): CallMessage {
+  answer(caller: ReceivedCall, introduction: Introduction): CallMessage {
     const { registry, links } = this.#parts;
     const { location, registry: theirs } = introduction;
     const introduce = (own: MemberRegistry | null) =>
@@ -151,7 +151,7 @@ export class Discovery {
   }
 
   /** Answers a caller with another cluster id. Null means that it is refused. */
-  answerOtherCluster(caller: Called, { registry: theirs }: Introduction): CallMessage | null {
+  answerOtherCluster(caller: ReceivedCall, { registry: theirs }: Introduction): CallMessage | null {
     const notice = this.#checks.otherCluster.noticeFor(caller, theirs);
     return notice === null ? null : this.#introduce(notice);
   }

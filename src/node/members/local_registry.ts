@@ -36,7 +36,7 @@ import {
   storedRegistry,
   tookPlaceOfLateFounder,
 } from "../../members/mod.ts";
-import type { Authorised, Peers } from "../../peers/mod.ts";
+import type { KeysByNode, PeerAddresses } from "../../peers/mod.ts";
 import { type Member, memberOf, type Membership, type NodeId } from "../../raft/mod.ts";
 import { type Identity, SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
@@ -44,7 +44,7 @@ import type { NodeOptions } from "../options.ts";
 const STORE_RETRY_MS = 1_000;
 
 /** What the founders' files say about the keys of founders; see `founder_keys.ts`. */
-export type KeyVerdicts = { readonly granted: Authorised; readonly revoked: Authorised };
+export type KeyVerdicts = { readonly granted: KeysByNode; readonly revoked: KeysByNode };
 
 export class LocalRegistry {
   readonly self: Member;
@@ -67,7 +67,7 @@ export class LocalRegistry {
   #rejectedRevision = -1;
   #storing: Promise<void> | null = null;
   #storeAt = 0;
-  #keysInFiles: Authorised;
+  #keysInFiles: KeysByNode;
   /** Where members were found by a call, by their data directories. */
   readonly #found = new Map<string, Address>();
 
@@ -102,7 +102,7 @@ export class LocalRegistry {
     return this.#removal !== null && isSuccessionNotice(this.#removal);
   }
 
-  get keysInFiles(): Authorised {
+  get keysInFiles(): KeysByNode {
     return this.#keysInFiles;
   }
 
@@ -208,7 +208,7 @@ export class LocalRegistry {
     this.onChange();
   }
 
-  setKeysInFiles(authorised: Authorised): void {
+  setKeysInFiles(authorised: KeysByNode): void {
     this.#keysInFiles = authorised;
     this.onChange();
   }
@@ -219,7 +219,7 @@ export class LocalRegistry {
   }
 
   /** The address in the configuration is only a seed, so it comes last. */
-  get peers(): Peers {
+  get peers(): PeerAddresses {
     const others = this.entries.filter(({ id }) => id !== this.self.id);
     return new Map(others.map(({ id, directory, location }) => {
       const configured = this.#node.members.find((member) => member.id === id)?.location;
@@ -237,7 +237,7 @@ export class LocalRegistry {
    * that have joined follow these files. All other keys come from the registry, unless it has none because
    * the cluster is only now getting keys.
    */
-  get authorised(): Authorised {
+  get authorised(): KeysByNode {
     const { granted, revoked } = this.#verdicts;
     return new Map(this.entries.map(({ id, isFounder, keys }) => {
       const inFiles = this.#keysInFiles.get(id) ?? [];

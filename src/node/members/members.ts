@@ -18,7 +18,7 @@ import {
   openInvitations,
   originOfFounders,
 } from "../../members/mod.ts";
-import type { Called } from "../../peers/mod.ts";
+import type { ReceivedCall } from "../../peers/mod.ts";
 import { isVoter, memberOf, type Membership, type Message, type NodeId } from "../../raft/mod.ts";
 import { writeMarkerFile } from "../../storage/mod.ts";
 import type { ListedMember, MemberEvent, MemberList } from "../../wire/mod.ts";
@@ -214,11 +214,11 @@ export class Members {
     this.#logContradictions();
   }
 
-  async answerCall(caller: Called): Promise<Uint8Array> {
+  async answerCall(caller: ReceivedCall): Promise<Uint8Array> {
     return encodeCall(await this.#answer(caller));
   }
 
-  async #answer(caller: Called): Promise<CallMessage> {
+  async #answer(caller: ReceivedCall): Promise<CallMessage> {
     const decoded = decodeCall(caller.body);
     const request = decoded.ok ? decoded.value : undefined;
     const invalid = { kind: "refusal", isFinal: true, reason: "the request is not valid" } as const;

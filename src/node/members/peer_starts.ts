@@ -5,17 +5,17 @@
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
 import { readShortList } from "../../members/mod.ts";
-import type { Start, Starts } from "../../peers/mod.ts";
+import type { PeerStart, PeerStartStore } from "../../peers/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { SideFile } from "../../storage/mod.ts";
 import type { NodeOptions } from "../options.ts";
 
 const ID_BYTES = 16;
 
-export class PeerStarts implements Starts {
+export class PeerStarts implements PeerStartStore {
   readonly file: SideFile;
   /** The map is in the order of the changes, so that the oldest entry is dropped first. */
-  readonly #starts: Map<NodeId, Start>;
+  readonly #starts: Map<NodeId, PeerStart>;
   #storing: Promise<unknown> = Promise.resolve();
   #isQueued = false;
   #isClosed = false;
@@ -25,12 +25,12 @@ export class PeerStarts implements Starts {
     this.#starts = new Map(decodeStarts(this.file.found));
   }
 
-  get(peer: NodeId): Start | undefined {
+  get(peer: NodeId): PeerStart | undefined {
     return this.#starts.get(peer);
   }
 
   /** A failure to store it is ignored: the node then only knows less after its next start. */
-  set(peer: NodeId, start: Start): void {
+  set(peer: NodeId, start: PeerStart): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&
       bytesEqual(last.directory, start.directory);
@@ -53,7 +53,7 @@ export class PeerStarts implements Starts {
   }
 }
 
-function encodeStarts(starts: ReadonlyMap<NodeId, Start>): Uint8Array {
+function encodeStarts(starts: ReadonlyMap<NodeId, PeerStart>): Uint8Array {
   const writer = new ByteWriter().u8(starts.size);
   for (const [peer, { directory, boot, process = 0 }] of starts) {
     writer.text(peer).raw(directory).u64(boot).u32(process);
@@ -62,10 +62,10 @@ function encodeStarts(starts: ReadonlyMap<NodeId, Start>): Uint8Array {
 }
 
 /** The content of the file `peers`. It is empty if the file is missing or damaged. */
-export function decodeStarts(file: SideFile["found"]): [NodeId, Start][] {
+export function decodeStarts(file: SideFile["found"]): [NodeId, PeerStart][] {
   if (!file.ok || file.value === undefined) return [];
   const read = decode(file.value, (reader) =>
-    readShortList(reader, (): [NodeId, Start] => {
+    readShortList(reader, (): [NodeId, PeerStart] => {
       const [peer, directory, boot] = [reader.text(), reader.raw(ID_BYTES), reader.u64()];
       const process = reader.u32();
       return [peer, { directory, boot, ...process !== 0 && { process } }];

@@ -27,7 +27,7 @@ import {
   registryIsAt,
   writeReceipt,
 } from "../../members/mod.ts";
-import { call, type Called, type CallTarget, KeyedTransport } from "../../peers/mod.ts";
+import { call, type CallTarget, KeyedTransport, type ReceivedCall } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
@@ -102,7 +102,7 @@ export class Receipts {
   async call(
     { peers, address, self: identity }: CallTarget,
     request: (levelMax: number, receipt: Receipt) => Uint8Array,
-  ): Promise<Result<Called, string>> {
+  ): Promise<Result<ReceivedCall, string>> {
     const { node: { ports, self, keys }, registry, links } = this.#parts;
     for (const peer of peers) {
       const stored = this.#stored(entryOf(registry.newest, peer)?.directory ?? "");

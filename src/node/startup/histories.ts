@@ -4,12 +4,12 @@ import { type Hash, hex } from "../../base/mod.ts";
 import {
   decodeMembership,
   encodeMembership,
+  findFork,
   type Fork,
-  forkOf,
   type Index,
   isContradiction,
   type Position,
-  type Recovered,
+  type RecoveredLog,
   type Term,
   type TermStart,
   termStartOf,
@@ -35,7 +35,7 @@ export type LogOutline = {
 };
 
 export function outlineOf(
-  { hard, snapshot, entries }: Recovered,
+  { hard, snapshot, entries }: RecoveredLog,
   { hash, registryRevision }: { readonly hash: Hash; readonly registryRevision: number },
 ): LogOutline {
   const base = snapshot.position.index;
@@ -65,7 +65,7 @@ export function outlineOf(
 
 /** The index from which the two logs contradict each other. Undefined: Raft can produce both. */
 export function contradictionOf(one: LogOutline, other: LogOutline): Index | undefined {
-  return [forkOf(one.termStarts, other.termStarts), forkOfEntries(one, other)]
+  return [findFork(one.termStarts, other.termStarts), forkOfEntries(one, other)]
     .find((fork) => isContradiction(fork, one, other))?.index;
 }
 

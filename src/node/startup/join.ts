@@ -33,14 +33,14 @@ import {
 } from "../../members/mod.ts";
 import {
   call,
-  type Dialed,
-  isNamesakeRefusal,
+  isSameNameRefusal,
   KeyedTransport,
+  type PeerConnection,
   PlainTransport,
   type SelfIdentity,
 } from "../../peers/mod.ts";
 import {
-  clusterOf,
+  clusterIdOf,
   describeStorageError,
   type JoiningDirectory,
   openJoiningDirectory,
@@ -97,7 +97,7 @@ export async function joinCluster(options: JoinOptions): Promise<Result<void, Jo
   if (!opened.ok) return err({ reason: describeStorageError(opened.error) });
   const directory = opened.value;
   const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
-  const self = { id: node, cluster: clusterOf(place), directory: directory.id, boot: 0, levels };
+  const self = { id: node, cluster: clusterIdOf(place), directory: directory.id, boot: 0, levels };
   try {
     return directory.isComplete ? ok() : await join(options, self, directory);
   } finally {
@@ -231,7 +231,7 @@ async function ask(
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
     // Such a member does not read the application.
-    if (isRefused && isNamesakeRefusal(reason)) {
+    if (isRefused && isSameNameRefusal(reason)) {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }
     return err({ reason: `${where} ${reason}`, isFinal: isRefused, isSent: !isRefused });
@@ -255,7 +255,7 @@ async function ask(
 async function dial(
   { ports, keys, invitation: { name: self } }: JoinOptions,
   contact: Contact,
-): Promise<Result<Dialed, NetworkError>> {
+): Promise<Result<PeerConnection, NetworkError>> {
   const authorised = new Map([["contact", contact.keys]]);
   const transport = keys === undefined
     ? new PlainTransport(ports.network)

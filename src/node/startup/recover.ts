@@ -11,13 +11,13 @@
 import { bytesEqual, err, hex, limits, ok, type Result } from "../../base/mod.ts";
 import { type KvState, SnapshotLoader } from "../../kv/mod.ts";
 import { decodeRegistry, hasChangedMembers, storedRegistry } from "../../members/mod.ts";
-import type { Start } from "../../peers/mod.ts";
+import type { PeerStart } from "../../peers/mod.ts";
 import { majority, type NodeId, type Position } from "../../raft/mod.ts";
 import {
   type BackupReader,
-  clusterOf,
+  clusterIdOf,
   describeFault,
-  isDamage,
+  isDataDamage,
   openStoppedDirectory,
   readSideFile,
   type StoppedDirectory,
@@ -149,7 +149,9 @@ function openWithout(
   for (const path of new Set(paths)) {
     const one = openStoppedDirectory({ ...ports, path }, maySalvage);
     if (!one.ok) {
-      if (!maySalvage || !isDamage(one.error)) return refuse(unreadable(path, one.error, paths));
+      if (!maySalvage || !isDataDamage(one.error)) {
+        return refuse(unreadable(path, one.error, paths));
+      }
       unusable.push(describeFault(one.error));
       continue;
     }
@@ -211,7 +213,7 @@ function openWithout(
       const epoch = opened.find(({ epoch }) => epoch !== undefined)?.epoch;
       const { hash } = ports;
       return epoch === undefined ||
-        bytesEqual(clusterOf({ hash, cluster: clusterId(hash, name), epoch }), cluster);
+        bytesEqual(clusterIdOf({ hash, cluster: clusterId(hash, name), epoch }), cluster);
     },
     load: (pause) => load(directory, { hash: ports.hash, pause }),
     close,
@@ -258,7 +260,7 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
 /** `seen`: the starts of data directories that the other nodes know of. */
 function describe(
   directory: StoppedDirectory,
-  { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly Start[] },
+  { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerStart[] },
 ): Opened {
   const { identity, halted, isDiverged, salvage, release } = directory;
   const file = readSideFile(place, "members");
@@ -356,7 +358,7 @@ function unreadable(path: string, error: StorageError, paths: readonly string[])
   if (code === "busy") return `${path}: ${reason}; stop it first`;
   if (code === "version") return `${path} was written by a newer version of Keva; use that version`;
   if (code === "denied") return `cannot read ${file}: ${reason}`;
-  if (!isDamage(error)) return describeFault(error);
+  if (!isDataDamage(error)) return describeFault(error);
   const others = paths.length > 1 ? `, or use the other directories without ${path}` : "";
   return `${
     describeFault(error)

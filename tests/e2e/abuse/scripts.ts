@@ -10,7 +10,7 @@ import {
 } from "../../../src/api/http2/frames.ts";
 import { encodeMessage } from "../../../src/autopilot/messages.ts";
 import { type Address, concat, limits, utf8 } from "../../../src/base/mod.ts";
-import { encodeBare } from "../../../src/peers/frame.ts";
+import { encodeFrame } from "../../../src/peers/frame.ts";
 import { encodeCallGreeting, encodeHello } from "../../../src/peers/handshake.ts";
 import { signWith } from "../../../src/platform/ed25519.ts";
 import { ed25519, nativeHash } from "../../../src/platform/mod.ts";
@@ -81,7 +81,7 @@ export function keyedScripts(kind: string, to: KeyedPort): Script[] {
   });
   const request = async (socket: RawSocket) => {
     await socket.received(NONCE_BYTES + 1);
-    return await socket.encode(encodeBare(hash, CALL_BODY, encodeMessage({ kind: "look" })));
+    return await socket.encode(encodeFrame(hash, CALL_BODY, encodeMessage({ kind: "look" })));
   };
   const call = [
     greeting(encodeCallGreeting(hash, self)),

@@ -2,7 +2,7 @@
 
 import { ByteWriter, LEVELS } from "../../../src/base/mod.ts";
 import { decodeMessage, encodeMessage, messageBytes } from "../../../src/peers/codec.ts";
-import { encodeBare, type Frame, FrameReader, writeFrame } from "../../../src/peers/frame.ts";
+import { encodeFrame, type Frame, FrameReader, writeFrame } from "../../../src/peers/frame.ts";
 import {
   checkGreeting,
   decodeAnswer,
@@ -14,8 +14,8 @@ import {
   type Greeting,
   isCall,
   isRenewal,
+  printableNodeId,
   type SelfIdentity,
-  shown,
 } from "../../../src/peers/handshake.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { ENDS, EXAMPLES } from "../../peers/arbitraries.ts";
@@ -24,7 +24,7 @@ import type { Target } from "../target.ts";
 import { expect, expectPrintable, expectSame } from "./check.ts";
 
 const hash = nativeHash();
-const FRAME_HEADER_BYTES = encodeBare(hash, 0).length;
+const FRAME_HEADER_BYTES = encodeFrame(hash, 0).length;
 const FRAME_BYTES_MAX = 4 * 1024;
 const BUFFER_BYTES = 64 * 1024;
 
@@ -105,7 +105,7 @@ export const greetings: Target = {
     const checked = checkGreeting(greeting.value, SELF);
     if (!checked.ok) expectPrintable(checked.error, "the reason");
     expect(
-      shown(greeting.value.from).length < 1000,
+      printableNodeId(greeting.value.from).length < 1000,
       () => "the name of a peer is too long for a log line",
     );
     if (checked.ok) expectGreetingAgain(greeting.value, input, frame);

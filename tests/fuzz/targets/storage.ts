@@ -1,7 +1,7 @@
 /** Files that recovery reads: segments, snapshots and whole data directories. */
 
 import { hex, utf8 } from "../../../src/base/mod.ts";
-import { type Recovered, writeSnapshotRef } from "../../../src/raft/mod.ts";
+import { type RecoveredLog, writeSnapshotRef } from "../../../src/raft/mod.ts";
 import { FrameWriter } from "../../../src/storage/frame.ts";
 import { inspectDirectory } from "../../../src/storage/mod.ts";
 import { recoverLog } from "../../../src/storage/recovery.ts";
@@ -186,7 +186,7 @@ function contentText(disk: SimDisk): string {
   return [...files].map(([path, bytes]) => `${path} ${bytes.toHex()}`).join("\n");
 }
 
-function recoveredText({ hard, snapshot, entries }: Recovered): string {
+function recoveredText({ hard, snapshot, entries }: RecoveredLog): string {
   const writer = new FrameWriter(hash).begin();
   writeSnapshotRef(writer, snapshot);
   const log = entries.map(({ index, term, kind, payload }) =>

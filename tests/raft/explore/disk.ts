@@ -10,7 +10,7 @@ import type {
   LogWrite,
   Membership,
   Position,
-  Recovered,
+  RecoveredLog,
   Term,
 } from "../../../src/raft/mod.ts";
 import { decodeMembership } from "../../../src/raft/mod.ts";
@@ -21,7 +21,7 @@ export class Replay {
   snapshot: { readonly position: Position; readonly membership: Membership };
   entries: Entry[];
 
-  constructor(recovered: Recovered) {
+  constructor(recovered: RecoveredLog) {
     this.hard = recovered.hard;
     this.snapshot = recovered.snapshot;
     this.entries = [...recovered.entries];
@@ -70,7 +70,7 @@ export class Replay {
     return entry === undefined ? this.snapshot.membership : membershipIn(entry);
   }
 
-  recovered(): Recovered {
+  recovered(): RecoveredLog {
     return { hard: this.hard, snapshot: this.snapshot, entries: [...this.entries] };
   }
 
@@ -86,7 +86,7 @@ export class Disk {
   full: Replay;
   readonly pending: LogWrite[] = [];
 
-  constructor(recovered: Recovered) {
+  constructor(recovered: RecoveredLog) {
     this.durable = new Replay(recovered);
     this.full = new Replay(recovered);
   }
@@ -103,7 +103,7 @@ export class Disk {
     return write;
   }
 
-  crash(): Recovered {
+  crash(): RecoveredLog {
     this.pending.length = 0;
     const recovered = this.durable.recovered();
     this.full = new Replay(recovered);

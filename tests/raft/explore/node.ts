@@ -8,9 +8,9 @@ import type {
   NodeId,
   RaftStatus,
   ReadTicket,
-  Recovered,
+  RecoveredLog,
 } from "../../../src/raft/mod.ts";
-import { ORIGIN, Raft } from "../../../src/raft/mod.ts";
+import { LOG_START, Raft } from "../../../src/raft/mod.ts";
 import type { Dice } from "./dice.ts";
 import { Disk } from "./disk.ts";
 import type { Options } from "./options.ts";
@@ -48,13 +48,13 @@ export class Node {
   constructor(readonly id: NodeId, bootstrap: Membership, tickEvery: number) {
     this.disk = new Disk({
       hard: { term: 0, vote: null, commit: 0 },
-      snapshot: { position: ORIGIN, membership: bootstrap },
+      snapshot: { position: LOG_START, membership: bootstrap },
       entries: [],
     });
     this.tickEvery = tickEvery;
   }
 
-  start(options: Options, dice: Dice): Recovered {
+  start(options: Options, dice: Dice): RecoveredLog {
     const recovered = this.disk.crash();
     const { electionTicks, heartbeatTicks } = options;
     this.raft = new Raft({ id: this.id, random: dice.fork(), electionTicks, heartbeatTicks }, {

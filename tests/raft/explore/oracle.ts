@@ -13,7 +13,7 @@ import type {
   NodeId,
   Position,
   RaftStatus,
-  Recovered,
+  RecoveredLog,
   Term,
 } from "../../../src/raft/mod.ts";
 import { membershipIn } from "./disk.ts";
@@ -73,7 +73,7 @@ export class Oracle {
     return committed;
   }
 
-  started(node: Node, recovered: Recovered): void {
+  started(node: Node, recovered: RecoveredLog): void {
     const status = node.raft!.status;
     check(
       status.term === recovered.hard.term && status.vote === recovered.hard.vote,

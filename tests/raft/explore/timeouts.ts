@@ -3,7 +3,7 @@
  * messages also end split votes.
  */
 
-import { ORIGIN, Raft } from "../../../src/raft/mod.ts";
+import { LOG_START, Raft } from "../../../src/raft/mod.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import type { Options } from "./options.ts";
 import { check } from "./oracle.ts";
@@ -17,7 +17,7 @@ export function checkTimeoutsVary({ electionTicks, heartbeatTicks }: Options, se
     { id: "n2", random: new SeededRandom(seed), electionTicks, heartbeatTicks },
     {
       hard: { term: 0, vote: null, commit: 0 },
-      snapshot: { position: ORIGIN, membership: { voters, learners: [] } },
+      snapshot: { position: LOG_START, membership: { voters, learners: [] } },
       entries: [],
     },
   );

@@ -9,11 +9,11 @@ import {
   type Entry,
   type HardState,
   type Index,
+  LOG_START,
   type LogWrite,
   type Membership,
-  ORIGIN,
   type Position,
-  type Recovered,
+  type RecoveredLog,
   type SnapshotRef,
   type Term,
 } from "../../../src/raft/mod.ts";
@@ -24,7 +24,7 @@ export class Disk {
   entries: Entry[] = [];
 
   constructor(membership: Membership) {
-    this.snapshot = { position: ORIGIN, membership };
+    this.snapshot = { position: LOG_START, membership };
   }
 
   get last(): Position {
@@ -68,7 +68,7 @@ export class Disk {
     return copy;
   }
 
-  recovered(): Recovered {
+  recovered(): RecoveredLog {
     return { hard: this.hard, snapshot: this.snapshot, entries: [...this.entries] };
   }
 

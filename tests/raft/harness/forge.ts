@@ -1,6 +1,6 @@
 /** Creates messages that no node has sent, to test how a node handles them. */
 
-import { type Message, type NodeId, ORIGIN } from "../../../src/raft/mod.ts";
+import { LOG_START, type Message, type NodeId } from "../../../src/raft/mod.ts";
 import {
   MESSAGE_KINDS,
   parseEntries,
@@ -34,7 +34,7 @@ function withContent(kind: Message["kind"], envelope: Envelope, words: Words): M
     }
     case "append": {
       const given = words.option("previous");
-      const previous = given === undefined ? ORIGIN : parsePosition(given);
+      const previous = given === undefined ? LOG_START : parsePosition(given);
       const entries = parseEntries(words.option("entries") ?? "", previous);
       return { kind, ...envelope, previous, entries, commit: words.number("commit", 0) };
     }

@@ -6,11 +6,11 @@
 import { type DiskFile, EMPTY, type Hash } from "../base/mod.ts";
 import { type StorageError, storageError } from "./errors.ts";
 import { allZero, frameBytes, type FrameHeader, HEADER_BYTES, parseHeader } from "./frame.ts";
-import type { Pause } from "./types.ts";
+import type { ScrubPause } from "./types.ts";
 
 const PIECE_BYTES = 128 * 1024;
 
-export type Chain = {
+export type ExpectedFrames = {
   readonly firstSequence: number;
   readonly endOffset: number;
   /** The seed of the frames after the first one, whose seed is 0. */
@@ -19,23 +19,23 @@ export type Chain = {
 };
 
 /** Its methods return the first fault, and throw DiskError. */
-export class Rereader {
+export class FileVerifier {
   /** A pause has ended the check, so its result means nothing. */
   isCancelled = false;
   readonly #file: DiskFile;
   readonly #hash: Hash;
-  readonly #pause: Pause;
+  readonly #pause: ScrubPause;
   readonly #buffer = new Uint8Array(PIECE_BYTES);
   #piece: Uint8Array = EMPTY;
   #start = 0;
 
-  constructor(file: DiskFile, { hash, pause }: { hash: Hash; pause: Pause }) {
+  constructor(file: DiskFile, { hash, pause }: { hash: Hash; pause: ScrubPause }) {
     this.#file = file;
     this.#hash = hash;
     this.#pause = pause;
   }
 
-  async frames(chain: Chain): Promise<StorageError | undefined> {
+  async frames(chain: ExpectedFrames): Promise<StorageError | undefined> {
     const hash = this.#hash;
     let last: FrameHeader | undefined;
     for (let offset = 0; offset < chain.endOffset;) {

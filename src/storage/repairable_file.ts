@@ -4,10 +4,10 @@
  */
 
 import { bytesEqual, type Disk, ok, type Result } from "../base/mod.ts";
-import { attempt, attemptAsync, type StorageError, storageError } from "./errors.ts";
+import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { writeDurably } from "./segment.ts";
 
-export class KeptFile {
+export class RepairableFile {
   readonly path: string;
   readonly #disk: Disk;
   /** What the file may contain, the newest last. After a failed write that is not certain. */
@@ -39,7 +39,7 @@ export class KeptFile {
     return this.#queued(() => {
       if (this.#contents.length === 0) return undefined;
       const sizeBytesMax = Math.max(...this.#contents.map(({ length }) => length));
-      const read = attempt(() => this.#disk.read(this.path, sizeBytesMax));
+      const read = tryDisk(() => this.#disk.read(this.path, sizeBytesMax));
       if (!read.ok) return read.error;
       if (this.#contents.some((bytes) => bytesEqual(bytes, read.value))) return undefined;
       return storageError("corrupt", this.path, "it differs from what was written");
@@ -52,7 +52,7 @@ export class KeptFile {
   }
 
   async #write(bytes: Uint8Array): Promise<Result<void, StorageError>> {
-    const written = await attemptAsync(() => writeDurably(this.#disk, this.path, bytes));
+    const written = await tryDiskAsync(() => writeDurably(this.#disk, this.path, bytes));
     if (written.ok) this.#contents = [bytes];
     else if (this.#contents.length > 0) this.#contents = [this.#contents[0] as Uint8Array, bytes];
     return written;
