@@ -18,7 +18,7 @@ import {
   type Raft,
   type SnapshotRef,
 } from "../raft/mod.ts";
-import { describeStorageError, type LoadProgress, type SnapshotStore } from "../storage/mod.ts";
+import { describeStorageError, type LoadStep, type SnapshotStore } from "../storage/mod.ts";
 
 export type ApplierHooks = {
   /** An entry was applied. `outcome` is null for entries that are not commands. */
@@ -216,7 +216,7 @@ export type LoadOptions = { readonly hash: Hash; readonly pause: () => Promise<v
 export async function loadSnapshot(
   snapshots: SnapshotStore,
   ref: SnapshotRef,
-  options: { readonly hash: Hash; readonly pause: (step: LoadProgress) => Promise<void> },
+  options: { readonly hash: Hash; readonly pause: (step: LoadStep) => Promise<void> },
 ): Promise<Result<KvState, string>> {
   if (ref.position.index === 0) return ok(new KvState(options.hash));
   const opened = snapshots.open(ref.position);

@@ -20,7 +20,7 @@ import {
 import type { BackupPlan } from "../backup/mod.ts";
 import type { KeysByNode } from "../peers/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import type { LoadProgress } from "../storage/mod.ts";
+import type { LoadStep } from "../storage/mod.ts";
 
 export type Ports = {
   readonly clock: Clock;
@@ -93,7 +93,7 @@ export type NodeOptions = {
   /** Absent: there are no scheduled backups. */
   readonly backup?: BackupPlan;
   /** Reports the progress of the start. The node holds the lock of its directory by then. */
-  readonly onLoad?: (part: "log" | "snapshot", step: LoadProgress) => void;
+  readonly onLoad?: (part: "log" | "snapshot", step: LoadStep) => void;
   /** The node has stopped because of an error or its removal. Its process must end. */
   readonly onHalt: (reason: string, permanence?: HaltPermanence) => void;
 };

@@ -6,7 +6,7 @@
 import type { HttpServer } from "../api/mod.ts";
 import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
-import type { LoadProgress } from "../storage/mod.ts";
+import type { LoadStep } from "../storage/mod.ts";
 
 /** With less data, a start is slow only because the machine is busy. */
 const LARGE_BYTES = 32 * 1024 * 1024;
@@ -37,7 +37,7 @@ export class LoadProgress {
     this.#openPort = options.openPort;
   }
 
-  read(part: string, { bytes, share }: LoadProgress): void {
+  read(part: string, { bytes, share }: LoadStep): void {
     this.#step = `read ${part}`;
     this.#share = () => share;
     this.#readBytes += bytes;

@@ -31,7 +31,7 @@ import { snapshotName } from "./snapshot_file.ts";
 import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
-import type { LoadProgress, RecoveryLoader, SnapshotStore } from "./types.ts";
+import type { LoadStep, RecoveryLoader, SnapshotStore } from "./types.ts";
 import type { Segment } from "./wal.ts";
 import { type ChainEnd, type SegmentWalk, walkSegment, withDetail } from "./walk.ts";
 
@@ -154,7 +154,7 @@ export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
 function* readLog(
   source: LogSource,
   isNeeded?: (entry: Entry) => boolean,
-): Generator<LoadProgress, Result<FoundLog, StorageError>> {
+): Generator<LoadStep, Result<FoundLog, StorageError>> {
   const { disk, walPath } = source;
   const listed = tryDisk(() => segmentSequences(disk, walPath));
   if (!listed.ok) return listed;

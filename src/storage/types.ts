@@ -62,11 +62,11 @@ export type OpenOptions = {
 };
 
 /** A part of the log or of a snapshot was read. `share`: how much of the whole is done, up to 1. */
-export type LoadProgress = { readonly bytes: number; readonly share: number };
+export type LoadStep = { readonly bytes: number; readonly share: number };
 
 /** Takes part in recovery, which holds the lock of the directory and has not changed anything yet. */
 export type RecoveryLoader = {
-  segmentRead(step: LoadProgress): Promise<void>;
+  segmentRead(step: LoadStep): Promise<void>;
   /** Whether `recovered.entries` must have this entry even if it is evicted. */
   readonly needs: (entry: Entry) => boolean;
   /**

@@ -3,7 +3,7 @@
 import { ok, type Result } from "../../base/mod.ts";
 import type { KvState } from "../../kv/mod.ts";
 import type { Entry, SnapshotRef } from "../../raft/mod.ts";
-import type { LoadProgress, RecoveryLoader, SnapshotStore } from "../../storage/mod.ts";
+import type { LoadStep, RecoveryLoader, SnapshotStore } from "../../storage/mod.ts";
 import { loadSnapshot } from "../applier.ts";
 import { levelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
@@ -21,7 +21,7 @@ export class StateLoader implements RecoveryLoader {
     this.#pausedAt = options.ports.clock.now();
   }
 
-  segmentRead(step: LoadProgress): Promise<void> {
+  segmentRead(step: LoadStep): Promise<void> {
     return this.#advance("log", step);
   }
 
@@ -42,11 +42,11 @@ export class StateLoader implements RecoveryLoader {
   }
 
   #read(snapshots: SnapshotStore, ref: SnapshotRef): Promise<Result<KvState, string>> {
-    const pause = (step: LoadProgress) => this.#advance("snapshot", step);
+    const pause = (step: LoadStep) => this.#advance("snapshot", step);
     return loadSnapshot(snapshots, ref, { hash: this.#options.ports.hash, pause });
   }
 
-  async #advance(part: "log" | "snapshot", step: LoadProgress): Promise<void> {
+  async #advance(part: "log" | "snapshot", step: LoadStep): Promise<void> {
     const { ports: { clock }, onLoad } = this.#options;
     onLoad?.(part, step);
     if (clock.now() - this.#pausedAt < TURN_MS) return;
