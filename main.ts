@@ -4,15 +4,15 @@ import manifest from "./deno.json" with { type: "json" };
 import { type Context, reportCrash, run, runsNode, startsPrograms } from "./src/cli/mod.ts";
 import {
   browserOpener,
-  giveUpChildren,
   guardedPrograms,
   guardIfAsked,
   gunzip,
   inputPrograms,
   launchIfFirstProcess,
-  outside,
-  prepareForNode,
   realPorts,
+  revokeSpawnPermissions,
+  runPrivilegedSetup,
+  storeAccess,
   thisProcess,
   tlsDialer,
   tlsFetch,
@@ -30,8 +30,8 @@ const noProxy = Deno.env.get("NO_PROXY") ?? Deno.env.get("no_proxy") ?? "";
 Deno.env.set("NO_PROXY", `${noProxy},localhost,127.0.0.0/8,::1`);
 
 const process = thisProcess();
-if (runsNode(process.args)) prepareForNode();
-if (!startsPrograms(process.args)) await giveUpChildren();
+if (runsNode(process.args)) runPrivilegedSetup();
+if (!startsPrograms(process.args)) await revokeSpawnPermissions();
 const ports = realPorts();
 
 const context: Context = {
@@ -42,7 +42,7 @@ const context: Context = {
   fetch,
   tlsFetch,
   tlsDialer,
-  outside: outside(),
+  outside: storeAccess(),
   gunzip,
   prepareProgram,
   findProgram,

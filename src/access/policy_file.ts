@@ -3,7 +3,7 @@
  * a first line that contains column names, as in spreadsheets.
  */
 
-import { type Disk, DiskError, err, limits, ok, readableText, type Result } from "../base/mod.ts";
+import { decodeTextFile, type Disk, DiskError, err, limits, ok, type Result } from "../base/mod.ts";
 import { parseRule, type Rule, ruleFields, ruleText } from "./rule.ts";
 
 /** A rule and its place, such as `policy.csv:3`. */
@@ -65,7 +65,7 @@ export function readPolicyFiles(
 
 function readText(disk: Pick<Disk, "read">, path: string): Result<string, string> {
   try {
-    const text = readableText(disk.read(path, limits.policyFileBytesMax));
+    const text = decodeTextFile(disk.read(path, limits.policyFileBytesMax));
     return text.ok ? text : err(`${path}: ${text.error}`);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

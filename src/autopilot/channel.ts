@@ -13,8 +13,8 @@ import {
   limits,
   type Listener,
   NetworkError,
+  normalizeHost,
   ok,
-  plainHost,
   printableText,
   type PublicKeyBytes,
   type Result,
@@ -95,7 +95,7 @@ function sharedKey(options: AutopilotOptions, secret: string): SharedKey {
   const { ports: { hash }, keys, clusterName, dns } = options;
   // With the names, clusters that share a secret stay apart if one gets addresses of the other.
   const source = new ByteWriter().text("keva replicas").text(clusterName)
-    .text(plainHost(dns.host)).text(secret);
+    .text(normalizeHost(dns.host)).text(secret);
   const privateKey = hash.sha256(source.finish());
   return { endpoint: keys.endpointOf(privateKey), key: keys.publicKeyOf(privateKey) };
 }

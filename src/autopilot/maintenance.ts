@@ -5,7 +5,7 @@
  * there are initial members.
  */
 
-import { limits, plainHost, sleep, type Timer } from "../base/mod.ts";
+import { limits, normalizeHost, sleep, type Timer } from "../base/mod.ts";
 import { entryOf, type MemberRegistry, type RegistryEntry } from "../members/mod.ts";
 import type { Node } from "../node/mod.ts";
 import { isVoter, type NodeId } from "../raft/mod.ts";
@@ -140,7 +140,7 @@ export class Maintenance {
       if (desiredRole === "leaving" || found.some(({ name }) => name === id)) continue;
       const hosts = await findAddresses(network, location.host);
       const isListed = hosts.ok &&
-        silent.some(({ host }) => hosts.value.map(plainHost).includes(plainHost(host)));
+        silent.some(({ host }) => hosts.value.map(normalizeHost).includes(normalizeHost(host)));
       if (isListed || entryOf(this.node.registry, id)?.directory !== directory) continue;
       const since = before.get(directory) ?? clock.now();
       this.#goneSince.set(directory, since);

@@ -3,11 +3,11 @@
 import {
   type Address,
   err,
-  fewLines,
   limits,
   type Network,
   NetworkError,
   ok,
+  problemListText,
   type Result,
 } from "../base/mod.ts";
 import { isProvisional, type MemberRegistry } from "../members/mod.ts";
@@ -58,7 +58,7 @@ async function askAll(channel: Channel, addresses: readonly Address[]): Promise<
 
 /** Several findings as a part of one sentence. */
 export function factsText(facts: readonly string[]): string {
-  return fewLines(facts).replaceAll("\n", ", ");
+  return problemListText(facts).replaceAll("\n", ", ");
 }
 
 /** What tells clusters of one name apart. Null while it is not known. */

@@ -6,14 +6,14 @@
 import {
   type Addressing,
   ADDRESSINGS,
+  decodeTextFile,
   DiskError,
-  ENDPOINT_FORM,
   type OutsideFiles,
   parseStoreUrl,
   printableText,
-  readableText,
   type Result,
   Secret,
+  STORE_URL_RULE,
 } from "../base/mod.ts";
 import type { BucketUrlOptions } from "./s3_address.ts";
 import { configProfile, credentialsProfile, type ProfileValues } from "./s3_profile.ts";
@@ -116,7 +116,7 @@ function mustBe({ name, text }: Given, allowed: string): StoreError {
 function endpointOf(given: Given | undefined): string | undefined {
   if (given === undefined) return undefined;
   const endpoint = parseStoreUrl(given.text);
-  if (endpoint === null) throw mustBe(given, ENDPOINT_FORM);
+  if (endpoint === null) throw mustBe(given, STORE_URL_RULE);
   return endpoint;
 }
 
@@ -272,7 +272,7 @@ async function readText({ files }: AccessSources, file: File): Promise<string> {
   const unusable = (reason: string) =>
     refuse(`${printableText(file.what)} cannot be used: ${reason}`);
   try {
-    const text = readableText(await files.read(file.path, FILE_BYTES_MAX));
+    const text = decodeTextFile(await files.read(file.path, FILE_BYTES_MAX));
     return text.ok ? text.value : unusable(text.error);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

@@ -32,7 +32,7 @@ function isIpv6(text: string): boolean {
 }
 
 /** The same result for all spellings of an address: lower case, without a dot at the end. */
-export function plainHost(host: string): string {
+export function normalizeHost(host: string): string {
   const name = withoutDot(host.toLowerCase());
   return URL.parse(`http://[${name}]`)?.hostname.slice(1, -1) ?? name;
 }
@@ -46,7 +46,7 @@ function withoutDot(name: string): string {
  * reserved for loopback (RFC 6761). The addresses of other names can change after the check.
  */
 export function isLoopback(host: string): boolean {
-  const name = plainHost(host);
+  const name = normalizeHost(host);
   return name === "localhost" || name.endsWith(".localhost") || name === "::1" ||
     /^::ffff:7f[0-9a-f]{2}:/.test(name) ||
     (name.startsWith("127.") && isIpv4(name));
@@ -101,7 +101,7 @@ export function parseLocation(text: string): Result<Location, string> {
   if (peer?.port === undefined || user?.port === undefined || more.length > 0) {
     return err("must be HOST:PORT,HOST:PORT, first for other nodes and then for clients");
   }
-  if (plainHost(peer.host) !== plainHost(user.host) || peer.port === user.port) {
+  if (normalizeHost(peer.host) !== normalizeHost(user.host) || peer.port === user.port) {
     return err("must have one host and two different ports");
   }
   return ok({ host: peer.host, peerPort: peer.port, userPort: user.port });
@@ -109,10 +109,10 @@ export function parseLocation(text: string): Result<Location, string> {
 
 /** A node can listen on such an address, but others cannot reach it there. */
 export function isWildcard(host: string): boolean {
-  return ["0.0.0.0", "::"].includes(plainHost(host));
+  return ["0.0.0.0", "::"].includes(normalizeHost(host));
 }
 
-export const NODE_NAME = "1 to 64 visible ASCII characters without spaces";
+export const NODE_NAME_RULE = "1 to 64 visible ASCII characters without spaces";
 
 /** Such a name can be used in logs, tables and directories. */
 export function isNodeName(text: string): boolean {

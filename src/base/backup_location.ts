@@ -1,6 +1,6 @@
 /** Where backups are stored, as users write it: a path, or `s3://bucket/prefix` and its store. */
 
-import { pathDoubt, pathFault } from "./path.ts";
+import { pathProblem, pathWarning } from "./path.ts";
 import { err, ok, type Result } from "./result.ts";
 import { printableText } from "./text.ts";
 
@@ -19,7 +19,7 @@ export function parseBackupLocation(text: string): Result<BackupLocation, string
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
   const shown = `"${printableText(text.slice(0, 64))}"`;
   if (scheme === undefined) {
-    const fault = pathFault(text) ?? pathDoubt(text);
+    const fault = pathProblem(text) ?? pathWarning(text);
     return fault === null ? ok({ kind: "path", path: text }) : err(fault);
   }
   if (scheme.toLowerCase() !== "s3") {
@@ -41,7 +41,7 @@ export function parseBackupLocation(text: string): Result<BackupLocation, string
 export const ADDRESSINGS = ["auto", "path", "virtual"] as const;
 export type Addressing = typeof ADDRESSINGS[number];
 
-export const ENDPOINT_FORM = "http:// or https:// with a host";
+export const STORE_URL_RULE = "http:// or https:// with a host";
 
 /** The URL of a store without a slash at its end, or null if `text` is none. */
 export function parseStoreUrl(text: string): string | null {

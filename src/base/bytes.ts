@@ -88,7 +88,7 @@ export function printable(bytes: Uint8Array, lengthMax = 64): string {
 /**
  * `bytes` itself, or a copy if it is only a small part of a buffer that would stay in memory with it.
  */
-export function withoutRest(bytes: Uint8Array): Uint8Array {
+export function copyIfSmallView(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : bytes.slice();
 }
 

@@ -6,7 +6,7 @@ export const V8_TYPE = "application/x-v8";
 export const U64_TYPE = "application/x-u64le";
 
 /** What a versionstamp adds to a key: the byte 2, 20 hexadecimal digits, and the byte 0. */
-export const STAMP_BYTES = 22;
+export const VERSIONSTAMP_KEY_BYTES = 22;
 
 /** The revision as a big-endian u64, and two zeros. */
 export function versionstampOf(revision: number): Uint8Array {

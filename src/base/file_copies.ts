@@ -17,7 +17,7 @@ export type CopiedFile = { readonly path: string; readonly isSecret?: boolean };
  * Reads files again, and resolves within seconds. If one of them hangs, `again` is called when that has
  * ended.
  */
-export type Refresh = (again: () => void) => Promise<void>;
+export type RefreshFiles = (again: () => void) => Promise<void>;
 
 type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions | undefined };
 

@@ -38,7 +38,7 @@ export type HealthProblem = {
  * The most serious problem of a member, or null. `leader` is the member that leads, with its report if
  * there is one. Without a leader, no member is to blame for having no link with it.
  */
-export function problemOf(
+export function healthProblemOf(
   { id, status }: ReportedMember,
   leader: ReportedMember | undefined,
 ): HealthProblem | null {
@@ -59,7 +59,7 @@ export function problemOf(
 
 /** Whether clients should be sent to a member. With a full disk it still reads, and forwards writes. */
 export function servesClients(member: ReportedMember, leader: ReportedMember | undefined): boolean {
-  const problem = problemOf(member, leader);
+  const problem = healthProblemOf(member, leader);
   return problem === null || problem.kind === "diskFull";
 }
 
@@ -84,7 +84,7 @@ export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T 
 }
 
 /** Whether one of two members reports that messages between them do not pass in both directions. */
-export function lackLink(one: ReportedMember, other: ReportedMember): boolean {
+export function isLinkBroken(one: ReportedMember, other: ReportedMember): boolean {
   const misses = ({ status }: ReportedMember, { id }: ReportedMember) =>
     status?.linked?.includes(id) === false || status?.unheard?.includes(id) === true;
   return one.id !== other.id && (misses(one, other) || misses(other, one));
@@ -93,7 +93,7 @@ export function lackLink(one: ReportedMember, other: ReportedMember): boolean {
 function isCutOff(member: ReportedMember, leader: ReportedMember): boolean {
   if (member.id === leader.id) return false;
   const isDeposed = member.status?.role === "leader";
-  return isDeposed || member.status?.leader === null || lackLink(member, leader);
+  return isDeposed || member.status?.leader === null || isLinkBroken(member, leader);
 }
 
 function outageText({ reason }: { readonly reason: string }): string {

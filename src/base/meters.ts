@@ -80,7 +80,7 @@ export class RecentHistogram {
     const { bounds, counts } = this.#histogram.snapshot();
     const before = this.#previousStart.counts;
     const since = counts.map((count, bucket) => count - (before[bucket] as number));
-    return countOf({ counts: since }) < countMin
+    return totalCount({ counts: since }) < countMin
       ? undefined
       : quantile({ bounds, counts: since }, q);
   }
@@ -88,7 +88,7 @@ export class RecentHistogram {
 
 type Buckets = Pick<Distribution, "bounds" | "counts">;
 
-export function countOf({ counts }: Pick<Buckets, "counts">): number {
+export function totalCount({ counts }: Pick<Buckets, "counts">): number {
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
@@ -99,7 +99,7 @@ export function countOf({ counts }: Pick<Buckets, "counts">): number {
 export function quantile(buckets: Buckets, q: number): number | undefined {
   assert(q > 0 && q <= 1, "a quantile is a share");
   const { bounds, counts } = buckets;
-  const total = countOf(buckets);
+  const total = totalCount(buckets);
   if (total === 0) return undefined;
   let rest = q * total;
   for (const [bucket, bound] of bounds.entries()) {

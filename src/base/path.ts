@@ -7,7 +7,7 @@ const SHELL_SYNTAX = /^~|\$(?=[\w{(])/;
 const QUOTES = /^["'“”‘’`]|["'“”‘’`]$/;
 
 /** What is wrong with `path`, as the end of a sentence that begins with its setting; or null. */
-export function pathFault(path: string): string | null {
+export function pathProblem(path: string): string | null {
   if (path === "") return "is an empty path";
   if (path.length > PATH_LENGTH_MAX) {
     return `must be a path of at most ${PATH_LENGTH_MAX} characters, not ${path.length}`;
@@ -21,7 +21,7 @@ export function pathFault(path: string): string | null {
  * Why a valid path may not be what the user means, or null. `~/data` is taken
  * literally, so the data would not be where the user looks for it.
  */
-export function pathDoubt(path: string): string | null {
+export function pathWarning(path: string): string | null {
   const start = `is ${shown(path)}: `;
   if (/^\s|\s$/.test(path)) return `${start}the spaces around it are part of the path`;
   if (QUOTES.test(path)) return `${start}the quotes are part of the path`;

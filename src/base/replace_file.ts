@@ -26,7 +26,7 @@ export async function replaceFile(
  * For a file that each start writes anew. On a full disk the old one makes room, so that the start does
  * not fail. Throws `DiskError`.
  */
-export async function renewFile(
+export async function replaceFileEvenIfFull(
   disk: Disk,
   place: { readonly path: string; readonly temporary: string },
   bytes: Uint8Array,

@@ -16,7 +16,7 @@ export function printableText(text: string): string {
 export const PROBLEMS_MAX = 20;
 
 /** The first problems, one per line, and the number of the others. */
-export function fewLines(problems: readonly string[]): string {
+export function problemListText(problems: readonly string[]): string {
   const first = problems.slice(0, PROBLEMS_MAX);
   const left = problems.length - first.length;
   return [...first, ...left === 0 ? [] : [`${left} more problems`]].join("\n");

@@ -10,7 +10,7 @@ const BYTE_ORDER_MARK = "\ufeff";
 const LINE_FEED = 0x0a;
 
 /** The text without its byte-order mark, each line ended by `\n`; or what is wrong with it. */
-export function readableText(bytes: Uint8Array): Result<string, string> {
+export function decodeTextFile(bytes: Uint8Array): Result<string, string> {
   const text = decoded(bytes);
   if (!text.ok) return text;
   const { value } = text;

@@ -9,7 +9,7 @@ import type { Clock } from "./ports.ts";
  * Calls `use` with all bytes of `pieces`, part by part, at most `limits.turnBytesMax` in each turn.
  * `at` is the number of bytes before the part.
  */
-export async function inTurns(
+export async function processInChunks(
   clock: Pick<Clock, "yield">,
   pieces: readonly Uint8Array[],
   use: (part: Uint8Array, at: number) => void,

@@ -8,7 +8,7 @@ const KEEPS_QUOTES = "KEVA_CLUSTER_NAME";
 const QUOTED = /^(["'])(.*)\1$/s;
 
 /** Removes empty variables, and surrounding spaces and quotes from the others. */
-export function readVariables(env: Readonly<Record<string, string>>): Record<string, string> {
+export function cleanVariables(env: Readonly<Record<string, string>>): Record<string, string> {
   const variables = Object.entries(env).map(([name, text]): [string, string] => {
     const value = text.trim();
     return [name, name === KEEPS_QUOTES ? value : value.replace(QUOTED, "$2").trim()];

@@ -10,7 +10,7 @@ import type {
   Network,
   Output,
   PrepareProgram,
-  Refresh,
+  RefreshFiles,
   Result,
   SecureNetwork,
   SignalName,
@@ -64,7 +64,7 @@ export type LogSettings = {
 export type TlsInFiles = {
   readonly credentials: Partial<TlsCredentials>;
   /** Reads the files again. */
-  readonly refresh: Refresh;
+  readonly refresh: RefreshFiles;
   /** What `refresh` has read, or an error if the node could not use it. */
   readonly source: () => Result<Partial<TlsCredentials>, string>;
 };

@@ -2,7 +2,7 @@
 
 import { Command, CommanderError } from "@commander-js/extra-typings";
 import { closest, distance } from "fastest-levenshtein";
-import { printableText, readVariables } from "../base/mod.ts";
+import { cleanVariables, printableText } from "../base/mod.ts";
 import type { Context } from "./context.ts";
 import {
   type CommandError,
@@ -173,7 +173,7 @@ for delete. Exit codes: 0 success, 1 failure, 2 wrong usage.`;
 /** Runs the command that the arguments name. Never throws. */
 export async function run(given: Context): Promise<number> {
   const finishing: (() => Promise<void>)[] = [];
-  const context = { ...given, env: readVariables(given.env), finishing };
+  const context = { ...given, env: cleanVariables(given.env), finishing };
   try {
     const args = withCommand(context.args);
     if (VERSION_WORDS.includes(args[0] ?? "")) {

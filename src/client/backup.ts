@@ -1,7 +1,7 @@
 /** The state of the cluster as a snapshot file, as it arrives. */
 
 import { abortableBody } from "../base/mod.ts";
-import { KevaError, notKeva } from "./error.ts";
+import { KevaError, notKevaError } from "./error.ts";
 import type { Transport } from "./transport.ts";
 import type { BackupStream } from "./types.ts";
 
@@ -29,7 +29,7 @@ export async function openBackup(
   const revision = Number(headers.get("keva-revision") ?? NaN);
   if (body === null || !Number.isSafeInteger(revision)) {
     end();
-    throw notKeva(`${response.url} did not answer with a backup`);
+    throw notKevaError(`${response.url} did not answer with a backup`);
   }
   const chunks = chunksOf(abortableBody(body, ending.signal), { url: response.url, end, signal });
   const [cluster = "", clusterId = ""] = ["keva-cluster", "keva-cluster-id"].map((name) =>

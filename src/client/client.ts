@@ -5,14 +5,14 @@ import { openBackup } from "./backup.ts";
 import { Discovery } from "./discovery.ts";
 import { requestDrain } from "./drain.ts";
 import { parseEndpoint } from "./endpoint.ts";
-import { KevaError, notKeva } from "./error.ts";
+import { KevaError, notKevaError } from "./error.ts";
 import { base64, jsonBytes } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
 import { bytesParameter, keyTarget } from "./key_target.ts";
 import { currentRevision, list, readParameters, type RequestPage } from "./list.ts";
-import { acquire, holder, watchHolder } from "./lock.ts";
+import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { NodeOrder } from "./node_order.ts";
-import { type Answer, type Fetch, type Request, Stamp, Transport } from "./transport.ts";
+import { type Answer, AsOfStamp, type Fetch, type Request, Transport } from "./transport.ts";
 import type {
   AuthorityView,
   BackupStream,
@@ -309,7 +309,7 @@ export class KevaClient {
    * came, also those that use etcd's API. Stop the work when the lock's `signal` aborts.
    */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
-    return await acquire(this, bytesOf(name), options);
+    return await acquireLock(this, bytesOf(name), options);
   }
 
   /** Waits until this caller leads. An election is a lock whose `value` says who holds it. */
@@ -448,14 +448,19 @@ export class KevaClient {
     // Nodes of earlier versions refuse fields that they do not know.
     const access = (prefixes.length > 0 || readOnly) && { prefixes, readOnly };
     const sent = jsonRequest({ name, roles, ...access });
-    const request = { method: "POST", target: "/v1/tokens", ...sent, asOf: new Stamp() } as const;
+    const request = {
+      method: "POST",
+      target: "/v1/tokens",
+      ...sent,
+      asOf: new AsOfStamp(),
+    } as const;
     return await this.#json(request, options);
   }
 
   /** Makes a secret with which {@link logIn} gets a token, once. Earlier ones for the name end. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
     const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
-    const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new Stamp() };
+    const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new AsOfStamp() };
     return await this.#json({ method: "POST", ...about }, options);
   }
 
@@ -475,7 +480,7 @@ export class KevaClient {
   /** Revokes a token, or the invitation for one. */
   async revokeToken(nameOrId: string, options: CallOptions = {}): Promise<TokenChange> {
     const target = `/v1/tokens?name=${encodeURIComponent(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
   }
 
   /** All rules that apply on the node that answers. */
@@ -489,13 +494,18 @@ export class KevaClient {
       { rule },
       options.keepAdmin === true ? { "keva-keep-admin": "true" } : {},
     );
-    const request = { method: "POST", target: "/v1/policy", ...sent, asOf: new Stamp() } as const;
+    const request = {
+      method: "POST",
+      target: "/v1/policy",
+      ...sent,
+      asOf: new AsOfStamp(),
+    } as const;
     return await this.#json(request, options);
   }
 
   async removePolicy(rule: string, options: CallOptions = {}): Promise<PolicyChange> {
     const target = `/v1/policy?rule=${encodeURIComponent(rule)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
   }
 
   /** Whether the policy allows an action, and which rule decides. */
@@ -543,7 +553,7 @@ export class KevaClient {
   /** Revokes the certificate with this id, or all with this name, and closes their connections. */
   async revokeCertificate(nameOrId: string, options: CallOptions = {}): Promise<Revocation> {
     const target = `${CERTIFICATES}?name=${encodeURIComponent(nameOrId)}`;
-    return await this.#json({ method: "DELETE", target, asOf: new Stamp() }, options);
+    return await this.#json({ method: "DELETE", target, asOf: new AsOfStamp() }, options);
   }
 
   /** Stops the search for members, which runs in the background. Calls still work afterwards. */
@@ -559,14 +569,19 @@ export class KevaClient {
       ? target
       : withParameters(target, { name: encodeURIComponent(name) });
     const request = { method, target: named, sendsTimeout: true, isRepeatable: true };
-    return await this.#json({ ...request, asOf: new Stamp() }, options);
+    return await this.#json({ ...request, asOf: new AsOfStamp() }, options);
   }
 
   #changeAuthority<T>(
     change: Pick<Request, "target" | "headers" | "body">,
     options: CallOptions,
   ): Promise<T> {
-    const request = { method: "POST", ...change, isRepeatable: true, asOf: new Stamp() } as const;
+    const request = {
+      method: "POST",
+      ...change,
+      isRepeatable: true,
+      asOf: new AsOfStamp(),
+    } as const;
     return this.#json(request, options);
   }
 
@@ -666,7 +681,7 @@ function json({ response, body }: Answer): Record<string, unknown> {
     // Reported below.
   }
   const message = `${response.url} answered ${response.status} without a JSON object`;
-  throw notKeva(message, { effect: "unknown", status: response.status });
+  throw notKevaError(message, { effect: "unknown", status: response.status });
 }
 
 function badEndpoint(message: string): KevaError {

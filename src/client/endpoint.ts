@@ -49,12 +49,12 @@ function hostOf(written: string): string | null {
   return hostname.startsWith("0.") && hostname !== "0.0.0.0" ? null : hostname;
 }
 
-export function textOf({ host, port }: Endpoint): string {
+export function endpointText({ host, port }: Endpoint): string {
   return `${host}:${port}`;
 }
 
 export function urlOf(endpoint: Endpoint): string {
-  return `${endpoint.scheme}://${textOf(endpoint)}`;
+  return `${endpoint.scheme}://${endpointText(endpoint)}`;
 }
 
 /** Endpoints separated by commas. A comma at the end is allowed. */

@@ -20,7 +20,7 @@ export type KevaErrorDetails = {
 
 /**
  * A call that failed. `code` comes from the node (`noLeader`, `valueTooLarge`, …) or from the
- * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKeva`, `notJson`,
+ * client: `unreachable`, `tlsFailed`, `connectionLost`, `timeout`, `aborted`, `notKevaError`, `notJson`,
  * `badEndpoint`, `nodeUnknown`, `tokenUnsendable`, `leaseLost`, `lockBusy`.
  */
 export class KevaError extends Error {
@@ -44,7 +44,8 @@ export class KevaError extends Error {
 }
 
 /** The advice for a write whose effect is unknown. */
-export const FIND_OUT = "Read the key to see whether the write happened before you send it again.";
+export const UNKNOWN_EFFECT_ADVICE =
+  "Read the key to see whether the write happened before you send it again.";
 
 /** What a status means if a proxy in front of the nodes sent it. */
 const PROXY_STATUSES: Readonly<Record<number, string>> = {
@@ -55,7 +56,7 @@ const PROXY_STATUSES: Readonly<Record<number, string>> = {
 };
 
 /** The error for a response that cannot come from a node. */
-export function notKeva(
+export function notKevaError(
   message: string,
   details: Partial<KevaErrorDetails> = {},
 ): KevaError {
@@ -67,7 +68,7 @@ export function notKeva(
  * Reads `application/problem+json`. Nodes send all errors in this format. Another one comes from a
  * proxy, which may have forwarded the request, unless it was too large.
  */
-export async function errorOf(response: Response, isWrite: boolean): Promise<KevaError> {
+export async function errorFromResponse(response: Response, isWrite: boolean): Promise<KevaError> {
   const problem = await problemOf(response);
   const { status } = response;
   if (problem === null) {
@@ -76,7 +77,7 @@ export async function errorOf(response: Response, isWrite: boolean): Promise<Kev
     const message = meaning === undefined
       ? `${response.url} answered ${status} in a format that Keva does not use`
       : `${response.url} answered ${status}: ${meaning}`;
-    return notKeva(message, {
+    return notKevaError(message, {
       effect: isWrite && !isTooLarge ? "unknown" : "none",
       ...isTooLarge && { next: "Raise its limit, which is client_max_body_size in nginx." },
       status,

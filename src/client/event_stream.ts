@@ -1,8 +1,8 @@
 /** Decodes the Server-Sent Events of a watch. */
 
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { notKeva } from "./error.ts";
-import { jsonBytes, lifetimeIn } from "./json_fields.ts";
+import { notKevaError } from "./error.ts";
+import { jsonBytes, lifetimeFields } from "./json_fields.ts";
 import type { WatchEvent } from "./types.ts";
 
 /** Returns null for kinds of events that this version does not know. */
@@ -13,7 +13,7 @@ export type Decode<T> = (message: EventSourceMessage) => T | null;
  * node does not buffer the rest either: it only stores the position of the watch in its history.
  * Calls `beforeRead` each time before it waits for the node.
  */
-export async function* eventsOf<T>(
+export async function* readEvents<T>(
   body: ReadableStream<Uint8Array>,
   { decode, beforeRead }: { readonly decode: Decode<T>; readonly beforeRead: () => void },
 ): AsyncGenerator<T, void, void> {
@@ -38,15 +38,15 @@ export async function* eventsOf<T>(
   }
 }
 
-export function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEvent | null {
-  const fields = fieldsOf(data);
+export function decodeWatchEvent({ event: kind, data, id }: EventSourceMessage): WatchEvent | null {
+  const fields = parseEventData(data);
   // An empty id means that a watch cannot continue after this event.
   const common = { revision: Number(fields["revision"]), ...id && { id } };
   switch (kind) {
     case "put": {
       const [key, value] = [bytesIn(fields, "key"), bytesIn(fields, "value")];
       const contentType = String(fields["contentType"] ?? "");
-      return { kind, key, value, contentType, ...lifetimeIn(fields), ...common };
+      return { kind, key, value, contentType, ...lifetimeFields(fields), ...common };
     }
     case "delete":
       return { kind, key: bytesIn(fields, "key"), ...common };
@@ -59,17 +59,17 @@ export function eventOf({ event: kind, data, id }: EventSourceMessage): WatchEve
   }
 }
 
-export function fieldsOf(data: string): Record<string, unknown> {
+export function parseEventData(data: string): Record<string, unknown> {
   try {
     return JSON.parse(data);
   } catch (cause) {
     const next = "Check the proxies between this client and the node.";
-    throw notKeva("an event of the watch is not JSON", { next, cause });
+    throw notKevaError("an event of the watch is not JSON", { next, cause });
   }
 }
 
 function bytesIn(fields: Record<string, unknown>, name: string): Uint8Array {
   const bytes = jsonBytes(fields, name);
-  if (bytes === undefined) throw notKeva(`an event of the watch has no ${name}`);
+  if (bytes === undefined) throw notKevaError(`an event of the watch has no ${name}`);
   return bytes;
 }

@@ -12,7 +12,7 @@ export function jsonBytes(fields: Record<string, unknown>, name: string): Uint8A
 }
 
 /** When the item expires, or its lease. Empty if it is permanent. */
-export function lifetimeIn(
+export function lifetimeFields(
   { expiresMs, lease }: Record<string, unknown>,
 ): { readonly expiresMs?: number; readonly lease?: string } {
   if (typeof lease === "string") return { lease };

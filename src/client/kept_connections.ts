@@ -13,16 +13,16 @@ type Fetch = typeof fetch;
 /** Per function, because all clients with the same `fetch` share its connections. */
 const nodes = new WeakMap<Fetch, Set<string>>();
 
-export function noteAnswer(by: Fetch, endpoint: Endpoint): void {
+export function recordAnswer(by: Fetch, endpoint: Endpoint): void {
   const known = nodes.get(by) ?? new Set();
   nodes.set(by, known.add(urlOf(endpoint)));
 }
 
-export function mayBeKept(by: Fetch, endpoint: Endpoint): boolean {
+export function mayHaveOpenConnection(by: Fetch, endpoint: Endpoint): boolean {
   return nodes.get(by)?.has(urlOf(endpoint)) === true;
 }
 
 /** A node that refuses a connection is not running, so the old connections are closed. */
-export function noteRefusal(by: Fetch, endpoint: Endpoint): void {
+export function recordRefusal(by: Fetch, endpoint: Endpoint): void {
   nodes.get(by)?.delete(urlOf(endpoint));
 }

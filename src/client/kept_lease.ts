@@ -28,7 +28,7 @@ export class Stopwatch {
   }
 }
 
-export type Renewing = { renewLease(id: string, options: CallOptions): Promise<Lease> };
+export type LeaseRenewer = { renewLease(id: string, options: CallOptions): Promise<Lease> };
 
 type KeeperOptions = KeepOptions & {
   readonly lease: Lease;
@@ -48,7 +48,7 @@ export class LeaseKeeper implements KeptLease {
   /** Why the last renewal failed. Undefined if it succeeded. */
   #failure: KevaError | undefined;
 
-  constructor(client: Renewing, { lease, sinceSent, noticeMs, onRenewed }: KeeperOptions) {
+  constructor(client: LeaseRenewer, { lease, sinceSent, noticeMs, onRenewed }: KeeperOptions) {
     this.id = lease.id;
     this.#ttlMs = lease.ttlMs;
     this.#noticeMs = noticeMs ?? lease.ttlMs / 10;
@@ -68,7 +68,7 @@ export class LeaseKeeper implements KeptLease {
   isHeld(): boolean {
     if (!this.signal.aborted && this.remainingMs <= this.#noticeMs) {
       const why = this.#failure === undefined ? "" : ` (${this.#failure.message})`;
-      this.end(leaseLost(`the lease ${this.id} was not renewed in time${why}`, this.#failure));
+      this.end(leaseLostError(`the lease ${this.id} was not renewed in time${why}`, this.#failure));
     }
     return !this.signal.aborted;
   }
@@ -90,7 +90,7 @@ export class LeaseKeeper implements KeptLease {
     }
   }
 
-  async #renewAlways(client: Renewing, onRenewed: KeepOptions["onRenewed"]): Promise<void> {
+  async #renewAlways(client: LeaseRenewer, onRenewed: KeepOptions["onRenewed"]): Promise<void> {
     while (this.isHeld()) {
       const dueInMs = this.intervalMs - this.#sinceSent.elapsedMs;
       if (dueInMs > 0) await pause(Math.min(dueInMs, TIMER_MS_MAX), this.signal);
@@ -99,7 +99,7 @@ export class LeaseKeeper implements KeptLease {
     }
   }
 
-  async #renew(client: Renewing): Promise<boolean> {
+  async #renew(client: LeaseRenewer): Promise<boolean> {
     const sinceSent = new Stopwatch();
     const timeoutMs = Math.min(
       Math.ceil(this.remainingMs - this.#noticeMs),
@@ -111,7 +111,7 @@ export class LeaseKeeper implements KeptLease {
       if (!(error instanceof KevaError)) throw error;
       this.#failure = error;
       if (error.code === "leaseMissing") {
-        this.end(leaseLost(`the lease ${this.id} has expired or was revoked`, error));
+        this.end(leaseLostError(`the lease ${this.id} has expired or was revoked`, error));
       }
       return false;
     }
@@ -123,7 +123,7 @@ export class LeaseKeeper implements KeptLease {
   }
 }
 
-export function leaseLost(message: string, cause?: KevaError): KevaError {
+export function leaseLostError(message: string, cause?: KevaError): KevaError {
   const next = "Stop the work that depends on it.";
   return new KevaError({ code: "leaseLost", effect: "none", message, next, cause });
 }

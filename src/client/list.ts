@@ -1,7 +1,7 @@
 /** Reads a list page by page. Without a revision, each page shows the newest state. */
 
-import { KevaError, notKeva } from "./error.ts";
-import { jsonBytes, lifetimeIn } from "./json_fields.ts";
+import { KevaError, notKevaError } from "./error.ts";
+import { jsonBytes, lifetimeFields } from "./json_fields.ts";
 import { bytesParameter } from "./key_target.ts";
 import type { Listed, ListOptions } from "./types.ts";
 
@@ -80,13 +80,13 @@ function itemOf(item: Record<string, unknown>): Listed {
   const about = {
     revision: Number(revision),
     contentType: String(contentType),
-    ...lifetimeIn(item),
+    ...lifetimeFields(item),
     ...version !== undefined &&
       { createdRevision: Number(createdRevision), version: Number(version) },
     bytes: Number(bytes),
   };
   const key = jsonBytes(item, "key");
   const value = jsonBytes(item, "value");
-  if (key === undefined) throw notKeva("the node listed an item without a key");
+  if (key === undefined) throw notKevaError("the node listed an item without a key");
   return value === undefined ? { key, ...about } : { key, ...about, value };
 }

@@ -10,7 +10,7 @@
 import { bytesEqual, concat, printedKey, utf8 } from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
-import { LeaseKeeper, leaseLost, type Renewing, Stopwatch } from "./kept_lease.ts";
+import { LeaseKeeper, leaseLostError, type LeaseRenewer, Stopwatch } from "./kept_lease.ts";
 import type {
   Bytes,
   CallOptions,
@@ -25,10 +25,10 @@ import type {
   PutAnswer,
   PutOptions,
 } from "./types.ts";
-import { ifAvailable, isTransient, wakeUps, type Watching } from "./wake_ups.ts";
+import { ifAvailable, isTransient, wakeUps, type WatchClient } from "./wake_ups.ts";
 
 /** The methods of `KevaClient` that locks use. */
-type Client = Renewing & Watching & {
+type Client = LeaseRenewer & WatchClient & {
   get(key: Bytes, options: GetOptions): Promise<Item | null>;
   put(key: Bytes, value: Bytes, options: PutOptions): Promise<PutAnswer>;
   list(options: ListOptions): AsyncIterable<Listed>;
@@ -46,7 +46,11 @@ const READ_INTERVAL_MS_MAX = 5_000;
 const WAIT_MS_MAX = 2 ** 31 - 1;
 
 /** Waits for the lock. A waiter whose lease or key is lost goes to the end of the queue. */
-export async function acquire(client: Client, name: Uint8Array, given: LockOptions): Promise<Lock> {
+export async function acquireLock(
+  client: Client,
+  name: Uint8Array,
+  given: LockOptions,
+): Promise<Lock> {
   const options = { ...given, ttlMs: given.ttlMs ?? TTL_MS };
   const prefix = prefixOf(name);
   if (!(options.ttlMs - (options.noticeMs ?? 0) >= USABLE_MS_MIN)) {
@@ -198,7 +202,7 @@ class Place implements Lock {
 
   #keyLost(refusal?: KevaError): void {
     const what = refusal ? `cannot be read (${refusal.message})` : "was deleted or replaced";
-    this.#keeper.end(leaseLost(`the key ${printedKey(this.key)} ${what}`, refusal));
+    this.#keeper.end(leaseLostError(`the key ${printedKey(this.key)} ${what}`, refusal));
   }
 }
 

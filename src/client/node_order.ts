@@ -5,7 +5,7 @@
  * members or the leader have changed.
  */
 
-import { type Endpoint, textOf } from "./endpoint.ts";
+import { type Endpoint, endpointText } from "./endpoint.ts";
 
 /** A member of the cluster, and the endpoint at which it answered. */
 export type KnownMember = {
@@ -41,7 +41,7 @@ export class NodeOrder {
   /** All endpoints, in the order in which they should be tried. */
   order(kind: "read" | "write"): Endpoint[] {
     const all = [...this.#ordered(kind), ...rotated(this.given, this.#preferred)];
-    const once = new Map(all.map((endpoint) => [textOf(endpoint), endpoint]));
+    const once = new Map(all.map((endpoint) => [endpointText(endpoint), endpoint]));
     const [good, avoided]: [Endpoint[], Endpoint[]] = [[], []];
     for (const endpoint of once.values()) {
       (this.#isAvoided(endpoint) ? avoided : good).push(endpoint);
@@ -51,11 +51,11 @@ export class NodeOrder {
 
   answered(endpoint: Endpoint): void {
     this.#preferred = endpoint;
-    this.#failedAtMs.delete(textOf(endpoint));
+    this.#failedAtMs.delete(endpointText(endpoint));
   }
 
   failed(endpoint: Endpoint): void {
-    this.#failedAtMs.set(textOf(endpoint), performance.now());
+    this.#failedAtMs.set(endpointText(endpoint), performance.now());
     this.#isOutdated = true;
   }
 
@@ -88,7 +88,7 @@ export class NodeOrder {
   }
 
   #isAvoided(endpoint: Endpoint): boolean {
-    const failedAtMs = this.#failedAtMs.get(textOf(endpoint));
+    const failedAtMs = this.#failedAtMs.get(endpointText(endpoint));
     return failedAtMs !== undefined && performance.now() < failedAtMs + AVOIDED_MS;
   }
 }

@@ -1,6 +1,6 @@
 /** Explains failed TLS connections, which runtimes report only in their own words. */
 
-import { type Endpoint, textOf } from "./endpoint.ts";
+import { type Endpoint, endpointText } from "./endpoint.ts";
 
 type Sentences = { readonly message: string; readonly next: string };
 
@@ -58,7 +58,7 @@ const NO_HTTP = /invalid HTTP version parsed|HPE_INVALID_CONSTANT/;
  * All that `fetch` says about a failure. Deno 2.7 says it in the message, Deno 2.9 in the message of
  * the cause, and Node in the code of the cause.
  */
-export function reportOf(failure: TypeError): string {
+export function fetchErrorText(failure: TypeError): string {
   const { cause } = failure as { cause?: { code?: unknown; message?: unknown } };
   return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
 }
@@ -66,8 +66,8 @@ export function reportOf(failure: TypeError): string {
 /** Null if the failure has nothing to do with TLS. */
 export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | null {
   if (!(failure instanceof TypeError)) return null;
-  const text = reportOf(failure);
-  const where = textOf(endpoint);
+  const text = fetchErrorText(failure);
+  const where = endpointText(endpoint);
   if (endpoint.scheme === "http") {
     if (!NO_HTTP.test(text)) return null;
     const message = `${where} does not speak plain HTTP`;

@@ -8,12 +8,12 @@
 
 import { limits, unlessAborted } from "../base/mod.ts";
 import { Deadline, pause } from "./deadline.ts";
-import { type Endpoint, textOf, urlOf } from "./endpoint.ts";
-import { errorOf, FIND_OUT, KevaError } from "./error.ts";
-import { mayBeKept, noteAnswer, noteRefusal } from "./kept_connections.ts";
+import { type Endpoint, endpointText, urlOf } from "./endpoint.ts";
+import { errorFromResponse, KevaError, UNKNOWN_EFFECT_ADVICE } from "./error.ts";
+import { mayHaveOpenConnection, recordAnswer, recordRefusal } from "./kept_connections.ts";
 import type { NodeOrder } from "./node_order.ts";
 import { checkSendable } from "./sendable.ts";
-import { reportOf, tlsFailure, tlsHint } from "./tls_failure.ts";
+import { fetchErrorText, tlsFailure, tlsHint } from "./tls_failure.ts";
 
 /** The standard function `fetch`. */
 export type Fetch = typeof fetch;
@@ -35,7 +35,7 @@ export type Request = {
    * For an administrative change. The first node answers with a stamp of the present, which all
    * later attempts carry, so that one that arrives late changes nothing that is newer.
    */
-  readonly asOf?: Stamp;
+  readonly asOf?: AsOfStamp;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
@@ -43,7 +43,7 @@ export type Request = {
 };
 
 /** The value of `Keva-As-Of`, which all attempts of one request share. */
-export class Stamp {
+export class AsOfStamp {
   /** Nodes of earlier versions ignore it, and make the change at once. */
   text = "now";
 }
@@ -198,7 +198,7 @@ export class Transport {
   ): Promise<T | KevaError> {
     const isWrite = request.method !== "GET";
     const call = this.#fetch;
-    const isKept = mayBeKept(call, endpoint);
+    const isKept = mayHaveOpenConnection(call, endpoint);
     try {
       const response = await call(`${urlOf(endpoint)}${targetOf(request, deadline)}`, {
         method: request.method,
@@ -207,18 +207,20 @@ export class Transport {
         signal: deadline.signal,
         ...request.body === undefined ? {} : { body: request.body as BodyInit },
       });
-      noteAnswer(call, endpoint);
+      recordAnswer(call, endpoint);
       const stamp = response.status === 412 ? response.headers.get(AS_OF) : null;
       if (request.asOf !== undefined && stamp !== null) {
         await unlessAborted(response.arrayBuffer(), deadline.signal);
         request.asOf.text = stamp;
         return await this.#attempt(endpoint, request, deadline, receive);
       }
-      if (!response.ok) return await unlessAborted(errorOf(response, isWrite), deadline.signal);
+      if (!response.ok) {
+        return await unlessAborted(errorFromResponse(response, isWrite), deadline.signal);
+      }
       return await receive(endpoint, response, deadline);
     } catch (cause) {
       const refusal = refusalOf(cause);
-      if (refusal !== null) noteRefusal(call, endpoint);
+      if (refusal !== null) recordRefusal(call, endpoint);
       return attemptError({ endpoint, isWrite, isKept, refusal, cause, deadline });
     }
   }
@@ -323,7 +325,7 @@ function unreachable(endpoints: readonly Endpoint[], cause: unknown): KevaError 
   return new KevaError({
     code: "unreachable",
     effect: "none",
-    message: `no node answers at ${endpoints.map(textOf).join(" or ")}`,
+    message: `no node answers at ${endpoints.map(endpointText).join(" or ")}`,
     next: "Check that a node is running there, and that this is its user_port.",
     cause,
   });
@@ -340,9 +342,9 @@ function attemptError(
   }
   const nothingSent = refusal === "certain" || (refusal === "last" && !(isWrite && isKept));
   if (nothingSent) return unreachable([endpoint], cause);
-  const where = textOf(endpoint);
+  const where = endpointText(endpoint);
   const effect = isWrite ? "unknown" : "none";
-  const next = isWrite ? FIND_OUT : "Try again.";
+  const next = isWrite ? UNKNOWN_EFFECT_ADVICE : "Try again.";
   if (deadline.signal.aborted) {
     const { timedOut, timeoutMs } = deadline;
     return new KevaError({
@@ -378,7 +380,7 @@ function mayTryNext(failure: KevaError, request: Request): boolean {
  */
 function refusalOf(error: unknown): "certain" | "last" | null {
   if (!(error instanceof TypeError)) return null;
-  if (/client error \(Connect\)/.test(reportOf(error))) return "last";
+  if (/client error \(Connect\)/.test(fetchErrorText(error))) return "last";
   const { cause } = error as { cause?: { code?: unknown; message?: unknown } };
   if (cause?.message === "bad port") return "certain"; // a port that `fetch` refuses
   return NEVER_CONNECTED.includes(String(cause?.code ?? "")) ? "certain" : null;

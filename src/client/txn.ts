@@ -1,6 +1,6 @@
 /** Converts transactions to JSON, and their results from JSON. */
 
-import { base64, jsonBytes, lifetimeIn } from "./json_fields.ts";
+import { base64, jsonBytes, lifetimeFields } from "./json_fields.ts";
 import type {
   Transaction,
   TransactionAnswer,
@@ -56,6 +56,6 @@ function itemOf(result: Record<string, unknown>) {
   const value = jsonBytes(result, "value");
   if (value === undefined) return null;
   const { revision, contentType } = result;
-  const about = { contentType: String(contentType), ...lifetimeIn(result) };
+  const about = { contentType: String(contentType), ...lifetimeFields(result) };
   return { value, ...about, revision: Number(revision) };
 }

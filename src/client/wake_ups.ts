@@ -4,7 +4,7 @@ import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";
 import type { WatchEvent, WatchOptions } from "./types.ts";
 
-export type Watching = { watch(options: WatchOptions): AsyncIterable<WatchEvent> };
+export type WatchClient = { watch(options: WatchOptions): AsyncIterable<WatchEvent> };
 
 type WakeUpOptions = {
   readonly prefix: Uint8Array;
@@ -17,7 +17,7 @@ type WakeUpOptions = {
  * alone is not enough: its node may be frozen or cut off, or the caller may lack the permission.
  */
 export async function* wakeUps(
-  client: Watching,
+  client: WatchClient,
   { prefix, intervalMs, signal }: WakeUpOptions,
 ): AsyncGenerator<void, void, void> {
   const ending = new AbortController();
@@ -39,7 +39,7 @@ export async function* wakeUps(
 }
 
 async function watchFor(
-  client: Watching,
+  client: WatchClient,
   { prefix, intervalMs, signal }: WakeUpOptions & { readonly signal: AbortSignal },
   wake: () => void,
 ): Promise<void> {

@@ -8,8 +8,8 @@
 
 import { abortableBody } from "../base/mod.ts";
 import { pause } from "./deadline.ts";
-import { KevaError, notKeva } from "./error.ts";
-import { type Decode, eventOf, eventsOf, fieldsOf } from "./event_stream.ts";
+import { KevaError, notKevaError } from "./error.ts";
+import { type Decode, decodeWatchEvent, parseEventData, readEvents } from "./event_stream.ts";
 import type { Transport } from "./transport.ts";
 import type { MemberUpdate, WatchEvent } from "./types.ts";
 
@@ -47,7 +47,7 @@ export async function* watch(
     const connection = new WatchConnection(transport, request);
     try {
       let isOpening = true;
-      for await (const event of connection.events(position.connect(), eventOf)) {
+      for await (const event of connection.events(position.connect(), decodeWatchEvent)) {
         const isStart = isOpening && position.isStart(event, connection.startId);
         isOpening = false;
         if (isStart) continue;
@@ -80,7 +80,7 @@ export async function* watchMembers(
     try {
       yield* connection.events(
         {},
-        ({ event, data }) => event === "members" ? fieldsOf(data) as MemberUpdate : null,
+        ({ event, data }) => event === "members" ? parseEventData(data) as MemberUpdate : null,
       );
     } catch (error) {
       if (signal?.aborted) return;
@@ -168,11 +168,11 @@ class WatchConnection {
     const response = await this.#transport.open(request);
     const { body } = response;
     if (body === null || !response.headers.get("content-type")?.startsWith("text/event-stream")) {
-      throw notKeva(`${response.url} did not answer with events`);
+      throw notKevaError(`${response.url} did not answer with events`);
     }
     this.startId = response.headers.get("keva-revision") ?? undefined;
     const beforeRead = (): void => this.#startTimeout();
-    for await (const event of eventsOf(abortableBody(body, signal), { decode, beforeRead })) {
+    for await (const event of readEvents(abortableBody(body, signal), { decode, beforeRead })) {
       clearTimeout(this.#silence); // the caller may take any time to process the event
       yield event;
     }

@@ -1,6 +1,6 @@
 /** The types of the settings under `[backup]`, and of other long times. */
 
-import { ENDPOINT_FORM, ok, parseBackupLocation, parseStoreUrl } from "../base/mod.ts";
+import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/mod.ts";
 import { optionalSetting, setting, type SettingType } from "./fields.ts";
 import { fault, mustBe, type Type } from "./value_types.ts";
 
@@ -56,10 +56,10 @@ export function urlSetting(absent: string): SettingType<string | undefined> {
   const type: Type<string> = {
     read: (given) => {
       const url = typeof given === "string" ? parseStoreUrl(given) : null;
-      return url === null ? mustBe(ENDPOINT_FORM, given) : ok(url);
+      return url === null ? mustBe(STORE_URL_RULE, given) : ok(url);
     },
   };
-  return optionalSetting(type, absent, { unit: "URL", allowed: ENDPOINT_FORM });
+  return optionalSetting(type, absent, { unit: "URL", allowed: STORE_URL_RULE });
 }
 
 /** Null if `text` is no time. */

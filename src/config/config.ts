@@ -8,11 +8,11 @@ import {
   err,
   hostAndPort,
   isLoopback,
+  normalizeHost,
   ok,
   parseAddress,
   parseBackupLocation,
-  pathDoubt,
-  plainHost,
+  pathWarning,
   printableText,
   PROBLEMS_MAX,
   type Result,
@@ -78,7 +78,7 @@ function pathWarnings(raw: RawConfig, origin: Merged["origin"]): string[] {
   const paths = settings().filter(({ unit, name }) => unit === "path" || name === "access.policy");
   return paths.flatMap(({ name, path }) =>
     [valueAt(raw, path)].flat().flatMap((value) => {
-      const doubt = typeof value === "string" ? pathDoubt(value) : null;
+      const doubt = typeof value === "string" ? pathWarning(value) : null;
       return doubt === null ? [] : `${originText(origin(path))}: ${name} ${doubt}`;
     })
   );
@@ -194,7 +194,7 @@ function crossChecks(raw: RawConfig, merged: Merged): Problem[] {
       checkUnique(["node", position, "public_key", rank], text, "node.public_key");
     });
     for (const key of ["keva_port", "user_port"] as const) {
-      const endpoint = hostAndPort(plainHost(node.address), node[key]);
+      const endpoint = hostAndPort(normalizeHost(node.address), node[key]);
       checkUnique(["node", position, key], endpoint, `node.${key} ${endpoint}`);
     }
   });

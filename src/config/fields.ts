@@ -6,12 +6,12 @@
 import {
   isNodeName,
   limits,
-  NODE_NAME,
+  NODE_NAME_RULE,
+  normalizeHost,
   ok,
   parseAddress,
   parseHost,
-  pathFault,
-  plainHost,
+  pathProblem,
 } from "../base/mod.ts";
 import { parsePublicKey, type PublicKey } from "../keys/mod.ts";
 import { fault, list, mustBe, type Type, withDefault } from "./value_types.ts";
@@ -103,19 +103,19 @@ export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
 
 /** A name without a default. `absent` describes what happens without it. */
 export function optionalName(absent: string): SettingType<string | undefined> {
-  return optionalSetting(visibleName(), absent, { unit: "name", allowed: NODE_NAME });
+  return optionalSetting(visibleName(), absent, { unit: "name", allowed: NODE_NAME_RULE });
 }
 
 /** A name for use in logs, tables and directories: visible ASCII without spaces. */
 export function visibleName(): Type<string> {
   return {
     read: (given) =>
-      typeof given === "string" && isNodeName(given) ? ok(given) : mustBe(NODE_NAME, given),
+      typeof given === "string" && isNodeName(given) ? ok(given) : mustBe(NODE_NAME_RULE, given),
   };
 }
 
 export function nameSetting(defaultValue: string): SettingType<string> {
-  return setting(visibleName(), defaultValue, { unit: "text", allowed: NODE_NAME });
+  return setting(visibleName(), defaultValue, { unit: "text", allowed: NODE_NAME_RULE });
 }
 
 const HOST = "a host name or an IP address without a port";
@@ -137,7 +137,7 @@ function path(allowed: string): Type<string> {
   return {
     read: (given) => {
       if (typeof given !== "string") return mustBe(allowed, given);
-      const found = pathFault(given);
+      const found = pathProblem(given);
       return found === null ? ok(given) : fault(found);
     },
   };
@@ -161,7 +161,7 @@ export function hostNames(): SettingType<string[]> {
   const name: Type<string> = {
     read: (given) => {
       const parsed = typeof given === "string" ? parseHost(given.trim()) : null;
-      return parsed === null ? mustBe(allowed, given) : ok(plainHost(parsed));
+      return parsed === null ? mustBe(allowed, given) : ok(normalizeHost(parsed));
     },
   };
   return listSetting(name, { allowed, max: HOST_NAMES_MAX });

@@ -4,7 +4,7 @@
  * is unreachable.
  */
 
-import { isLoopback, isWildcard, plainHost } from "../base/mod.ts";
+import { isLoopback, isWildcard, normalizeHost } from "../base/mod.ts";
 import { listenHost } from "./trust.ts";
 import type { Config } from "./types.ts";
 
@@ -25,7 +25,7 @@ export async function reachOf(config: Config, resolve: Resolve): Promise<Reach> 
   const { identity, address } = config.self;
   const seeds = config.cluster.seeds?.map(({ host }) => host) ?? [];
   const others = config.nodes.map((node) => node.address).concat(seeds).filter((other) =>
-    !isLoopback(other) && plainHost(other) !== plainHost(address)
+    !isLoopback(other) && normalizeHost(other) !== normalizeHost(address)
   );
   if (others.length === 0) return {};
   if (isWildcard(address)) {

@@ -1,6 +1,6 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
-import { lackLink, listText, parseAddress, shellWord } from "../base/mod.ts";
+import { isLinkBroken, listText, parseAddress, shellWord } from "../base/mod.ts";
 import { onDataDirectory } from "./resources.ts";
 import { withAddresses } from "./text.ts";
 import { connects, type Topology } from "./topology.ts";
@@ -313,7 +313,7 @@ function brokenLinks(cluster: Topology): Finding[] {
       return { ...found, brief: `${found.problem}: ${CHECK_LINKS}` };
     }),
     ...rest.flatMap((one, at) =>
-      rest.slice(at + 1).filter((other) => lackLink(one, other)).map((other) => ({
+      rest.slice(at + 1).filter((other) => isLinkBroken(one, other)).map((other) => ({
         ...linkFinding(cluster, one, other),
         brief: `${one.id} has no link with ${other.id}: ${CHECK_LINKS}`,
       }))

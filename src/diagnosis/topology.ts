@@ -1,6 +1,6 @@
 /** The leader, the state of each member and link, and how many more failures the cluster tolerates. */
 
-import { lackLink, leaderAmong, problemOf } from "../base/mod.ts";
+import { healthProblemOf, isLinkBroken, leaderAmong } from "../base/mod.ts";
 import type { Cluster, Link, Member, MemberState } from "./types.ts";
 
 export class Topology {
@@ -28,9 +28,9 @@ export class Topology {
   stateOf(member: Member): MemberState {
     const { leader } = this;
     if (this.#isUpForOthers(member)) {
-      return leader !== undefined && lackLink(member, leader) ? "cutOff" : "healthy";
+      return leader !== undefined && isLinkBroken(member, leader) ? "cutOff" : "healthy";
     }
-    const kind = problemOf(member, leader)?.kind ?? "healthy";
+    const kind = healthProblemOf(member, leader)?.kind ?? "healthy";
     // A drain does not make a full disk less urgent.
     return kind === "planned" && member.status?.diskFull ? "diskFull" : kind;
   }
@@ -55,7 +55,7 @@ export class Topology {
       return { from, to, state: "unknown" };
     }
     const isDown = pair.some((member) => this.stateOf(member) === "unreachable");
-    return { from, to, state: isDown || lackLink(one, other) ? "broken" : "working" };
+    return { from, to, state: isDown || isLinkBroken(one, other) ? "broken" : "working" };
   }
 
   /** Whether the member has not answered, although other nodes have links with it. */

@@ -1,6 +1,6 @@
 /** Rates and latencies of clients' requests, from the counters in two statuses of each node. */
 
-import { countOf, LATENCY_BOUNDS_MS, quantile } from "../base/mod.ts";
+import { LATENCY_BOUNDS_MS, quantile, totalCount } from "../base/mod.ts";
 import type { NodeStatus, RequestCounts } from "../wire/mod.ts";
 
 type Sample = Partial<Pick<NodeStatus, "uptimeMs" | "reads" | "writes">>;
@@ -33,7 +33,7 @@ export function ratesBetween(
   const counts = bucketsOf((at) => sum(({ counts }) => counts[at] as number));
   const all = { bounds: LATENCY_BOUNDS_MS, counts };
   return {
-    perSecond: sum((change) => countOf(change) / change.seconds),
+    perSecond: sum((change) => totalCount(change) / change.seconds),
     errorsPerSecond: sum(({ errors, seconds }) => errors / seconds),
     p50Ms: quantile(all, 0.5),
     p99Ms: quantile(all, 0.99),

@@ -4,8 +4,8 @@
 
 import {
   fromUtf8,
+  healthProblemOf,
   limits,
-  problemOf,
   type ReportedMember,
   sleep,
   type Timer,
@@ -110,7 +110,7 @@ export function checkReadiness(
   // First, because whatever else is wrong with it, the operator is about to stop it.
   if (status?.drained === true) return "is drained";
   const followed = status?.leader ? { id: status.leader } : undefined;
-  const problem = problemOf({ id: status?.id ?? "", status }, leader ?? followed);
+  const problem = healthProblemOf({ id: status?.id ?? "", status }, leader ?? followed);
   if (status === undefined || problem !== null) return problem?.text ?? null;
   if (status.leader === null) return "knows no leader";
   if (status.isDiskUnproven === true) return "has a disk that has not answered yet";

@@ -7,7 +7,7 @@
  * entries, and leads only while no other node can. A restart returns it to service.
  */
 
-import { err, lackLink, leaderAmong, listText, ok, type Result, sleep } from "../base/mod.ts";
+import { err, isLinkBroken, leaderAmong, listText, ok, type Result, sleep } from "../base/mod.ts";
 import { type Index, majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import { checkReadiness, type ClusterView } from "./cluster_view.ts";
@@ -128,7 +128,7 @@ export class Drain {
   /** Whether one of `nodes` has links with enough of the others to lead. */
   #canElect(nodes: readonly Other[]): boolean {
     const needed = majority(this.#context.raft.membership.voters.length);
-    return nodes.some((one) => nodes.filter((other) => !lackLink(one, other)).length >= needed);
+    return nodes.some((one) => nodes.filter((other) => !isLinkBroken(one, other)).length >= needed);
   }
 
   /** What each other voter lacks of the entries up to `commit`, or of the ability to store more. */

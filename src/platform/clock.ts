@@ -5,7 +5,7 @@
 import { uptime } from "node:os";
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../base/mod.ts";
-import { yieldToAll } from "./workarounds/event_loop.ts";
+import { createFairYield } from "./workarounds/event_loop.ts";
 
 /** `setTimeout` turns a longer delay into none at all. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
@@ -23,7 +23,7 @@ export function systemClock(): Clock {
     },
     every,
     soon: (run) => void setImmediate(run),
-    yield: yieldToAll(),
+    yield: createFairYield(),
   };
 }
 

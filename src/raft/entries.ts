@@ -7,7 +7,7 @@
  * entry was truncated and replaced.
  */
 
-import { assert, EMPTY, limits, withoutRest } from "../base/mod.ts";
+import { assert, copyIfSmallView, EMPTY, limits } from "../base/mod.ts";
 import type { Entry, EntryKind, EvictedEntries, Index, Term } from "./types.ts";
 
 const BLOCK_BYTES = 64 * 1024;
@@ -94,7 +94,7 @@ export class Entries {
   push({ index, term, kind, payload }: Entry): void {
     assert(index === this.#next, "entries are contiguous");
     if (payload.length > limits.turnBytesMax) {
-      const long = { index, term, kind, payload: withoutRest(payload) };
+      const long = { index, term, kind, payload: copyIfSmallView(payload) };
       this.#add({ long, bytes: EMPTY, ends: [1 + payload.length], terms: [term] });
       this.#next++;
       return;

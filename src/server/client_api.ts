@@ -15,7 +15,7 @@ import {
   FileCopies,
   NetworkError,
   ok,
-  renewFile,
+  replaceFileEvenIfFull,
   type Result,
   type TlsCredentials,
   utf8,
@@ -256,7 +256,11 @@ async function operatorToken(
   const temporary = `${path}.new`;
   try {
     if (token === undefined) [temporary, path].forEach((one) => ports.disk.remove(one));
-    else await renewFile(ports.disk, { path, temporary }, utf8(`${token.text.reveal()}\n`));
+    else {await replaceFileEvenIfFull(
+        ports.disk,
+        { path, temporary },
+        utf8(`${token.text.reveal()}\n`),
+      );}
     return ok(token);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

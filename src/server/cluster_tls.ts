@@ -15,10 +15,10 @@ import {
   isWildcard,
   limits,
   type Log,
+  normalizeHost,
   ok,
   parseAddress,
   parseHost,
-  plainHost,
   type Result,
   type TlsCredentials,
 } from "../base/mod.ts";
@@ -285,7 +285,7 @@ async function signedBy(
 
 function hostsOf({ self, http }: ClusterTlsOptions["config"], address: string): string[] {
   const hosts = [address, self.identity, ...http.hosts, ...LOCAL_HOSTS];
-  return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(plainHost))];
+  return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(normalizeHost))];
 }
 
 function textOf({ authority, fingerprints }: Trust): string {

@@ -15,7 +15,7 @@ import {
 } from "../config/mod.ts";
 import { KevaClient, type MemberList } from "../client/mod.ts";
 import { privateKeyPem } from "../keys/mod.ts";
-import { ed25519, outside } from "../platform/mod.ts";
+import { ed25519, storeAccess } from "../platform/mod.ts";
 import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
@@ -256,7 +256,7 @@ function backupPlan(options: KevaNodeOptions): BackupPlan | undefined {
   const { config: { backup }, ports } = options;
   if (backup?.to === undefined) return undefined;
   const { everyMs, keep, store: settings } = backup;
-  const reached = { ports, settings, outside: options.outside ?? outside() };
+  const reached = { ports, settings, outside: options.outside ?? storeAccess() };
   return { store: openStore(backup.to, reached), everyMs, keep };
 }
 

@@ -5,7 +5,7 @@ import type {
   CertificateUse,
   Clock,
   Log,
-  Refresh,
+  RefreshFiles,
   Result,
   TlsCredentials,
   TlsNetwork,
@@ -26,7 +26,7 @@ export type NodeTls = {
   readonly credentials: TlsFiles;
   readonly source: () => Result<TlsFiles, string>;
   /** Called before `source`, so that it need not wait for a disk. */
-  readonly refresh?: Refresh;
+  readonly refresh?: RefreshFiles;
 };
 
 export type ServerCertificateOptions = {

@@ -8,9 +8,9 @@ import {
   type ChangeNotifier,
   type Clock,
   err,
+  healthProblemOf,
   limits,
   ok,
-  problemOf,
   type Result,
   sleep,
 } from "../base/mod.ts";
@@ -487,7 +487,7 @@ export class Service {
       return err(readFailure({ code: "noLeader", effect: "none", reason: trouble, leader }));
     }
     // The read has shown that there is a link with the leader.
-    const problem = problemOf({ id, status }, undefined);
+    const problem = healthProblemOf({ id, status }, undefined);
     if (problem?.kind === "diskStalled") {
       return err(refusal("timeout", `This node ${problem.text}.`));
     }

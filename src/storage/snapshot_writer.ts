@@ -3,7 +3,15 @@
  * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole snapshot.
  */
 
-import { assert, concat, type DiskFile, inTurns, lengthOf, ok, type Result } from "../base/mod.ts";
+import {
+  assert,
+  concat,
+  type DiskFile,
+  lengthOf,
+  ok,
+  processInChunks,
+  type Result,
+} from "../base/mod.ts";
 import type { SnapshotRef } from "../raft/mod.ts";
 import { appendOnlyFile, BulkWriter } from "./bulk_writer.ts";
 import { type StorageError, tryDisk, tryDiskAsync } from "./errors.ts";
@@ -94,7 +102,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
       return;
     }
     const write = (bytes: Uint8Array, at: number) => this.#open().writeAt(offset + at, bytes);
-    await inTurns(this.#context.clock, pieces, write);
+    await processInChunks(this.#context.clock, pieces, write);
     this.#dirtyBytes += lengthBytes;
   }
 

@@ -6,7 +6,7 @@ import type { KevaClient } from "../client/mod.ts";
 import { Banner } from "./banner.tsx";
 import type { Reader } from "./common/reader.ts";
 import { linkTo, type Route, useRoute } from "./common/route.ts";
-import { useContact } from "./contact.ts";
+import { useNodeHealth } from "./contact.ts";
 import { Keys } from "./keys/keys.tsx";
 import { Leases } from "./leases/leases.tsx";
 import { LinkNeeded, Login } from "./login.tsx";
@@ -80,7 +80,7 @@ type ViewsProps = {
 
 function Views({ client, session, button }: ViewsProps): VNode {
   const route = useRoute();
-  const contact = useContact(client, route.view === "cluster");
+  const contact = useNodeHealth(client, route.view === "cluster");
   const { problem } = contact;
   const [wantsStale, setWantsStale] = useState(false);
   const isStale = wantsStale && problem !== null && route.view === "keys";

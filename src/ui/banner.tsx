@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { type ClusterStatus, parseEndpoint, urlOf } from "../client/mod.ts";
 import { durationText } from "./common/format.ts";
-import { Sign } from "./common/parts.tsx";
+import { StatusIcon } from "./common/parts.tsx";
 import type { NodeProblem } from "./contact.ts";
 
 type Props = {
@@ -23,7 +23,7 @@ export function Banner({ problem, status, isProxied, isStale, onStale }: Props):
   return (
     <aside class="banner bad" aria-label="Connection">
       <div class="notice">
-        <Sign tone="bad" />
+        <StatusIcon tone="bad" />
         <div>
           <p>
             {/* The age is outside of the alert, which would be read aloud every second. */}

@@ -4,9 +4,9 @@
  */
 
 import { useMemo } from "preact/hooks";
-import { leaderAmong, problemOf, servesClients } from "../base/mod.ts";
+import { healthProblemOf, leaderAmong, servesClients } from "../base/mod.ts";
 import type { ClusterStatus, KevaClient, KevaError } from "../client/mod.ts";
-import { sentence } from "./common/format.ts";
+import { asSentence } from "./common/format.ts";
 import { asKevaError, POLL_MS, type Polled, usePoll } from "./common/poll.ts";
 import { type Sample, Samples } from "./overview/samples.ts";
 
@@ -26,7 +26,7 @@ export type NodeProblem = {
   readonly ageMs: number | undefined;
 };
 
-export type Contact = {
+export type NodeHealth = {
   /** Null: the visitor may not see it. */
   readonly status: Polled<ClusterStatus | null>;
   readonly samples: readonly Sample[];
@@ -35,7 +35,7 @@ export type Contact = {
 
 type Seen = { readonly samples: Samples; forbiddenAtMs?: number; servedAtMs?: number };
 
-export function useContact(client: KevaClient, isStatusShown: boolean): Contact {
+export function useNodeHealth(client: KevaClient, isStatusShown: boolean): NodeHealth {
   const seen = useMemo<Seen>(() => ({ samples: new Samples() }), []);
   const status = usePoll<ClusterStatus | null>({
     subject: "status",
@@ -89,7 +89,7 @@ function problemFromError(
   if (error.status === undefined || error.code === "notKeva") {
     return { title: `${name} does not answer`, detail: "", isAnswering: false };
   }
-  const detail = sentence(error.message);
+  const detail = asSentence(error.message);
   return { title: `${name} cannot serve current data`, detail, isAnswering: true };
 }
 
@@ -103,5 +103,9 @@ function problemInStatus(
     return { title: "No leader", detail, isAnswering: true };
   }
   if (own === undefined || servesClients(own, leader)) return null;
-  return { title: `${answeredBy} ${problemOf(own, leader)?.text}`, detail: "", isAnswering: true };
+  return {
+    title: `${answeredBy} ${healthProblemOf(own, leader)?.text}`,
+    detail: "",
+    isAnswering: true,
+  };
 }

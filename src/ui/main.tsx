@@ -9,10 +9,10 @@
 
 import { render } from "preact";
 import { App } from "./app.tsx";
-import { redeem, storedSession, storeSession, takeCode } from "./session.ts";
+import { redeemLoginCode, storedSession, storeSession, takeLoginCode } from "./session.ts";
 
 async function start(code: string | undefined): Promise<void> {
-  const redeemed = code === undefined ? undefined : await redeem(code);
+  const redeemed = code === undefined ? undefined : await redeemLoginCode(code);
   if (redeemed) storeSession(redeemed);
   const page = (
     <App key={code} first={redeemed ?? storedSession()} isCodeRefused={redeemed === null} />
@@ -22,7 +22,7 @@ async function start(code: string | undefined): Promise<void> {
 
 // A link with a code does not load the page again if it is already open in that tab.
 addEventListener("hashchange", () => {
-  const code = takeCode();
+  const code = takeLoginCode();
   if (code !== undefined) void start(code);
 });
-void start(takeCode());
+void start(takeLoginCode());

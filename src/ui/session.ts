@@ -29,14 +29,14 @@ export function storeSession(session: Session): void {
 }
 
 /** Removes the code of `keva ui` from the URL, and returns it. */
-export function takeCode(): string | undefined {
+export function takeLoginCode(): string | undefined {
   const code = /^#code=(.+)$/.exec(location.hash)?.[1];
   if (code !== undefined) history.replaceState(null, "", location.pathname);
   return code;
 }
 
 /** Exchanges a code for a token, which works once. Null if that has failed. */
-export async function redeem(code: string): Promise<Session | null> {
+export async function redeemLoginCode(code: string): Promise<Session | null> {
   try {
     const response = await fetch("session", { method: "POST", body: code });
     const { token } = await response.json();

@@ -6,6 +6,7 @@ import {
   ByteWriter,
   compareBytes,
   concat,
+  copyIfSmallView,
   crc32Of,
   decode,
   DecodeError,
@@ -14,7 +15,6 @@ import {
   latin1Text,
   printable,
   utf8,
-  withoutRest,
 } from "../../src/base/mod.ts";
 import { nativeHash } from "../../src/platform/mod.ts";
 import { fc } from "../support/property.ts";
@@ -97,12 +97,12 @@ Deno.test("ByteWriter pieces() are the same bytes, whichever of them were not co
   assert.equal(new ByteWriter(4, 9).u8(1).raw(long).pieces()[1], long);
 });
 
-Deno.test("withoutRest() copies only what would keep a much larger buffer in memory", () => {
+Deno.test("copyIfSmallView() copies only what would keep a much larger buffer in memory", () => {
   const buffer = new Uint8Array(10).map((_, at) => at);
   const [most, little] = [buffer.subarray(5), buffer.subarray(6)];
-  assert.equal(withoutRest(most), most);
-  assert.deepEqual(withoutRest(little), little);
-  assert.equal(withoutRest(little).buffer.byteLength, 4);
+  assert.equal(copyIfSmallView(most), most);
+  assert.deepEqual(copyIfSmallView(little), little);
+  assert.equal(copyIfSmallView(little).buffer.byteLength, 4);
 });
 
 Deno.test("ByteWriter refuses what its reader could not give back", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { countOf, Histogram, quantile, RecentHistogram } from "../../src/base/mod.ts";
+import { Histogram, quantile, RecentHistogram, totalCount } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 
 const BOUNDS = [1, 2, 4];
@@ -37,7 +37,7 @@ Deno.test("Histogram counts every value once, in the first bucket that can hold 
     const histogram = new Histogram(bounds);
     for (const value of values) histogram.observe(value);
     const snapshot = histogram.snapshot();
-    assert.equal(countOf(snapshot), values.length);
+    assert.equal(totalCount(snapshot), values.length);
     assert.equal(snapshot.sum, values.reduce((sum, value) => sum + value, 0));
     let upTo = 0;
     for (const [bucket, bound] of bounds.entries()) {

@@ -1,7 +1,7 @@
 /** Reading PEM and other text files that people have edited. */
 
 import assert from "node:assert/strict";
-import { parsePem, pemText, readableText, utf8 } from "../../src/base/mod.ts";
+import { decodeTextFile, parsePem, pemText, utf8 } from "../../src/base/mod.ts";
 import { fc } from "../support/property.ts";
 
 const [first, second] = [1, 2].map((seed) => ({
@@ -67,21 +67,21 @@ Deno.test("parsePem() takes any text, and what pemText() writes comes back", () 
   }));
 });
 
-Deno.test("readableText() takes what programs of any system write, and names what it cannot read", () => {
+Deno.test("decodeTextFile() takes what programs of any system write, and names what it cannot read", () => {
   const utf16 = (text: string) =>
     new Uint8Array(Uint16Array.from(text, (c) => c.charCodeAt(0)).buffer);
-  assert.deepEqual(readableText(utf8("\ufeffa = 1")), { ok: true, value: "a = 1" });
-  assert.deepEqual(readableText(utf8("ü")), { ok: true, value: "ü" });
-  assert.deepEqual(readableText(new Uint8Array(0)), { ok: true, value: "" });
-  assert.deepEqual(readableText(utf8("a\r\nb\rc\n")), { ok: true, value: "a\nb\nc\n" });
-  assert.deepEqual(readableText(utf16("\ufeffä = 1\r\n")), { ok: true, value: "ä = 1\n" });
-  assert.deepEqual(readableText(utf16("a = 1")), { ok: true, value: "a = 1" });
-  assert.deepEqual(readableText(utf16("1 = a\ufeff").reverse()), { ok: true, value: "a = 1" });
-  assert.deepEqual(readableText(utf16("\ufeffa").subarray(0, 3)), {
+  assert.deepEqual(decodeTextFile(utf8("\ufeffa = 1")), { ok: true, value: "a = 1" });
+  assert.deepEqual(decodeTextFile(utf8("ü")), { ok: true, value: "ü" });
+  assert.deepEqual(decodeTextFile(new Uint8Array(0)), { ok: true, value: "" });
+  assert.deepEqual(decodeTextFile(utf8("a\r\nb\rc\n")), { ok: true, value: "a\nb\nc\n" });
+  assert.deepEqual(decodeTextFile(utf16("\ufeffä = 1\r\n")), { ok: true, value: "ä = 1\n" });
+  assert.deepEqual(decodeTextFile(utf16("a = 1")), { ok: true, value: "a = 1" });
+  assert.deepEqual(decodeTextFile(utf16("1 = a\ufeff").reverse()), { ok: true, value: "a = 1" });
+  assert.deepEqual(decodeTextFile(utf16("\ufeffa").subarray(0, 3)), {
     ok: false,
     error: "it looks like UTF-16, but is damaged; save it as UTF-8",
   });
-  assert.deepEqual(readableText(Uint8Array.of(0x61, 0x0a, 0xfc, 0x0a)), {
+  assert.deepEqual(decodeTextFile(Uint8Array.of(0x61, 0x0a, 0xfc, 0x0a)), {
     ok: false,
     error: "line 2 is not UTF-8 text; save it as UTF-8",
   });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { concat, inTurns, limits } from "../../src/base/mod.ts";
+import { concat, limits, processInChunks } from "../../src/base/mod.ts";
 
-Deno.test("inTurns() passes on all bytes in order, and lets others run between the parts", async () => {
+Deno.test("processInChunks() passes on all bytes in order, and lets others run between the parts", async () => {
   const lengths = [3, limits.turnBytesMax, 0, 7, 2 * limits.turnBytesMax + 1];
   const pieces = lengths.map((length, number) => new Uint8Array(length).fill(number + 1));
   const turns: number[] = [];
@@ -14,7 +14,7 @@ Deno.test("inTurns() passes on all bytes in order, and lets others run between t
     },
   };
   const parts: Uint8Array[] = [];
-  await inTurns(clock, pieces, (part, at) => {
+  await processInChunks(clock, pieces, (part, at) => {
     assert.equal(at, concat(parts).length);
     parts.push(part);
     turn += part.length;

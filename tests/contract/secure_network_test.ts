@@ -18,7 +18,7 @@ import {
 } from "../../src/base/mod.ts";
 import { privateKeyPem } from "../../src/keys/mod.ts";
 import { ed25519, secureNetwork } from "../../src/platform/mod.ts";
-import { certificateOf, signerOf } from "../../src/platform/tls/certificate.ts";
+import { certificateOf, importSigningKey } from "../../src/platform/tls/certificate.ts";
 import { signWith } from "../../src/platform/ed25519.ts";
 import { proofMessage } from "../../src/platform/tls/tls_endpoint.ts";
 import { Authority } from "../support/certificates.ts";
@@ -159,7 +159,7 @@ async function answer(door: Door, prove: (nonce: Uint8Array) => Uint8Array): Pro
   const tcp = await Deno.connect({ hostname: door.address.host, port: door.address.port });
   const tls = await Deno.startTls(tcp, {
     hostname: door.address.host,
-    caCerts: [await certificateOf(a.key, await signerOf(c.pem))],
+    caCerts: [await certificateOf(a.key, await importSigningKey(c.pem))],
     unsafelyDisableHostnameVerification: true,
   });
   const nonce = new Uint8Array(32);
@@ -206,7 +206,7 @@ Deno.test("secureNetwork does not take a certificate of another signer for that 
     notAfter: new Date("9999-12-31T23:59:59Z"),
     signingAlgorithm: { name: "Ed25519" },
     publicKey: await crypto.subtle.importKey("raw", c.key.slice(), "Ed25519", true, ["verify"]),
-    signingKey: await signerOf(c.pem),
+    signingKey: await importSigningKey(c.pem),
     extensions: [new BasicConstraintsExtension(false, undefined, true)],
   });
   const { hostname, port } = { hostname: LOCAL.host, port: 0 };

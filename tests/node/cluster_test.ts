@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { countOf, limits, utf8 } from "../../src/base/mod.ts";
+import { limits, totalCount, utf8 } from "../../src/base/mod.ts";
 import { ELECTION_TIMEOUT_MS, SimCluster } from "../support/sim_cluster.ts";
 
 Deno.test("cluster: a write at any node can be read at every node immediately", async () => {
@@ -55,7 +55,7 @@ Deno.test("cluster: a follower forwards writes together with its next acknowledg
   assert.equal(forwarded().sum, 0);
   cluster.disk(follower).releaseSyncs();
   await cluster.wait(Promise.all(puts));
-  assert.deepEqual([countOf(forwarded()), forwarded().sum], [1, 2]);
+  assert.deepEqual([totalCount(forwarded()), forwarded().sum], [1, 2]);
 });
 
 Deno.test("cluster: a follower's stalled disk delays no writes", async () => {

@@ -1,7 +1,7 @@
 /** The metrics and the status of a node. */
 
 import assert from "node:assert/strict";
-import { countOf } from "../../src/base/mod.ts";
+import { totalCount } from "../../src/base/mod.ts";
 import { SimCluster } from "../support/sim_cluster.ts";
 
 Deno.test("Node.metrics() of the leader contains the position of each follower", async () => {
@@ -27,11 +27,11 @@ Deno.test("Node.metrics() counts forwards on the follower and proposals on the l
   const puts = ["a", "b", "c"].map((key) => cluster.offer(follower.id, key, "value"));
   await cluster.wait(Promise.all(puts));
   const { forwardCommands } = follower.metrics().writes;
-  assert.deepEqual([countOf(forwardCommands), forwardCommands.sum], [1, 3]);
+  assert.deepEqual([totalCount(forwardCommands), forwardCommands.sum], [1, 3]);
   assert.equal(leader.metrics().writes.proposals - before, 3);
   const { appendEntries } = leader.metrics().raft;
   assert.ok(appendEntries.sum >= 6, "three to each of two followers");
-  assert.equal(countOf(follower.metrics().raft.appendEntries), 0);
+  assert.equal(totalCount(follower.metrics().raft.appendEntries), 0);
 });
 
 Deno.test("Node.metrics() counts elections and changes of leader", async () => {
@@ -59,9 +59,9 @@ Deno.test("Node.metrics() shows which links are up", async () => {
 Deno.test("Node.metrics() counts snapshots", async () => {
   const cluster = await SimCluster.started({ nodes: 1, snapshotEntries: 20 });
   const snapshots = () => cluster.node("n1").metrics().snapshots;
-  assert.deepEqual([countOf(snapshots().durationMs), snapshots().lastBytes], [0, undefined]);
+  assert.deepEqual([totalCount(snapshots().durationMs), snapshots().lastBytes], [0, undefined]);
   for (let i = 0; i < 50; i++) await cluster.put("n1", `key ${i}`, "value");
-  await cluster.clock.until(() => countOf(snapshots().durationMs) === 2);
+  await cluster.clock.until(() => totalCount(snapshots().durationMs) === 2);
   assert.ok(snapshots().lastBytes as number > 0);
   assert.deepEqual([snapshots().failed, snapshots().received], [0, 0]);
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concat, printedKey, utf8 } from "../../src/base/mod.ts";
-import { keyText, typedKey } from "../../src/ui/common/key_text.ts";
+import { keyText, parseTypedKey } from "../../src/ui/common/key_text.ts";
 import {
   editableText,
   fromHexText,
@@ -48,7 +48,7 @@ Deno.test("no key is shown with an invisible character, and each survives a link
   fc.assert(fc.property(fc.uint8Array({ minLength: 1 }), fc.boolean(), (bytes, isDeno) => {
     const key = isDeno ? concat([DATABASE, bytes]) : bytes;
     assert.doesNotMatch(keyText(key), /\p{C}/u);
-    assert.deepEqual(typedKey(printedKey(key)), key);
+    assert.deepEqual(parseTypedKey(printedKey(key)), key);
   }));
 });
 

@@ -9,10 +9,10 @@ import {
   err,
   ok,
   type Result,
-  STAMP_BYTES,
   U64_TYPE,
   utf8,
   V8_TYPE,
+  VERSIONSTAMP_KEY_BYTES,
   versionstampOf,
 } from "../../base/mod.ts";
 import type { Item, ListRequest, TransactRequest, WantedStep } from "../../service/mod.ts";
@@ -157,7 +157,7 @@ function checkMutation(mutation: Mutation): HttpError | null {
   if (!MUTATION_TYPES.includes(type)) return invalid(`There is no mutation of type ${type}.`);
   if (key.length === 0) return invalid("A key has at least one part.");
   if (type === MutationType.delete) return null;
-  if (type === MutationType.setStamped && key.length + STAMP_BYTES > LIMITS.keyBytes) {
+  if (type === MutationType.setStamped && key.length + VERSIONSTAMP_KEY_BYTES > LIMITS.keyBytes) {
     return invalid(`With its versionstamp, a key has more than ${LIMITS.keyBytes} bytes.`);
   }
   if (sumClamp || sumMin.length + sumMax.length > 0) return invalid("A sum cannot have bounds.");

@@ -3,7 +3,7 @@
  * with the bytes that come.
  */
 
-import { assert, EMPTY, withoutRest } from "../../base/mod.ts";
+import { assert, copyIfSmallView, EMPTY } from "../../base/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { BodyMemory } from "./body_memory.ts";
 import { CHUNKED } from "./request.ts";
@@ -64,7 +64,7 @@ export class BodyBuffer {
 
   /** Hands the body over. Its memory stays counted until `release`. */
   take(): Uint8Array {
-    const body = withoutRest(this.#bytes.subarray(0, this.#length));
+    const body = copyIfSmallView(this.#bytes.subarray(0, this.#length));
     this.#bytes = EMPTY;
     this.#capacity = 0;
     this.#length = 0;

@@ -1,6 +1,6 @@
 /** A metric family of Prometheus: a name, a description, and the current values. */
 
-import { countOf, type Distribution } from "../../base/mod.ts";
+import { type Distribution, totalCount } from "../../base/mod.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -68,6 +68,6 @@ function bucketSamples({ labels, distribution }: LabelledDistribution): Sample[]
   return [
     ...buckets,
     { suffix: "_sum", labels, value: sum },
-    { suffix: "_count", labels, value: countOf(distribution) },
+    { suffix: "_count", labels, value: totalCount(distribution) },
   ];
 }

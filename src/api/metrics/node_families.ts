@@ -1,6 +1,6 @@
 /** The metrics of a node. */
 
-import { lackLink } from "../../base/mod.ts";
+import { isLinkBroken } from "../../base/mod.ts";
 import { MEMBER_EVENTS, MEMBER_ROLES, type NodeMetrics } from "../../service/mod.ts";
 import { counter, type Family, gauge, histogram, type Sample, seconds } from "./family.ts";
 
@@ -88,7 +88,7 @@ function memberFamilies({ status, members: { listed, events } }: NodeMetrics): F
     gauge(
       "keva_voters_reachable",
       "Voters with which this node has links in both directions, itself included.",
-      listed.filter(({ id, role }) => role === "voter" && !lackLink(self, { id })).length,
+      listed.filter(({ id, role }) => role === "voter" && !isLinkBroken(self, { id })).length,
     ),
     gauge(
       "keva_members",

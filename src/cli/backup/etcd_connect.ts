@@ -1,7 +1,7 @@
 /** Connects to etcd, with the flags and variables that etcdctl has. */
 
 import { EtcdClient, type EtcdClientOptions, type EtcdEndpoint } from "../../api/mod.ts";
-import { DiskError, type Network, printableText, readableText, Secret } from "../../base/mod.ts";
+import { decodeTextFile, DiskError, type Network, printableText, Secret } from "../../base/mod.ts";
 import { parseEndpoints } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
@@ -85,7 +85,7 @@ async function passwordIn({ ports: { disk }, stdin }: Context, path: string): Pr
       ? await stdin.read(PASSWORD_BYTES_MAX)
       : disk.read(path, PASSWORD_BYTES_MAX);
     if (bytes === null) throw failed("it is too long");
-    const text = readableText(bytes);
+    const text = decodeTextFile(bytes);
     if (!text.ok) throw failed(text.error);
     return text.value.replace(/[\r\n].*/s, "");
   } catch (error) {

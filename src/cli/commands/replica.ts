@@ -4,15 +4,15 @@ import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typin
 import { Autopilot, numberedNames } from "../../autopilot/mod.ts";
 import {
   type Address,
+  decodeTextFile,
   DiskError,
   isNodeName,
   limits,
   type Location,
-  NODE_NAME,
+  NODE_NAME_RULE,
   parseAddress,
   printableText,
-  readableText,
-  renewFile,
+  replaceFileEvenIfFull,
   Secret,
   utf8,
 } from "../../base/mod.ts";
@@ -152,7 +152,9 @@ function initialMembersOption() {
   ).conflicts("size").argParser((text) => {
     const names = [...new Set(text.split(",").map((name) => name.trim()))].sort();
     if (names.every(isNodeName) && names.length <= limits.nodesMax) return names;
-    throw new InvalidArgumentError(`It must have up to ${limits.nodesMax} names of ${NODE_NAME}.`);
+    throw new InvalidArgumentError(
+      `It must have up to ${limits.nodesMax} names of ${NODE_NAME_RULE}.`,
+    );
   });
 }
 
@@ -252,7 +254,7 @@ async function configure(
 /** A pod has a new address at each start, and must also start on a full disk. */
 async function writeConfig(context: Context, path: string, text: string): Promise<void> {
   try {
-    await renewFile(context.ports.disk, { path, temporary: `${path}.new` }, utf8(text));
+    await replaceFileEvenIfFull(context.ports.disk, { path, temporary: `${path}.new` }, utf8(text));
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     throw new CommandError(`cannot write ${path}: ${error.reason}`);
@@ -288,7 +290,7 @@ function readSecrets(
 ): [Secret, ...Secret[]] {
   const shown = printableText(path);
   try {
-    const read = readableText(context.ports.disk.read(path, SECRET_FILE_BYTES_MAX));
+    const read = decodeTextFile(context.ports.disk.read(path, SECRET_FILE_BYTES_MAX));
     const lines = (read.ok ? read.value : "\0").trim().split(/\s*\n\s*/);
     if (lines.length > countMax || !lines.every((line) => SECRET.test(line))) {
       const second = countMax === 1 ? "" : ", and may have the former secret on a second line";

@@ -1,6 +1,6 @@
 /** Reads the configuration for a command. */
 
-import { DiskError, type Log, pathDoubt, readableText } from "../../base/mod.ts";
+import { decodeTextFile, DiskError, type Log, pathWarning } from "../../base/mod.ts";
 import {
   type Config,
   defaultDirectory,
@@ -135,7 +135,7 @@ export async function withReachableAddress(
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
   const { listen, warning } = await reachOf(config, (host) => resolveHost(context, host));
-  const doubt = pathDoubt(config.workingDirectory);
+  const doubt = pathWarning(config.workingDirectory);
   return {
     config: listen === undefined ? config : { ...config, listen },
     warnings: [warning ?? [], doubt === null ? [] : `the working directory ${doubt}`].flat(),
@@ -202,7 +202,7 @@ function dkv(context: FileContext, flags: ConfigFlags): DkvStart | null {
 
 function readText(context: FileContext, path: string): string {
   const bytes = readFile(context, path);
-  const text = readableText(bytes);
+  const text = decodeTextFile(bytes);
   if (text.ok) return text.value;
   // Saving it as UTF-8 would not help if it is YAML.
   throw new CommandError(`${path}: ${explainYaml(new TextDecoder().decode(bytes)) ?? text.error}`);
@@ -213,7 +213,7 @@ function readFile(context: FileContext, path: string): Uint8Array {
     return context.ports.disk.read(path, CONFIG_BYTES_MAX);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    const doubt = error.code === "missing" ? pathDoubt(path) : null;
+    const doubt = error.code === "missing" ? pathWarning(path) : null;
     if (doubt !== null) {
       throw new CommandError(`the configuration file is missing; its name ${doubt}`);
     }

@@ -1,6 +1,6 @@
 /** The file with a node's private key. Files that are open to other users are refused. */
 
-import { type Disk, DiskError, type Log, readableText, shellPath, utf8 } from "../../base/mod.ts";
+import { decodeTextFile, type Disk, DiskError, type Log, shellPath, utf8 } from "../../base/mod.ts";
 import { parsePrivateKey, PRIVATE_KEY_BYTES_MAX, privateKeyPem } from "../../keys/mod.ts";
 import { writeDurably } from "../../storage/mod.ts";
 import type { Context, FileContext } from "../context.ts";
@@ -77,7 +77,7 @@ export function readKeyFile(context: FileContext, path: string, warn?: Warn): Ke
   const { disk, ed25519 } = context.ports;
   try {
     checkPrivate(context, path, warn);
-    const text = readableText(disk.read(path, PRIVATE_KEY_BYTES_MAX));
+    const text = decodeTextFile(disk.read(path, PRIVATE_KEY_BYTES_MAX));
     const seed = text.ok ? parsePrivateKey(text.value) : text;
     if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
     const pem = privateKeyPem(seed.value);

@@ -2,14 +2,14 @@
 
 import {
   bytesEqual,
+  decodeTextFile,
   DiskError,
   err,
-  fewLines,
   FileCopies,
   type Log,
   ok,
   printableText,
-  readableText,
+  problemListText,
   type Result,
 } from "../../base/mod.ts";
 import { type ClusterConfig, type Config, isKeyed, isKeyInRegistry } from "../../config/mod.ts";
@@ -156,13 +156,13 @@ function authorisedKeys(
       }
     }
   }
-  if (unknown.length > 0) fewLines(unknown).split("\n").forEach((warning) => warn(warning));
-  return faults.length === 0 ? ok([...keys.values()]) : err(fewLines(faults));
+  if (unknown.length > 0) problemListText(unknown).split("\n").forEach((warning) => warn(warning));
+  return faults.length === 0 ? ok([...keys.values()]) : err(problemListText(faults));
 }
 
 function readText({ ports: { disk } }: FileContext, path: string): Result<string, string> {
   try {
-    const text = readableText(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
+    const text = decodeTextFile(disk.read(path, AUTHORISED_KEYS_BYTES_MAX));
     return text.ok ? text : err(`${path}: ${text.error}`);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

@@ -1,11 +1,11 @@
 /** Reads certificates and private keys from files. */
 
 import {
+  decodeTextFile,
   DiskError,
   type Expiry,
   FileCopies,
   type Log,
-  readableText,
   type TlsCredentials,
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
@@ -68,7 +68,7 @@ export function readPem(
   try {
     if (isPrivate) checkPrivate(context, path, warn);
     const bytes = context.ports.disk.read(path, PEM_BYTES_MAX);
-    const text = readableText(bytes);
+    const text = decodeTextFile(bytes);
     if (text.ok) return text.value;
     if (bytes[0] === DER_SEQUENCE) {
       throw new CommandError(`${path} is binary (DER or PKCS#12), not PEM; openssl converts it`);

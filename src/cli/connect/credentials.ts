@@ -1,10 +1,10 @@
 /** Finds the token, the trusted authorities and the client certificate of a command. */
 
 import {
+  decodeTextFile,
   DiskError,
   ok,
   printableText,
-  readableText,
   type Result,
   Secret,
   type TlsTrust,
@@ -41,7 +41,7 @@ export function givenToken(context: Context, options: TokenFlags): Secret | unde
 
 function fromFile(context: Context, path: string): Secret {
   try {
-    const text = readableText(context.ports.disk.read(path, FILE_BYTES_MAX));
+    const text = decodeTextFile(context.ports.disk.read(path, FILE_BYTES_MAX));
     return checked(path, text.ok ? text.value : "");
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;

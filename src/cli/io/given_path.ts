@@ -1,6 +1,6 @@
 /** Paths from a flag or a variable. */
 
-import { DiskError, pathDoubt, pathFault } from "../../base/mod.ts";
+import { DiskError, pathProblem, pathWarning } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 
@@ -15,7 +15,7 @@ export type PathSource = {
 export function givenPath(context: Pick<Context, "env">, source: PathSource): string | undefined {
   const { given, variable } = source;
   const path = given ?? (variable === undefined ? undefined : context.env[variable]);
-  const fault = path === undefined ? null : pathFault(path);
+  const fault = path === undefined ? null : pathProblem(path);
   if (fault !== null) throw usageError(`${nameOf(source)} ${fault}`);
   return path;
 }
@@ -24,7 +24,7 @@ export function givenPath(context: Pick<Context, "env">, source: PathSource): st
 export function givenFile(context: Context, source: PathSource): string | undefined {
   const path = givenPath(context, source);
   if (path === undefined) return undefined;
-  const doubt = pathDoubt(path);
+  const doubt = pathWarning(path);
   if (doubt === null || exists(context, path)) return path;
   throw usageError(`${nameOf(source)} ${doubt}`);
 }

@@ -2,13 +2,13 @@
 
 import {
   concat,
+  decodeTextFile,
   DiskError,
   type DiskFile,
   type Hash,
   limits,
   ok,
   printableText,
-  readableText,
   type Result,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
@@ -66,7 +66,7 @@ export async function readInvitation<T>(
   if ((words.length === 0) === (file === undefined)) throw usageError(missing);
   const text = file === undefined
     ? ok(words.join(""))
-    : readableText(await readWhole(context, { file, missing }));
+    : decodeTextFile(await readWhole(context, { file, missing }));
   const invitation = text.ok ? parse(context.ports.hash, text.value) : text;
   if (invitation.ok) return invitation.value;
   throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);

@@ -8,7 +8,7 @@ import {
   isLoopback,
   limits,
   type Location,
-  plainHost,
+  normalizeHost,
   sleep,
 } from "../../base/mod.ts";
 import { type ClusterConfig, defaultDirectory } from "../../config/mod.ts";
@@ -138,7 +138,7 @@ export async function joinLocation(context: Context, search: LocationSearch): Pr
   if (search.listen !== undefined) return search.listen;
   const host = search.address ?? await joinHost(context, search);
   const beside = contacts.map(({ location }) => location)
-    .filter((location) => plainHost(location.host) === plainHost(host));
+    .filter((location) => normalizeHost(location.host) === normalizeHost(host));
   const { peerPort, userPort } = inviter(search.invitation);
   const offset = beside.length > 0 ? portOffset : 0;
   const ports = await freePorts(context, {

@@ -7,8 +7,8 @@ import {
   type Log,
   type Network,
   NetworkError,
+  normalizeHost,
   parseHost,
-  plainHost,
   sleep,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
@@ -64,8 +64,8 @@ export async function listedHost(context: Context, name: string, log: Log): Prom
   for (let round = 1;; round++) {
     const own = externalAddresses(context).map(({ host }) => host);
     if (own.length === 1) return own[0] as string;
-    const listed = (await addressesOfName(context, name)).map(plainHost);
-    const both = own.filter((host) => listed.includes(plainHost(host))).sort();
+    const listed = (await addressesOfName(context, name)).map(normalizeHost);
+    const both = own.filter((host) => listed.includes(normalizeHost(host))).sort();
     const host = both.find((one) => !one.includes(":")) ?? both[0];
     if (host !== undefined) return host;
     if (round % ROUNDS_PER_WARNING === ROUNDS_OF_GRACE) {
@@ -88,11 +88,11 @@ export function externalAddresses(
 
 /** Whether `host` stands for this machine. */
 export async function isThisMachine(context: Context, host: string): Promise<boolean> {
-  const own = externalAddresses(context).map((one) => plainHost(one.host));
+  const own = externalAddresses(context).map((one) => normalizeHost(one.host));
   const found = isIpAddress(host) || isLoopback(host)
     ? [host]
     : await addressesOfName(context, host);
-  return found.some((one) => isLoopback(one) || own.includes(plainHost(one)));
+  return found.some((one) => isLoopback(one) || own.includes(normalizeHost(one)));
 }
 
 /** Empty if `name` is no host name, or has no address. */

@@ -10,8 +10,8 @@ import {
   isSameLocation,
   isWildcard,
   type Location,
-  NODE_NAME,
-  plainHost,
+  NODE_NAME_RULE,
+  normalizeHost,
   shellWord,
 } from "../../base/mod.ts";
 import {
@@ -51,7 +51,7 @@ export const SECURE_SETTINGS = {
 export function givenName(context: Context, flags: NewNodeFlags): string | undefined {
   const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
   if (name === undefined || isNodeName(name)) return name;
-  throw usageError(`the name of a node must be ${NODE_NAME}`);
+  throw usageError(`the name of a node must be ${NODE_NAME_RULE}`);
 }
 
 /** The host name for 1; for higher numbers, with that number. */
@@ -59,7 +59,7 @@ export function defaultName(context: Context, number = 1): string {
   const suffix = number === 1 ? "" : `-${number}`;
   const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
   if (isNodeName(name)) return name;
-  throw usageError(`the host name is not ${NODE_NAME}; name this node with --node-identity`);
+  throw usageError(`the host name is not ${NODE_NAME_RULE}; name this node with --node-identity`);
 }
 
 /**
@@ -160,7 +160,7 @@ export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configF
   const { listen, address } = flags;
   const differs = listen !== undefined
     ? !isSameLocation(listen, locationOf(self))
-    : address !== undefined && plainHost(address) !== plainHost(self.address);
+    : address !== undefined && normalizeHost(address) !== normalizeHost(self.address);
   if (!differs) return;
   throw usageError(
     `${listen === undefined ? "--address" : "--listen"} differs from the address of ` +

@@ -62,12 +62,12 @@ import {
   decode,
   DecodeError,
   err,
-  inTurns,
   limits,
   pooledBytes,
+  processInChunks,
   type Result,
   setU32At,
-  STAMP_BYTES,
+  VERSIONSTAMP_KEY_BYTES,
 } from "../../base/mod.ts";
 import {
   actionBytes,
@@ -204,7 +204,7 @@ export async function encodeLongCommand(
   const whole = besideValue(command, pieces);
   if (whole !== null) return whole;
   const encoded = new Uint8Array(writer.length);
-  await inTurns(clock, pieces, (part, at) => encoded.set(part, at));
+  await processInChunks(clock, pieces, (part, at) => encoded.set(part, at));
   return encoded;
 }
 
@@ -487,7 +487,9 @@ function readStep(reader: ByteReader): Step {
 function readStamped(reader: ByteReader): Step {
   const put = readKeyMutation(reader, reader.tag(KEY_MUTATIONS, "mutation kind"));
   if (put.kind !== "put") throw new DecodeError("a versionstamp for a delete");
-  if (put.key.length + STAMP_BYTES > limits.keyBytesMax) throw new DecodeError("key too long");
+  if (put.key.length + VERSIONSTAMP_KEY_BYTES > limits.keyBytesMax) {
+    throw new DecodeError("key too long");
+  }
   return { ...put, kind: "putStamped" };
 }
 

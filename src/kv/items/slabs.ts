@@ -21,13 +21,13 @@
  */
 
 import {
+  copyIfSmallView,
   EMPTY,
   invariant,
   limits,
   pooledBytes,
   setU32At,
   u32At,
-  withoutRest,
 } from "../../base/mod.ts";
 import { NO_SLAB, type Slot, type Slots } from "./slots.ts";
 
@@ -214,7 +214,7 @@ export class Slabs {
     const isLong = value.length > limits.turnBytesMax;
     const lengthBytes = key.length + type.length + value.length;
     const { bytes, at } = isLong
-      ? this.#addLong(slot, key.length + type.length, withoutRest(value))
+      ? this.#addLong(slot, key.length + type.length, copyIfSmallView(value))
       : this.#reserve(slot, lengthBytes, this.#slabForNew(HEAD_BYTES + lengthBytes));
     bytes.set(key, at);
     if (type.length > 0) bytes.set(type, at + key.length);

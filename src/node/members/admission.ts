@@ -6,7 +6,7 @@ import {
   isNodeName,
   limits,
   type Location,
-  NODE_NAME,
+  NODE_NAME_RULE,
   shellWord,
 } from "../../base/mod.ts";
 import { type KvState, QUOTA_LEVEL } from "../../kv/mod.ts";
@@ -58,7 +58,7 @@ export function checkNewMember(
   registry: StoredRegistry,
   { id: name, directory }: Member,
 ): string | null {
-  if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME}`;
+  if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME_RULE}`;
   // The new entry would overwrite that of the owner.
   const known = [...registry.entries, ...registry.removed].find((one) =>
     one.directory === directory

@@ -8,7 +8,7 @@ import { limits } from "../../base/mod.ts";
 import type { SystemError } from "./disk_errors.ts";
 import { type FileCalls, fileCalls } from "./file_calls.ts";
 import { ownerCalls } from "./owner.ts";
-import { lacksFiles } from "../process/usage.ts";
+import { lacksFileDescriptors } from "../process/usage.ts";
 
 /** A thread costs about 15 MB, so a caller waits this long for a busy one before another starts. */
 const WAIT_MS = 500;
@@ -59,7 +59,7 @@ export class FileThreads {
     if (idle !== undefined) return idle;
     if (this.#count >= limits.fileThreadsMax) throw new Error("too many other files do not answer");
     // The runtime ends the process if it cannot open the descriptors of a new thread.
-    if (lacksFiles(limits.openFilesPerThread)) throw new Error("too many files are open");
+    if (lacksFileDescriptors(limits.openFilesPerThread)) throw new Error("too many files are open");
     const thread: FileThread = new FileThread(() => this.#endIfIdle(thread));
     this.#count++;
     return thread;

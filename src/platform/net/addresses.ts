@@ -24,7 +24,7 @@ export async function dialEach<T>(
   address: Address,
   timeoutMs: number,
   dialOne: DialOne<T>,
-  lookup: Lookup = addressesOf,
+  lookup: Lookup = resolveHost,
 ): Promise<T> {
   const { host, port } = address;
   if (isLiteral(host)) return await dialOne(address, timeoutMs);
@@ -48,7 +48,7 @@ export async function dialEach<T>(
 }
 
 /** The addresses of `host`, in the order of the system's resolver. */
-export async function addressesOf(host: string): Promise<string[]> {
+export async function resolveHost(host: string): Promise<string[]> {
   const { lookup } = await import("node:dns/promises");
   try {
     const found = await lookup(host, { all: true });
@@ -60,7 +60,7 @@ export async function addressesOf(host: string): Promise<string[]> {
 }
 
 /** The targets of the SRV records of `name`. */
-export async function targetsOf(name: string): Promise<Address[]> {
+export async function resolveSrv(name: string): Promise<Address[]> {
   try {
     const records = await Deno.resolveDns(name, "SRV");
     return records.map(({ target, port }) => ({ host: target.replace(/\.$/, ""), port }));

@@ -10,7 +10,7 @@ import {
   type Network,
   NetworkError,
 } from "../../base/mod.ts";
-import { addressesOf, dialEach, targetsOf } from "./addresses.ts";
+import { dialEach, resolveHost, resolveSrv } from "./addresses.ts";
 import { SocketConnection } from "./socket_connection.ts";
 import { guardSocket, keepAccepting, remoteOf } from "../workarounds/sockets.ts";
 
@@ -43,8 +43,8 @@ export const network: Network = {
   listen,
   dial: (address, timeoutMs) =>
     dialEach(address, timeoutMs, (one, ms) => mapErrors(one, () => dial(one, ms))),
-  resolve: addressesOf,
-  resolveService: targetsOf,
+  resolve: resolveHost,
+  resolveService: resolveSrv,
   ownAddresses: () =>
     Deno.networkInterfaces().map(({ address, name }) => ({ host: address, device: name })),
 };

@@ -4,7 +4,7 @@
  */
 
 import { variablesOfUser } from "./launcher.ts";
-import { giveUpChildren } from "./process.ts";
+import { revokeSpawnPermissions } from "./process.ts";
 
 /** Returns what removes the file, or null if there is no display or no program to open it with. */
 export type OpenBrowser = (url: string) => Promise<(() => void) | null>;
@@ -18,7 +18,7 @@ export function browserOpener(): OpenBrowser {
   const env = Object.fromEntries(variables.filter(([name]) => !OWN_VARIABLES.test(name)));
   return async (url) => {
     const remove = open(url, env);
-    await giveUpChildren();
+    await revokeSpawnPermissions();
     return remove;
   };
 }

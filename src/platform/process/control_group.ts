@@ -1,6 +1,6 @@
 /** The limits on memory of this process's control group on Linux, and of the groups above it. */
 
-import { attempt } from "../attempt.ts";
+import { tryOrUndefined } from "../attempt.ts";
 
 const ROOT = "/sys/fs/cgroup";
 
@@ -29,7 +29,7 @@ export function keepControlGroupOpen(): void {
 /** In bytes. A limit that is not set is left out, or is a huge number. */
 export function controlGroupLimits(): number[] {
   const files = keptFiles ?? openFiles();
-  const texts = files.map((file) => attempt(() => textOf(file)) ?? "");
+  const texts = files.map((file) => tryOrUndefined(() => textOf(file)) ?? "");
   if (files !== keptFiles) files.forEach((file) => file.close());
   return texts.flatMap((text) => LIMIT.exec(text)?.[1] ?? []).map(Number);
 }
@@ -37,13 +37,13 @@ export function controlGroupLimits(): number[] {
 function openFiles(): Deno.FsFile[] {
   // A program that embeds a node may lack this permission, and a prompt for it would stop the node.
   if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return [];
-  const groups = attempt(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
+  const groups = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
   return VERSIONS.flatMap(({ line, root, names }) => {
     const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];
     // A container may have its own group at the root, and no directories for the rest of the path.
     return parts.map((_, at) => root + parts.slice(0, at + 1).join("/"))
       .flatMap((directory) => names.map((name) => `${directory}/${name}`));
-  }).flatMap((path) => attempt(() => Deno.openSync(path)) ?? []);
+  }).flatMap((path) => tryOrUndefined(() => Deno.openSync(path)) ?? []);
 }
 
 function textOf(file: Deno.FsFile): string {

@@ -84,7 +84,7 @@ class Program implements GuardedProgram {
       this.#tellGuard(false);
       return ok(child.status.then(({ code }) => code));
     } catch (error) {
-      return err(failureOf(error));
+      return err(programFailureOf(error));
     }
   }
 
@@ -180,7 +180,7 @@ class Countdown {
   }
 }
 
-export function failureOf(error: unknown): ProgramFailure {
+export function programFailureOf(error: unknown): ProgramFailure {
   return { isMissing: error instanceof Deno.errors.NotFound, reason: reasonOf(error) };
 }
 

@@ -8,7 +8,7 @@ import {
   type ProgramRun,
   type Result,
 } from "../../base/mod.ts";
-import { failureOf } from "./guarded_program.ts";
+import { programFailureOf } from "./guarded_program.ts";
 import { variablesOfUser } from "./launcher.ts";
 import { ProcessFamily } from "./process_family.ts";
 
@@ -45,7 +45,7 @@ async function runProgram(
     const options = { args, clearEnv: true, env, detached: hasGroups };
     child = new Deno.Command(name, { ...options, stdin: "piped" }).spawn();
   } catch (error) {
-    return err(failureOf(error));
+    return err(programFailureOf(error));
   }
   // Nothing waits for this, and it may fail, because a program need not read its input.
   const writer = child.stdin.getWriter();

@@ -49,7 +49,7 @@ function logWith(options: LogOptions, common: LogFields): Log {
 }
 
 /** Formats text that is not an event, such as a final error message, for a log with this format. */
-export function plainLines(
+export function textAsLogLines(
   text: string,
   level: LogLevel,
   { format, wallTime }: Pick<LogOptions, "format" | "wallTime">,

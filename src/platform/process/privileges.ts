@@ -10,7 +10,7 @@ const SYSTEMS: Partial<Record<string, { readonly library: string; readonly resou
 const LIMIT_CALL = { parameters: ["i32", "buffer"], result: "i32" } as const;
 const OPEN_FILES_MAX = 1n << 20n;
 
-export function prepareForNode(): void {
+export function runPrivilegedSetup(): void {
   keepControlGroupOpen();
   // `deno run` does this by itself, but the runtime of a single binary does not.
   if (Deno.build.standalone) raiseFileLimit();

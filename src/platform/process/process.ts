@@ -6,7 +6,7 @@ import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
 import { Launcher, thisProgram } from "./launcher.ts";
-import { createLog, type LogLevel, type LogSettings, plainLines } from "./log.ts";
+import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
 import { LogLines, sleepSync } from "./log_lines.ts";
 import { notifyReady } from "./systemd.ts";
 import { type LineRequest, readLine } from "./terminal.ts";
@@ -69,7 +69,7 @@ export type ThisProcess = {
  * Takes away this process's permissions to start others and to load native code or remote modules, in case
  * it is made to run foreign code. Deno then also closes /proc, /sys and devices.
  */
-export async function giveUpChildren(): Promise<void> {
+export async function revokeSpawnPermissions(): Promise<void> {
   for (const name of ["run", "ffi", "import"] as const) await Deno.permissions.revoke({ name });
 }
 
@@ -214,7 +214,7 @@ class StandardOutput implements Output {
       return described;
     };
     const lines = this.lines ??= new LogLines({ stream: this.#stream, describeDropped });
-    this.#asLines = (text) => plainLines(text, level, common);
+    this.#asLines = (text) => textAsLogLines(text, level, common);
     return createLog({ ...common, write: (line) => lines.add(line) });
   }
 

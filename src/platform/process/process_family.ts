@@ -4,7 +4,7 @@
  * A daemon leaves the session, and escapes. Processes of another user, as under `sudo`, refuse signals.
  */
 
-import { attempt } from "../attempt.ts";
+import { tryOrUndefined } from "../attempt.ts";
 
 const POLL_MS = 20;
 /** A process that waits for a disk may outlast SIGKILL, but runs none of its code any more. */
@@ -79,9 +79,9 @@ async function membersOf(leader: number): Promise<Member[]> {
 /** In a container, nobody may ever collect the processes that have ended, so their state counts. */
 function membersInProc(leader: number): Member[] {
   const members: Member[] = [];
-  for (const { name } of attempt(() => [...Deno.readDirSync("/proc")]) ?? []) {
+  for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {
     if (!/^\d+$/.test(name)) continue;
-    const stat = attempt(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
+    const stat = tryOrUndefined(() => Deno.readTextFileSync(`/proc/${name}/stat`)) ?? "";
     // The fields follow the name of the program, which may contain anything.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     const [state, group, session, threads] = [fields[0], fields[2], fields[3], fields[17]];

@@ -38,7 +38,7 @@ function memoryLimitBytes(): number | undefined {
 }
 
 /** Whether it is certain that this process cannot open `count` more files. */
-export function lacksFiles(count: number): boolean {
+export function lacksFileDescriptors(count: number): boolean {
   const error = tryFiles(count).error as { readonly code?: unknown } | undefined;
   return error?.code === "EMFILE" || error?.code === "ENFILE";
 }

@@ -72,7 +72,7 @@ export async function throwawaySigner(): Promise<CryptoKey> {
   return (pair as CryptoKeyPair).privateKey;
 }
 
-export async function signerOf(privateKeyPem: string): Promise<CryptoKey> {
+export async function importSigningKey(privateKeyPem: string): Promise<CryptoKey> {
   const der = Uint8Array.fromBase64(privateKeyPem.replace(/-----[^-]+-----|\s/g, ""));
   return await crypto.subtle.importKey("pkcs8", der, ED25519, false, ["sign"]);
 }
@@ -257,7 +257,7 @@ export type CertificateFacts = {
 const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
 
 /** Throws if the certificate is damaged. */
-export function factsOf(pem: string): CertificateFacts {
+export function certificateFactsOf(pem: string): CertificateFacts {
   const certificate = new X509Certificate(pem);
   const { subject, issuer, notBefore, notAfter } = certificate;
   const names = certificate.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];

@@ -2,7 +2,7 @@
 
 import { isIP, SocketAddress } from "node:net";
 import { type CertificateUse, printableText } from "../../base/mod.ts";
-import { type CertificateFacts, factsOf, type HostName } from "./certificate.ts";
+import { type CertificateFacts, certificateFactsOf, type HostName } from "./certificate.ts";
 import { certificateBlocks } from "./tls_credentials.ts";
 
 /** Returns what is wrong, to follow the words "the certificate", or null. */
@@ -17,7 +17,7 @@ const NAMES_SHOWN_MAX = 5;
 /** See `TlsNetwork.faults`. */
 export function certificateFaults(pem: string, use: CertificateUse): string[] {
   try {
-    const [own, ...others] = certificateBlocks(pem).map(factsOf);
+    const [own, ...others] = certificateBlocks(pem).map(certificateFactsOf);
     if (own === undefined) return [];
     const faults = (one: CertificateFacts, checks: readonly Check[], subject: string) =>
       [...checks, ...OF_BOTH].flatMap((check) => check(one, use) ?? [])

@@ -10,7 +10,7 @@ import { limits } from "../../base/mod.ts";
 import { type ChainLink, chainLinkOf } from "./certificate.ts";
 import { certificateBlocks } from "./tls_credentials.ts";
 
-export type Verified = {
+export type VerifiedChain = {
   /** The authority at which the chain ends, as PEM. */
   readonly authority: string;
   /**
@@ -36,7 +36,7 @@ export class Authorities {
   }
 
   /** `own` is the client's certificate, and `others` came with it. Null: none of these has signed it. */
-  async verify(own: ChainLink, others: readonly ChainLink[]): Promise<Verified | null> {
+  async verify(own: ChainLink, others: readonly ChainLink[]): Promise<VerifiedChain | null> {
     for (const [authority, link] of this.#links) {
       if (link?.fingerprint === own.fingerprint) return { authority, isComplete: true };
     }
@@ -45,7 +45,7 @@ export class Authorities {
     let checksLeft = limits.clientChainSignaturesMax;
     const signs = (issuer: ChainLink, signed: ChainLink) =>
       issuer.subject === signed.issuer && checksLeft-- > 0 ? signed.isSignedBy(issuer) : false;
-    const extend = async (path: readonly ChainLink[]): Promise<Verified | null> => {
+    const extend = async (path: readonly ChainLink[]): Promise<VerifiedChain | null> => {
       const last = path.at(-1) as ChainLink;
       for (const [authority, link] of this.#links) {
         const signed = link !== undefined && await signs(link, last);

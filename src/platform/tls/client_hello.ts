@@ -39,7 +39,7 @@ function isIncomplete(bytes: Uint8Array): boolean {
 }
 
 /** `record` has the ClientHello (RFC 8446, section 4.1.2). False for any other bytes. */
-export function isOfBrowser(record: Uint8Array): boolean {
+export function isBrowserHello(record: Uint8Array): boolean {
   try {
     const hello = new ByteReader(record);
     hello.raw(HEADER_BYTES + FIXED_BYTES);

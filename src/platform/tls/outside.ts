@@ -1,12 +1,12 @@
 /** Access to backup stores on the internet: trusted authorities, and the variables of AWS. */
 
 import { rootCertificates } from "node:tls";
-import { err, ok, readVariables, type Result } from "../../base/mod.ts";
+import { cleanVariables, err, ok, type Result } from "../../base/mod.ts";
 import { certificatesIn, certificatesOnly } from "./tls_credentials.ts";
 
 type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
-export type Outside = {
+export type StoreAccess = {
   /** `fetch` with the public certificate authorities, which the program otherwise does not trust. */
   readonly web: WebFetch;
   /** `fetch` with the certificates in this PEM text instead, or what is wrong with them. */
@@ -15,9 +15,9 @@ export type Outside = {
   readonly home: string | undefined;
 };
 
-export function outside(): Outside {
+export function storeAccess(): StoreAccess {
   const env = Deno.env.toObject();
-  const variables = readVariables(Object.fromEntries(
+  const variables = cleanVariables(Object.fromEntries(
     Object.entries(env).filter(([name]) => name.startsWith("AWS_")),
   ));
   // Kept, so that their connections are used again.

@@ -28,7 +28,7 @@ import {
   utf8,
 } from "../../base/mod.ts";
 import { dialEach } from "../net/addresses.ts";
-import { certificateOf, certifiesKey, signerOf, throwawaySigner } from "./certificate.ts";
+import { certificateOf, certifiesKey, importSigningKey, throwawaySigner } from "./certificate.ts";
 import { ed25519, signWith, verifyWith } from "../ed25519.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { dialTcp, mapErrors, setNoDelay, TcpConnection } from "../net/network.ts";
@@ -142,7 +142,7 @@ type OwnKey = {
 
 function ownKeyOf(privateKeyPem: string): OwnKey {
   const key = ed25519.publicKey(privateKeyPem);
-  const certificatePem = signerOf(privateKeyPem).then((one) => certificateOf(key, one));
+  const certificatePem = importSigningKey(privateKeyPem).then((one) => certificateOf(key, one));
   return { privateKeyPem, key, certificatePem };
 }
 

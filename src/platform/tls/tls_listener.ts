@@ -14,7 +14,7 @@ import {
   type TlsListenOptions,
 } from "../../base/mod.ts";
 import { type ChainLink, chainLinkOf } from "./certificate.ts";
-import { Authorities, type Verified } from "./client_chain.ts";
+import { Authorities, type VerifiedChain } from "./client_chain.ts";
 import { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
 import { SocketConnection } from "../net/socket_connection.ts";
 import { certificatesOnly, privateKeyOnly } from "./tls_credentials.ts";
@@ -37,7 +37,7 @@ export async function listenForClients(
     refused,
   });
   let trust = trustOf(credentials);
-  const certified = new Map<SocketConnection, Verified>();
+  const certified = new Map<SocketConnection, VerifiedChain>();
   const encrypted = async (socket: TLSSocket, remote: Address): Promise<void> => {
     const refuse = (reason: string): void => {
       socket.destroy();
@@ -114,11 +114,15 @@ async function verify(
   { issued, others }: Trust,
   own: ChainLink,
   intermediates: readonly ChainLink[],
-): Promise<Verified | null> {
+): Promise<VerifiedChain | null> {
   return await issued.verify(own, intermediates) ?? await others.verify(own, intermediates);
 }
 
-function isTrusted(trust: Trust, { fingerprint }: Connection, { authority }: Verified): boolean {
+function isTrusted(
+  trust: Trust,
+  { fingerprint }: Connection,
+  { authority }: VerifiedChain,
+): boolean {
   return trust.issued.has(authority)
     ? fingerprint !== undefined && trust.fingerprints.has(fingerprint)
     : trust.others.has(authority);
@@ -128,7 +132,7 @@ function isTrusted(trust: Trust, { fingerprint }: Connection, { authority }: Ver
 const passed = new Set<string>();
 
 /** The runtime checks nothing when a session is resumed, so its verdict is remembered. */
-function isFullyChecked(own: ChainLink, verified: Verified, isResumed: boolean): boolean {
+function isFullyChecked(own: ChainLink, verified: VerifiedChain, isResumed: boolean): boolean {
   if (verified.isComplete) return true;
   const chain = own.fingerprint + verified.authority;
   if (!passed.delete(chain) && isResumed) return false;

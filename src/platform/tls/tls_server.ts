@@ -6,7 +6,7 @@
 import type { TlsOptions, TLSSocket } from "node:tls";
 import type { Address } from "../../base/mod.ts";
 import type { UnfinishedHandshakes } from "./unfinished_handshakes.ts";
-import { isOfBrowser, peekAtHello } from "./client_hello.ts";
+import { isBrowserHello, peekAtHello } from "./client_hello.ts";
 import { socketClosed } from "../workarounds/memory.ts";
 import { listenOn } from "../net/network.ts";
 import { guardSocket, remoteOf } from "../workarounds/sockets.ts";
@@ -64,7 +64,7 @@ export async function listenTls(
     if (forBrowsers === undefined) return void usual.emit("connection", socket);
     peekAtHello(socket, (hello) => {
       hasPeeked = true;
-      (isOfBrowser(hello) ? forBrowsers : usual).emit("connection", socket);
+      (isBrowserHello(hello) ? forBrowsers : usual).emit("connection", socket);
     });
   });
   const listener = await listenOn(front, address);

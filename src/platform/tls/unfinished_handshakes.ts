@@ -5,7 +5,7 @@
 
 import type { Socket } from "node:net";
 import { type Address, AddressLimit, type AddressLimitOptions } from "../../base/mod.ts";
-import { remoteOf, tcpUnder } from "../workarounds/sockets.ts";
+import { remoteOf, underlyingTcpSocket } from "../workarounds/sockets.ts";
 
 export type UnfinishedHandshakesOptions = AddressLimitOptions & {
   readonly timeoutMs: number;
@@ -57,7 +57,7 @@ export class UnfinishedHandshakes {
 
   /** Removes the connection of a TCP or TLS socket. Returns false if it was not here. */
   remove(socket: Socket): boolean {
-    const tcp = tcpUnder(socket) ?? socket;
+    const tcp = underlyingTcpSocket(socket) ?? socket;
     const handshake = this.#handshakes.get(tcp);
     if (handshake === undefined) return false;
     clearTimeout(handshake.deadline);

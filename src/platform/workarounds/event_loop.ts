@@ -6,7 +6,7 @@
 
 import { setImmediate } from "node:timers";
 
-/** How often `yieldToAll` waits for a timer. */
+/** How often `createFairYield` waits for a timer. */
 const TIMER_INTERVAL_MS = 20;
 /** If a timer takes longer, other work ran in its time, and the runtime may not have waited at all. */
 const TIMER_LATE_MS = 3;
@@ -16,7 +16,7 @@ const NOTHING = new Uint8Array();
  * Returns the function for `Clock.yield`. The runtime asks the system when it has to wait: always for
  * a timer, which takes 2 ms, and mostly for a hash in another thread, which takes 60 µs.
  */
-export function yieldToAll(): () => Promise<void> {
+export function createFairYield(): () => Promise<void> {
   let timerAt = -Infinity;
   /** All callers wait together, because one that goes on would keep the runtime busy. */
   let waiting: Promise<void> | undefined;

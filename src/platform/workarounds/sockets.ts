@@ -55,23 +55,23 @@ export function guardSocket(socket: Socket, waits?: () => boolean): void {
   Object.defineProperty(socket, "destroy", { value });
   // After an error of TLS the runtime would go on reading, and keep all that arrives.
   socket.on("error", () => socket.destroy());
-  tcpUnder(socket)?.once(DESTROYING, () => socket.destroy());
+  underlyingTcpSocket(socket)?.once(DESTROYING, () => socket.destroy());
 }
 
 /** The TCP socket of a TLS socket. */
-export function tcpUnder(socket: Socket): Socket | undefined {
+export function underlyingTcpSocket(socket: Socket): Socket | undefined {
   return (socket as Internals)._parent ?? undefined;
 }
 
 /** A paused TLS socket would go on reading its TCP socket, and keep all that arrives. */
 export function stopReading(socket: Socket): void {
   socket.pause();
-  (tcpUnder(socket) as Internals | undefined)?._handle?.readStop?.();
+  (underlyingTcpSocket(socket) as Internals | undefined)?._handle?.readStop?.();
 }
 
 export function resumeReading(socket: Socket): void {
   if (socket.destroyed) return;
-  (tcpUnder(socket) as Internals | undefined)?._handle?.readStart?.();
+  (underlyingTcpSocket(socket) as Internals | undefined)?._handle?.readStart?.();
   socket.resume();
 }
 

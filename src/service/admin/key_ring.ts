@@ -10,7 +10,7 @@ import {
   listText,
   type Log,
   ok,
-  type Refresh,
+  type RefreshFiles,
   type Result,
   type SecureEndpoint,
   shellWord,
@@ -33,7 +33,7 @@ export type NodeKeys = OwnKey & {
   readonly ownSource: () => Result<OwnKey, string>;
   readonly source: KeySource;
   /** A reload calls this before the two sources, so that they need not wait for a disk. */
-  readonly refresh?: Refresh;
+  readonly refresh?: RefreshFiles;
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {

@@ -6,7 +6,7 @@ import {
   isNodeName,
   leaderAmong,
   limits,
-  NODE_NAME,
+  NODE_NAME_RULE,
   ok,
   parseLocation,
   type Result,
@@ -46,7 +46,9 @@ type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commi
   readonly sizeBytes: number;
 };
 
-const INVALID_NAME = err(refusal("parameterInvalid", `The name of a member must be ${NODE_NAME}.`));
+const INVALID_NAME = err(
+  refusal("parameterInvalid", `The name of a member must be ${NODE_NAME_RULE}.`),
+);
 const INVALID_COUNT = err(
   refusal("parameterInvalid", `The count must be a number from 1 to ${limits.nodesMax - 1}.`),
 );

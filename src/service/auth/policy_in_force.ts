@@ -24,7 +24,7 @@ import {
   hex,
   type Log,
   ok,
-  type Refresh,
+  type RefreshFiles,
   type Result,
   utf8,
 } from "../../base/mod.ts";
@@ -41,7 +41,7 @@ export type PolicyInForceOptions = {
   /** Absent: the configuration names none. */
   readonly files?: PolicyFiles | undefined;
   /** Called before `files` for a reload, so that it need not wait for a disk. */
-  readonly refresh?: Refresh;
+  readonly refresh?: RefreshFiles;
 };
 
 type RuleRecord = { readonly name: string; readonly rule: Rule };

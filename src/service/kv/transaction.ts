@@ -5,7 +5,7 @@
  * would reveal which branch was taken, and so what is stored.
  */
 
-import { limits, STAMP_BYTES } from "../../base/mod.ts";
+import { limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
 import {
   ACTIONS_LEVEL,
   type Check,
@@ -198,7 +198,7 @@ function leaseIn(step: WantedStep): LeaseId | undefined {
 
 /** The stamp at the end of the key is not known yet, so every stamp must be allowed. */
 function checkStampedKey(key: Uint8Array, { caller, access }: CheckContext): ServiceError | null {
-  return checkKey(new Uint8Array(key.length + STAMP_BYTES)) ??
+  return checkKey(new Uint8Array(key.length + VERSIONSTAMP_KEY_BYTES)) ??
     access.refuseRange(caller, "write", rangeUnder(key));
 }
 

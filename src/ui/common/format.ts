@@ -31,6 +31,6 @@ export function durationText(ms: number): string {
 }
 
 /** Begins with a capital letter and ends with a full stop. */
-export function sentence(text: string): string {
+export function asSentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? "" : "."}`;
 }

@@ -24,7 +24,7 @@ export function keyText(key: Uint8Array): string {
 }
 
 /** Reads a key as the command line does, so that `$'…'` can name any bytes. */
-export function typedKey(text: string): Uint8Array {
+export function parseTypedKey(text: string): Uint8Array {
   const quoted = parseQuotedKey(text);
   return quoted.ok && quoted.value !== null ? quoted.value : utf8(text);
 }

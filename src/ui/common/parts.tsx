@@ -3,7 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { KevaError } from "../../client/mod.ts";
-import { durationText, sentence } from "./format.ts";
+import { asSentence, durationText } from "./format.ts";
 import type { Polled } from "./poll.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
@@ -16,7 +16,7 @@ const SIGNS: Readonly<Record<Tone, string>> = {
   neutral: "M8 1.5a6.5 6.5 0 1 0 0 13 6.5 6.5 0 0 0 0-13M8 7.5V11M8 5v.1",
 };
 
-export function Sign({ tone }: { readonly tone: Tone }): VNode {
+export function StatusIcon({ tone }: { readonly tone: Tone }): VNode {
   return (
     <svg class={`sign ${tone}`} viewBox="0 0 16 16" aria-hidden="true">
       <path d={SIGNS[tone]} />
@@ -29,24 +29,24 @@ type NoticeProps = { readonly tone: Tone; readonly children: ComponentChildren }
 export function Notice({ tone, children }: NoticeProps): VNode {
   return (
     <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
-      <Sign tone={tone} />
+      <StatusIcon tone={tone} />
       <div>{children}</div>
     </div>
   );
 }
 
-export function Failure({ error }: { readonly error: KevaError }): VNode {
+export function ErrorNotice({ error }: { readonly error: KevaError }): VNode {
   // The client advises programs to use the idempotency key, which a visitor cannot.
   const next = error.effect === "unknown"
     ? "The change may have happened all the same. Trying again is safe."
     : error.next;
-  return <Notice tone="bad">{sentence(error.message)} {next}</Notice>;
+  return <Notice tone="bad">{asSentence(error.message)} {next}</Notice>;
 }
 
 function Caution({ children }: { readonly children: ComponentChildren }): VNode {
   return (
     <span class="badge warning">
-      <Sign tone="warning" />
+      <StatusIcon tone="warning" />
       {children}
     </span>
   );

@@ -22,12 +22,12 @@ export function linkTo({ view, ...fields }: Route): string {
   return `#/${view}${query === "" ? "" : "?"}${query}`;
 }
 
-export function go(route: Route): void {
+export function navigate(route: Route): void {
   location.assign(linkTo(route));
 }
 
 /** Without an entry in the browser's history, as for each letter of a search. */
-export function goInPlace(route: Route): void {
+export function navigateInPlace(route: Route): void {
   location.replace(linkTo(route));
 }
 

@@ -4,13 +4,13 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useReducer, useRef } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
 import { useIsVisible } from "../common/clock.ts";
-import { keyText, typedKey } from "../common/key_text.ts";
-import { Card, Failure } from "../common/parts.tsx";
+import { keyText, parseTypedKey } from "../common/key_text.ts";
+import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
-import { type Entry, Feed } from "./feed.ts";
+import { ChangeFeed, type Entry } from "./feed.ts";
 import type { Reader } from "../common/reader.ts";
-import { useWatchTurn } from "./watch_turn.ts";
+import { useWatchSlot } from "./watch_turn.ts";
 
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
@@ -25,13 +25,13 @@ export function Changes({ reader, route, onChange }: Props): VNode {
   const { prefix = "" } = route;
   const [, render] = useReducer<number, void>((count) => count + 1, 0);
   const [isHeld, toggleHeld] = useReducer<boolean, unknown>((is) => !is, false);
-  const feed = useMemo(() => new Feed(render), [prefix]);
+  const feed = useMemo(() => new ChangeFeed(render), [prefix]);
   const canWatch = useIsVisible() && !reader.isPaused && reader.consistency !== "stale";
-  const turn = useWatchTurn(canWatch && !isHeld);
+  const turn = useWatchSlot(canWatch && !isHeld);
   useEffect(() => {
     if (!turn.isMine) return;
     const ending = new AbortController();
-    void feed.follow(reader.client, typedKey(prefix), ending.signal);
+    void feed.follow(reader.client, parseTypedKey(prefix), ending.signal);
     return () => ending.abort();
   }, [feed, turn.isMine]);
 
@@ -61,7 +61,7 @@ export function Changes({ reader, route, onChange }: Props): VNode {
         </>
       }
     >
-      {turn.isMine && feed.error && <Failure error={feed.error} />}
+      {turn.isMine && feed.error && <ErrorNotice error={feed.error} />}
       {isElsewhere && <p class="quiet">Other windows use the connections for live changes.</p>}
       {feed.entries.length === 0
         ? isLive && <p class="quiet">Changes appear here as they happen.</p>

@@ -9,8 +9,8 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { bytesText, limits, utf8 } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
-import { typedKey } from "../common/key_text.ts";
-import { Failure, Notice, useFocus } from "../common/parts.tsx";
+import { parseTypedKey } from "../common/key_text.ts";
+import { ErrorNotice, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import { editableText, fromHexText, hexText, isJson, WHOLE_BYTES_MAX } from "./value_text.ts";
 
@@ -52,7 +52,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
 
   const save = async (over: Listed | null): Promise<void> => {
     if (isSaving) return;
-    const key = isNew ? typedKey(name) : target;
+    const key = isNew ? parseTypedKey(name) : target;
     const value = await bytesOf(draft, contentType);
     if (typeof value === "string") return setFailure(value);
     setBase(over);
@@ -129,7 +129,7 @@ export function Editor({ client, target, current, initial, onEnd, onConflict }: 
         </label>
       </div>
       {typeof failure === "string" && <Notice tone="bad">{failure}</Notice>}
-      {typeof failure === "object" && !isRefused && <Failure error={failure} />}
+      {typeof failure === "object" && !isRefused && <ErrorNotice error={failure} />}
       {(isOvertaken || isRefused) && (
         <Notice tone={isRefused ? "bad" : "warning"}>
           {isRefused ? "Not saved: this" : "This"} key has {current === null

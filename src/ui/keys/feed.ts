@@ -29,7 +29,7 @@ export type Entry = (Change | { readonly kind: "gap" }) & {
   readonly atMs: number;
 };
 
-export class Feed {
+export class ChangeFeed {
   /** The newest first. */
   entries: readonly Entry[] = [];
   /** Why the watch was refused. */

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { bytesText } from "../../base/mod.ts";
 import type { KevaError, Listed } from "../../client/mod.ts";
-import { Failure } from "../common/parts.tsx";
+import { ErrorNotice } from "../common/parts.tsx";
 import { asKevaError } from "../common/poll.ts";
 import { linkTo, type Route } from "../common/route.ts";
 import { type Reader, readMetadata } from "../common/reader.ts";
@@ -60,7 +60,7 @@ export function History({ reader, route, newest }: Props): VNode {
           ))}
         </ol>
       )}
-      {typeof end === "object" && <Failure error={end} />}
+      {typeof end === "object" && <ErrorNotice error={end} />}
       {typeof end === "string"
         ? <p class="quiet">{end}</p>
         : (

@@ -5,10 +5,10 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { bytesText, EMPTY, printedKey } from "../../base/mod.ts";
 import type { KevaClient, KevaError, Listed } from "../../client/mod.ts";
 import { countText } from "../common/format.ts";
-import { keyText, typedKey } from "../common/key_text.ts";
-import { Card, Facts, Failure, Notice, useFocus } from "../common/parts.tsx";
+import { keyText, parseTypedKey } from "../common/key_text.ts";
+import { Card, ErrorNotice, Facts, Notice, useFocus } from "../common/parts.tsx";
 import { asKevaError, usePoll } from "../common/poll.ts";
-import { goInPlace, linkTo, type Route } from "../common/route.ts";
+import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
 import { READ_PAUSE_MS, type Reader, readMetadata } from "../common/reader.ts";
@@ -29,7 +29,7 @@ type Props = {
 
 export function Item({ reader, route, changes, onWrite }: Props): VNode {
   const { client, consistency, isPaused } = reader;
-  const key = typedKey(route.key);
+  const key = parseTypedKey(route.key);
   const now = usePoll<Stored | null>({
     subject: consistency,
     isPaused,
@@ -49,7 +49,7 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
   const [mode, setMode] = useState<"reading" | "editing" | "deleting">("reading");
   // The editor has taken its draft by now. Below it is the value that saving would replace.
   useEffect(() => {
-    if (mode === "editing" && route.at !== undefined) goInPlace({ ...route, at: undefined });
+    if (mode === "editing" && route.at !== undefined) navigateInPlace({ ...route, at: undefined });
   }, [mode, route.at]);
   const heading = useFocus<HTMLSpanElement>();
   const { value: shown, error } = isPast ? then : now;
@@ -89,7 +89,7 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
         </>
       }
     >
-      {error && !isPaused && <Failure error={error} />}
+      {error && !isPaused && <ErrorNotice error={error} />}
       {mode === "editing" && (
         <Editor
           client={client}
@@ -165,7 +165,7 @@ function Removal({ client, item, onEnd }: RemovalProps): VNode {
             : "Not deleted: this key has changed meanwhile."}
         </Notice>
       )}
-      {error && !isOvertaken && <Failure error={error} />}
+      {error && !isOvertaken && <ErrorNotice error={error} />}
       <div class="actions">
         <button type="button" class="danger" aria-disabled={isSent} onClick={remove}>
           Delete revision {revision}

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useReducer, useState } from "preact/hooks";
 import { EMPTY, printedKey } from "../../base/mod.ts";
 import { Card } from "../common/parts.tsx";
-import { go, type Route } from "../common/route.ts";
+import { navigate, type Route } from "../common/route.ts";
 import { Changes } from "./changes.tsx";
 import { Editor } from "./editor.tsx";
 import { Item } from "./item.tsx";
@@ -20,7 +20,7 @@ export function Keys({ reader, route }: { readonly reader: Reader; readonly rout
     setIsCreating(false);
     if (stored === undefined) return;
     noteChange();
-    go({ ...route, key: printedKey(stored), at: undefined });
+    navigate({ ...route, key: printedKey(stored), at: undefined });
   };
   return (
     <div class={`keys ${isCreating || key ? "chosen" : ""}`}>

@@ -4,10 +4,10 @@ import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { bytesText, printedKey } from "../../base/mod.ts";
 import type { Listed } from "../../client/mod.ts";
-import { keyText, typedKey } from "../common/key_text.ts";
-import { Card, Failure } from "../common/parts.tsx";
+import { keyText, parseTypedKey } from "../common/key_text.ts";
+import { Card, ErrorNotice } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
-import { go, goInPlace, linkTo, type Route } from "../common/route.ts";
+import { linkTo, navigate, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
 import { listAll, READ_PAUSE_MS, type Reader } from "../common/reader.ts";
 
@@ -25,12 +25,13 @@ type Props = {
 
 export function KeyList({ reader, route, changes, onNew }: Props): VNode {
   const { prefix = "", after } = route;
-  const range = { prefix: typedKey(prefix), limit: PAGE_ITEMS + 1 };
+  const range = { prefix: parseTypedKey(prefix), limit: PAGE_ITEMS + 1 };
   const page = usePoll({
     subject: JSON.stringify([prefix, after, reader.consistency]),
     isPaused: reader.isPaused,
     pauseMs: () => READ_PAUSE_MS,
-    read: (signal) => listAll(reader, { ...range, ...after && { after: typedKey(after) }, signal }),
+    read: (signal) =>
+      listAll(reader, { ...range, ...after && { after: parseTypedKey(after) }, signal }),
   });
   useEffect(page.refresh, [changes]);
 
@@ -42,7 +43,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
     const before = await listAll(reader, { ...range, ...end && { end }, reverse: true })
       .catch(() => []);
     const key = before[PAGE_ITEMS]?.key;
-    go({ ...route, after: key && printedKey(key) });
+    navigate({ ...route, after: key && printedKey(key) });
   };
   return (
     <Card
@@ -63,9 +64,9 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
       <Search
         label="Search by prefix"
         value={prefix}
-        onSearch={(prefix) => goInPlace({ ...route, prefix, after: undefined })}
+        onSearch={(prefix) => navigateInPlace({ ...route, prefix, after: undefined })}
       />
-      {page.error && !reader.isPaused && <Failure error={page.error} />}
+      {page.error && !reader.isPaused && <ErrorNotice error={page.error} />}
       {items === undefined && !page.error && (
         <p class="quiet">{reader.isPaused ? "Not read." : "Reading…"}</p>
       )}
@@ -81,7 +82,7 @@ export function KeyList({ reader, route, changes, onNew }: Props): VNode {
           <button
             type="button"
             disabled={items !== undefined && !last}
-            onClick={() => last && go({ ...route, after: printedKey(last.key) })}
+            onClick={() => last && navigate({ ...route, after: printedKey(last.key) })}
           >
             Next
           </button>

@@ -11,9 +11,9 @@ const WATCHES_MAX = 3;
 /** `sinceMs` is when the window was last used; null: it needs no watch any more. */
 type Claim = { readonly id: number; readonly sinceMs: number | null };
 
-export type WatchTurn = { readonly isMine: boolean; take(): void };
+export type WatchSlot = { readonly isMine: boolean; take(): void };
 
-export function useWatchTurn(isWanted: boolean): WatchTurn {
+export function useWatchSlot(isWanted: boolean): WatchSlot {
   const [isMine, setIsMine] = useState(true);
   const take = useRef(() => {});
   useEffect(() => {

@@ -6,12 +6,12 @@ import { printedKey } from "../../base/mod.ts";
 import type { LeaseView } from "../../client/mod.ts";
 import { countText, durationText, pluralText } from "../common/format.ts";
 import { keyText } from "../common/key_text.ts";
-import { Card, Failure } from "../common/parts.tsx";
+import { Card, ErrorNotice } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
 import { READ_PAUSE_MS, type Reader } from "../common/reader.ts";
-import { goInPlace, linkTo, type Route } from "../common/route.ts";
+import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
 import { Search } from "../common/search.tsx";
-import { type LockQueue, PAGE_LEASES, type Survey, survey } from "./survey.ts";
+import { type LeasePage, type LockQueue, PAGE_LEASES, readLeasePage } from "./survey.ts";
 
 const KEYS_SHOWN = 5;
 /** The pause grows with the cost of a survey, so that the load on the node stays the same. */
@@ -22,11 +22,11 @@ export function Leases(
 ): VNode {
   const { lease: search = "" } = route;
   const [page, setPage] = useState(0);
-  const found = usePoll<Survey>({
+  const found = usePoll<LeasePage>({
     subject: `${page} ${search}`,
     isPaused: reader.isPaused,
     pauseMs: ({ cost }) => Math.max(READ_PAUSE_MS, cost * PAUSE_MS_PER_REQUEST),
-    read: (signal) => survey(reader, { search: search.trim().toLowerCase(), page, signal }),
+    read: (signal) => readLeasePage(reader, { search: search.trim().toLowerCase(), page, signal }),
   });
   const { value, error } = found;
   const age = found.isCurrent && <span class="quiet">Read {durationText(found.ageMs)} ago</span>;
@@ -49,9 +49,9 @@ export function Leases(
         <Search
           label="Search by id"
           value={search}
-          onSearch={(lease) => goInPlace({ ...route, lease })}
+          onSearch={(lease) => navigateInPlace({ ...route, lease })}
         />
-        {error && !reader.isPaused && <Failure error={error} />}
+        {error && !reader.isPaused && <ErrorNotice error={error} />}
         {value === undefined && !error && (
           <p class="quiet">{reader.isPaused ? "Not read." : "Reading…"}</p>
         )}

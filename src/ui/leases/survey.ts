@@ -23,7 +23,7 @@ export type LockQueue = {
   readonly queue: readonly Listed[] | null;
 };
 
-export type Survey = {
+export type LeasePage = {
   /** The number of leases that match the search, on all pages. */
   readonly count: number;
   readonly page: number;
@@ -35,10 +35,10 @@ export type Survey = {
 
 type Options = { readonly search: string; readonly page: number; readonly signal: AbortSignal };
 
-export async function survey(
+export async function readLeasePage(
   reader: Reader,
   { search, signal, ...wanted }: Options,
-): Promise<Survey> {
+): Promise<LeasePage> {
   const { client } = reader;
   const all = await client.leases({ signal });
   // By id, because the order of expiry changes with each renewal.

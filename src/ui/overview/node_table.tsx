@@ -3,14 +3,14 @@
 import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
 import { countText, durationText, roundedText } from "../common/format.ts";
-import { Sign } from "../common/parts.tsx";
+import { StatusIcon } from "../common/parts.tsx";
 import type { ShownMember } from "./members.ts";
 
 /** Nodes that are down or older report nothing for some columns. */
 const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildren>> = {
   State: ({ tone, state }) => (
     <span class="state">
-      <Sign tone={tone} />
+      <StatusIcon tone={tone} />
       {state}
     </span>
   ),

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type { ClusterStatus } from "../../client/mod.ts";
 import { diagnose, type Finding, type Rates, type Severity } from "../../diagnosis/mod.ts";
-import { Card, Notice, Sign, type Tone } from "../common/parts.tsx";
+import { Card, Notice, StatusIcon, type Tone } from "../common/parts.tsx";
 import type { Polled } from "../common/poll.ts";
 import { linksOf, membersOf } from "./members.ts";
 import { NodeTable } from "./node_table.tsx";
@@ -84,7 +84,7 @@ function Findings({ title, source, findings }: FindingsProps): VNode | null {
       <ol>
         {findings.map(({ kind, severity, nodes, problem, cause, fix, command, runOn }, at) => (
           <li key={`${kind} ${nodes}`} class={`notice ${TONES[severity]}`}>
-            <Sign tone={TONES[severity]} />
+            <StatusIcon tone={TONES[severity]} />
             <details open={at === 0 && severity !== "hint"}>
               <summary>{NAMES[severity]}: {problem}</summary>
               <p>{cause} {fix}</p>

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import type { BackupState, Diagnosis } from "../../diagnosis/mod.ts";
 import { countText, durationText, pluralText } from "../common/format.ts";
-import { Facts, Sign, type Tone } from "../common/parts.tsx";
+import { Facts, StatusIcon, type Tone } from "../common/parts.tsx";
 import type { Polled } from "../common/poll.ts";
 import type { ShownMember } from "./members.ts";
 
@@ -29,7 +29,7 @@ export function Summary({ source, members, diagnosis }: Props): VNode {
   return (
     <div class="summary">
       <div class="verdict">
-        <Sign tone={tone} />
+        <StatusIcon tone={tone} />
         <div>
           <h1 aria-live="polite">{title}</h1>
           <p class="quiet">{detail}</p>

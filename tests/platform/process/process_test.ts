@@ -41,13 +41,13 @@ Deno.test("thisProcess() env shows only variables with the prefix", () => {
   }
 });
 
-Deno.test("after giveUpChildren() a process cannot start another one", async () => {
+Deno.test("after revokeSpawnPermissions() a process cannot start another one", async () => {
   const module = new URL("../../../src/platform/process/process.ts", import.meta.url).href;
   const start = `new Deno.Command(Deno.execPath(), { args: ["--version"] }).outputSync()`;
   const script = `
-    import { giveUpChildren } from ${JSON.stringify(module)};
+    import { revokeSpawnPermissions } from ${JSON.stringify(module)};
     ${start};
-    await giveUpChildren();
+    await revokeSpawnPermissions();
     try { ${start}; } catch (error) { console.log(error.name); }`;
   const args = ["run", "--no-prompt", "--no-check", "--allow-run", "--allow-read", "-"];
   const child = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "piped" })

@@ -74,11 +74,11 @@ testWith("systemProcess takes the memory limit from the control group, or from t
 
 /** Prints the limit as the program sees it, before and after the file of its argument has changed. */
 const CHANGING = `
-import { giveUpChildren } from "${ROOT}/src/platform/process/process.ts";
-import { prepareForNode } from "${ROOT}/src/platform/process/privileges.ts";
+import { revokeSpawnPermissions } from "${ROOT}/src/platform/process/process.ts";
+import { runPrivilegedSetup } from "${ROOT}/src/platform/process/privileges.ts";
 import { systemProcess } from "${ROOT}/src/platform/process/usage.ts";
-prepareForNode();
-await giveUpChildren();
+runPrivilegedSetup();
+await revokeSpawnPermissions();
 const before = systemProcess.memoryLimitBytes();
 Deno.writeTextFileSync(Deno.args[0], Deno.readTextFileSync(Deno.args[0]).replace("1000", "2000"));
 console.log(before, systemProcess.memoryLimitBytes(), Deno.permissions.querySync({ name: "ffi" }).state);`;

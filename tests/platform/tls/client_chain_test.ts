@@ -4,7 +4,7 @@ import "reflect-metadata"; // before @peculiar/x509
 import assert from "node:assert/strict";
 import { ExtendedKeyUsage, ExtendedKeyUsageExtension, Extension } from "@peculiar/x509";
 import { type ChainLink, chainLinkOf } from "../../../src/platform/tls/certificate.ts";
-import { Authorities, type Verified } from "../../../src/platform/tls/client_chain.ts";
+import { Authorities, type VerifiedChain } from "../../../src/platform/tls/client_chain.ts";
 import { asVersion1, Authority, issuedBy, type Pair } from "../../support/certificates.ts";
 import { program, testWith } from "../../support/needs.ts";
 
@@ -15,7 +15,7 @@ const WEB = { subject: "CN=web" };
 const web = await ours.issue(WEB);
 const FOR_SERVERS = [new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth])];
 
-function verify(chain: readonly Shown[], trusted: Shown = ours): Promise<Verified | null> {
+function verify(chain: readonly Shown[], trusted: Shown = ours): Promise<VerifiedChain | null> {
   const [own, ...others] = chain.map(({ certificate }) => chainLinkOf(certificate) as ChainLink);
   const authorities = new Authorities(theirs.certificate + trusted.certificate);
   return authorities.verify(own as ChainLink, others);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
-import { isOfBrowser, peekAtHello } from "../../../src/platform/tls/client_hello.ts";
+import { isBrowserHello, peekAtHello } from "../../../src/platform/tls/client_hello.ts";
 
 /** The first record that these programs sent to `https://localhost`. */
 function helloOf(program: string): Uint8Array {
@@ -11,14 +11,14 @@ function helloOf(program: string): Uint8Array {
 
 Deno.test("browsers are told from other programs by their ClientHello", () => {
   const all = ["chromium", "firefox", "deno", "node", "curl"];
-  assert.deepEqual(all.filter((name) => isOfBrowser(helloOf(name))), ["chromium", "firefox"]);
+  assert.deepEqual(all.filter((name) => isBrowserHello(helloOf(name))), ["chromium", "firefox"]);
 });
 
 Deno.test("a ClientHello that is cut short or damaged causes no exception", () => {
   const hello = helloOf("node");
   for (let at = 0; at < hello.length; at++) {
-    assert.equal(isOfBrowser(hello.subarray(0, at)), false);
-    isOfBrowser(hello.with(at, 0xff));
+    assert.equal(isBrowserHello(hello.subarray(0, at)), false);
+    isBrowserHello(hello.with(at, 0xff));
   }
 });
 
