@@ -33,14 +33,14 @@ export async function loadRuleEvaluator(): Promise<RuleEvaluator> {
 }
 
 /** For long prefixes, this takes a fifth of the time of `startsWith`. */
-export function begins(key: string, prefix: string): boolean {
+export function hasTextPrefix(key: string, prefix: string): boolean {
   return key.slice(0, prefix.length) === prefix;
 }
 
 /** A rule in Casbin's form: one row for each action. */
-export type Row = [subject: string, prefix: string, action: Action, effect: string];
+export type CasbinRow = [subject: string, prefix: string, action: Action, effect: string];
 
-export function rowsOf(rules: readonly Rule[]): Row[] {
+export function casbinRowsOf(rules: readonly Rule[]): CasbinRow[] {
   return rules.flatMap((rule) => {
     if (rule.kind === "role") return [];
     const { subject, prefix, actions, effect } = rule;
@@ -48,7 +48,7 @@ export function rowsOf(rules: readonly Rule[]): Row[] {
     const implied = effect === "allow" && actions.includes("admin") ? ["inspect" as const] : [];
     return [...new Set([...actions, ...implied])].map((
       action,
-    ): Row => [subject, prefix, action, effect]);
+    ): CasbinRow => [subject, prefix, action, effect]);
   });
 }
 
@@ -66,14 +66,14 @@ export class RuleEvaluator {
     const model = casbin.newModelFromString(MODEL);
     this.#enforcer = new casbin.Enforcer();
     this.#enforcer.setModel(model);
-    void this.#enforcer.addFunction("begins", begins);
+    void this.#enforcer.addFunction("begins", hasTextPrefix);
     const rows = model.model.get("p")?.get("p");
     const roles = model.model.get("g")?.get("g");
     assert(rows !== undefined && roles !== undefined, "the model has rules and roles");
     this.#rows = rows;
     this.#roles = roles.rm;
-    const allow: Row = [CALLER, "", "read", "allow"];
-    const deny: Row = [CALLER, "", "read", "deny"];
+    const allow: CasbinRow = [CALLER, "", "read", "allow"];
+    const deny: CasbinRow = [CALLER, "", "read", "deny"];
     this.#decisions = [[], [allow], [deny], [allow, deny]]
       .map((rules) => this.explain(rules, "", "read").allowed);
   }
@@ -84,16 +84,16 @@ export class RuleEvaluator {
 
   /** Casbin's decision on `key` if `rows` are the matching rules, and the row that decided. */
   explain(
-    rows: readonly Row[],
+    rows: readonly CasbinRow[],
     key: string,
     action: Action,
-  ): { readonly allowed: boolean; readonly by: Row | null } {
+  ): { readonly allowed: boolean; readonly by: CasbinRow | null } {
     void this.#roles.clear(); // this and addLink() finish before they return
     for (const subject of new Set(rows.map(([subject]) => subject))) {
       void this.#roles.addLink(CALLER, subject);
     }
     this.#rows.policy = [...rows];
     const [allowed, by] = this.#enforcer.enforceExSync(CALLER, key, action);
-    return { allowed, by: by.length === 0 ? null : by as Row };
+    return { allowed, by: by.length === 0 ? null : by as CasbinRow };
   }
 }

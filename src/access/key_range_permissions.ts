@@ -9,24 +9,24 @@
  * A policy may contain 20 MB of prefixes, so the first decision must not copy them.
  */
 
-import { latin1Bytes } from "../base/mod.ts";
-import { begins } from "./casbin.ts";
+import { latin1Bytes, partitionPoint } from "../base/mod.ts";
+import { hasTextPrefix } from "./casbin.ts";
 
 /** The keys from `start` up to `end`, without `end` itself. Null: up to the last key. */
-export type Range = { readonly start: Uint8Array; readonly end: Uint8Array | null };
+export type AllowedRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
 /** The prefixes of all rules for the caller and the action. */
-export type Prefixes = { readonly allow: readonly string[]; readonly deny: readonly string[] };
+type Prefixes = { readonly allow: readonly string[]; readonly deny: readonly string[] };
 
 /** Whether a key is allowed, if rules allow it, deny it, do both or neither. */
-export type Decide = (isAllowed: boolean, isDenied: boolean) => boolean;
+type Decide = (isAllowed: boolean, isDenied: boolean) => boolean;
 
 export class KeyRangePermissions {
   readonly #allow: PrefixSet;
   readonly #deny: PrefixSet;
   readonly #decide: Decide;
-  #bounds: readonly Bound[] | undefined;
-  #ranges: readonly Range[] | undefined;
+  #bounds: readonly KeyBoundary[] | undefined;
+  #ranges: readonly AllowedRange[] | undefined;
 
   constructor(prefixes: Prefixes, decide: Decide) {
     this.#allow = new PrefixSet(prefixes.allow);
@@ -42,13 +42,15 @@ export class KeyRangePermissions {
    * Whether all keys from `start` up to `end` are allowed, without `end`. Null: up to the last key.
    */
   allowsAll(start: string, end: string | null): boolean {
-    const next = this.bounds[countUpTo(this.bounds, boundAt(start))];
+    const { bounds } = this;
+    const first = boundAt(start);
+    const next = bounds[partitionPoint(0, bounds.length, (at) => isUpTo(bounds[at], first))];
     return this.allows(start) &&
       (next === undefined || end !== null && compare(boundAt(end), next) <= 0);
   }
 
   /** The allowed ranges, in order. They do not touch. */
-  get ranges(): readonly Range[] {
+  get ranges(): readonly AllowedRange[] {
     return this.#ranges ??= this.bounds.flatMap((start, at) =>
       at % 2 === 1 ? [] : [new BoundedRange(start, this.bounds[at + 1])]
     );
@@ -58,21 +60,21 @@ export class KeyRangePermissions {
    * Boundaries between ranges. The first starts an allowed range, the second ends it, and so on. They
    * are equal if and only if the allowed keys are.
    */
-  get bounds(): readonly Bound[] {
+  get bounds(): readonly KeyBoundary[] {
     return this.#bounds ??= this.#findBounds();
   }
 
-  #findBounds(): Bound[] {
+  #findBounds(): KeyBoundary[] {
     const [allow, deny] = [this.#allow.ends, this.#deny.ends];
-    const bounds: Bound[] = [];
+    const bounds: KeyBoundary[] = [];
     let [allowAt, denyAt] = [0, 0];
-    for (let at: Bound | undefined = boundAt(""); at !== undefined;) {
+    for (let at: KeyBoundary | undefined = boundAt(""); at !== undefined;) {
       while (isUpTo(allow[allowAt], at)) allowAt++;
       while (isUpTo(deny[denyAt], at)) denyAt++;
       // After an odd number of ends, a key is within a prefix.
       const isAllowed = this.#decide(allowAt % 2 === 1, denyAt % 2 === 1);
       if (isAllowed !== (bounds.length % 2 === 1)) bounds.push(at);
-      const [a, b]: (Bound | undefined)[] = [allow[allowAt], deny[denyAt]];
+      const [a, b]: (KeyBoundary | undefined)[] = [allow[allowAt], deny[denyAt]];
       at = a === undefined || b !== undefined && compare(b, a) < 0 ? b : a;
     }
     return bounds;
@@ -83,22 +85,22 @@ export class KeyRangePermissions {
  * A key without its last character, and the code of that character; -1 for the empty key. So the end
  * of a prefix is not a copy of it.
  */
-export type Bound = { readonly head: string; readonly last: number };
+export type KeyBoundary = { readonly head: string; readonly last: number };
 
-function boundAt(key: string): Bound {
+function boundAt(key: string): KeyBoundary {
   return key === ""
     ? { head: "", last: -1 }
     : { head: key.slice(0, -1), last: key.charCodeAt(key.length - 1) };
 }
 
 /** The first key after all that begin with `prefix`. Null: there is none. */
-function endOf(prefix: string): Bound | null {
+function endOf(prefix: string): KeyBoundary | null {
   let at = prefix.length - 1;
   while (at >= 0 && prefix.charCodeAt(at) === 0xff) at--;
   return at < 0 ? null : { head: prefix.slice(0, at), last: prefix.charCodeAt(at) + 1 };
 }
 
-function compare(a: Bound, b: Bound): number {
+function compare(a: KeyBoundary, b: KeyBoundary): number {
   const length = a.head.length;
   if (length > b.head.length) return -compare(b, a);
   const start = b.head.slice(0, length);
@@ -107,34 +109,23 @@ function compare(a: Bound, b: Bound): number {
   return a.last <= b.head.charCodeAt(length) ? -1 : 1;
 }
 
-function isUpTo(bound: Bound | undefined, limit: Bound): boolean {
+function isUpTo(bound: KeyBoundary | undefined, limit: KeyBoundary): boolean {
   return bound !== undefined && compare(bound, limit) <= 0;
 }
 
-/** The number of `bounds` that are not after `limit`. */
-function countUpTo(bounds: readonly Bound[], limit: Bound): number {
-  let [low, high] = [0, bounds.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (isUpTo(bounds[middle], limit)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
 /** Whether two callers, or one caller under two policies, may see the same keys. */
-export function sameBounds(a: readonly Bound[], b: readonly Bound[]): boolean {
+export function sameBounds(a: readonly KeyBoundary[], b: readonly KeyBoundary[]): boolean {
   return a === b || a.length === b.length &&
       a.every(({ head, last }, at) => last === b[at]?.last && head === b[at]?.head);
 }
 
 /** Converts its bounds to bytes when they are needed. */
-class BoundedRange implements Range {
-  readonly #bounds: readonly [start: Bound, end: Bound | undefined];
+class BoundedRange implements AllowedRange {
+  readonly #bounds: readonly [start: KeyBoundary, end: KeyBoundary | undefined];
   #start: Uint8Array | undefined;
   #end: Uint8Array | null | undefined;
 
-  constructor(...bounds: [start: Bound, end: Bound | undefined]) {
+  constructor(...bounds: [start: KeyBoundary, end: KeyBoundary | undefined]) {
     this.#bounds = bounds;
   }
 
@@ -148,7 +139,7 @@ class BoundedRange implements Range {
   }
 }
 
-function bytesOf({ head, last }: Bound): Uint8Array {
+function bytesOf({ head, last }: KeyBoundary): Uint8Array {
   return latin1Bytes(last < 0 ? head : head + String.fromCharCode(last));
 }
 
@@ -160,23 +151,18 @@ class PrefixSet {
   constructor(prefixes: readonly string[]) {
     for (const prefix of prefixes.toSorted()) {
       const last = this.#prefixes.at(-1);
-      if (last === undefined || !begins(prefix, last)) this.#prefixes.push(prefix);
+      if (last === undefined || !hasTextPrefix(prefix, last)) this.#prefixes.push(prefix);
     }
   }
 
   has(key: string): boolean {
-    let [low, high] = [0, this.#prefixes.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#prefixes[middle] as string) <= key) low = middle + 1;
-      else high = middle;
-    }
-    const prefix = this.#prefixes[low - 1];
-    return prefix !== undefined && begins(key, prefix);
+    const all = this.#prefixes;
+    const prefix = all[partitionPoint(0, all.length, (at) => (all[at] as string) <= key) - 1];
+    return prefix !== undefined && hasTextPrefix(key, prefix);
   }
 
   /** The start of each prefix, and the first key after it, in order. */
-  get ends(): Bound[] {
+  get ends(): KeyBoundary[] {
     return this.#prefixes.flatMap((prefix) => {
       const end = endOf(prefix);
       return end === null ? [boundAt(prefix)] : [boundAt(prefix), end];

@@ -7,9 +7,9 @@
  * nor a role as a name. May import: base.
  */
 
-export { loadRuleEvaluator, rowsOf, type RuleEvaluator } from "./casbin.ts";
-export { type Bound, sameBounds } from "./key_range_permissions.ts";
-export { callerName, isName, parseCallerName } from "./name.ts";
+export { casbinRowsOf, loadRuleEvaluator, type RuleEvaluator } from "./casbin.ts";
+export { type KeyBoundary, sameBounds } from "./key_range_permissions.ts";
+export { callerName, isPlainName, parseCallerName } from "./name.ts";
 export { type CallerNames, Permissions } from "./permissions.ts";
 export { parsePolicy, readPolicyFiles, type SourcedRule } from "./policy_file.ts";
 export {

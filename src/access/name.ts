@@ -20,13 +20,13 @@ const ESCAPED = /[%,;"]|(?! )[\p{C}\p{Z}]|^ | $|^\*$/gu;
 const NOT_ASCII = /[^ -~]+/g;
 
 /** Whether `text` can be the name of a token or a role. Nodes of all levels know such names. */
-export function isName(text: string): boolean {
+export function isPlainName(text: string): boolean {
   return PLAIN.test(text);
 }
 
 /** Whether `text` is the spelling of some caller's name. */
 export function isCallerName(text: string): boolean {
-  if (isName(text)) return true;
+  if (isPlainName(text)) return true;
   const parsed = parseCallerName(text);
   return parsed.ok && parsed.value === text;
 }

@@ -7,18 +7,22 @@
  */
 
 import { latin1Text, limits } from "../base/mod.ts";
-import { type Row, rowsOf, type RuleEvaluator } from "./casbin.ts";
-import { isCallerName, isName } from "./name.ts";
+import { type CasbinRow, casbinRowsOf, type RuleEvaluator } from "./casbin.ts";
+import { isCallerName, isPlainName } from "./name.ts";
 import { type Action, roleSubject, type Rule } from "./rule.ts";
-import { type Bound, KeyRangePermissions, type Range } from "./key_range_permissions.ts";
+import {
+  type AllowedRange,
+  type KeyBoundary,
+  KeyRangePermissions,
+} from "./key_range_permissions.ts";
 
 export type CallerNames = { readonly name: string | null; readonly roles: readonly string[] };
 
-type Rows = ReadonlyMap<string, readonly Row[]>;
+type Rows = ReadonlyMap<string, readonly CasbinRow[]>;
 
 export class Permissions {
   readonly #evaluator: RuleEvaluator;
-  readonly #rows: readonly Row[];
+  readonly #rows: readonly CasbinRow[];
   /** The rows by subject. */
   readonly #rowsOf: Rows;
   /** The role subjects that rules give to each name. */
@@ -33,7 +37,7 @@ export class Permissions {
 
   constructor(evaluator: RuleEvaluator, rules: readonly Rule[]) {
     this.#evaluator = evaluator;
-    this.#rows = rowsOf(rules);
+    this.#rows = casbinRowsOf(rules);
     this.#rowsOf = Map.groupBy(this.#rows, ([subject]) => subject);
     const rolesOf = new Map<string, string[]>();
     for (const rule of rules) {
@@ -58,7 +62,7 @@ export class Permissions {
     who: CallerNames,
     action: Action,
     key?: Uint8Array,
-  ): { readonly allowed: boolean; readonly by: Row | null } {
+  ): { readonly allowed: boolean; readonly by: CasbinRow | null } {
     const subjects = new Set(this.#subjectsOf(who));
     const text = key === undefined ? "" : latin1Text(key);
     const matching = this.#rows.filter((row) =>
@@ -84,7 +88,7 @@ export class Permissions {
   #subjectsOf({ name, roles }: CallerNames): string[] {
     // Other text could be equal to another subject, such as a role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
-    const all = new Set([...own, ...roles.filter(isName).map(roleSubject)]);
+    const all = new Set([...own, ...roles.filter(isPlainName).map(roleSubject)]);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
   }
 }
@@ -92,10 +96,10 @@ export class Permissions {
 /** What one caller may do. */
 class CallerPermissions {
   readonly #evaluator: RuleEvaluator;
-  readonly #rows: readonly (readonly Row[])[];
+  readonly #rows: readonly (readonly CasbinRow[])[];
   readonly #byAction = new Map<Action, KeyRangePermissions>();
 
-  constructor(evaluator: RuleEvaluator, rows: readonly (readonly Row[])[]) {
+  constructor(evaluator: RuleEvaluator, rows: readonly (readonly CasbinRow[])[]) {
     this.#evaluator = evaluator;
     this.#rows = rows;
   }
@@ -113,12 +117,12 @@ class CallerPermissions {
   }
 
   /** The ranges of allowed keys, in order. */
-  ranges(action: Action): readonly Range[] {
+  ranges(action: Action): readonly AllowedRange[] {
     return this.#of(action).ranges;
   }
 
   /** The boundaries of these ranges; see {@link sameBounds}. */
-  bounds(action: Action): readonly Bound[] {
+  bounds(action: Action): readonly KeyBoundary[] {
     return this.#of(action).bounds;
   }
 

@@ -31,3 +31,20 @@ export function successor(bytes: Uint8Array): Uint8Array {
   next.set(bytes);
   return next;
 }
+
+/**
+ * Binary search: the first position from `low` up to `high` for which `isBefore` is false, or `high`.
+ * `isBefore` must be true for all positions before the result, and false for all others.
+ */
+export function partitionPoint(
+  low: number,
+  high: number,
+  isBefore: (at: number) => boolean,
+): number {
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (isBefore(middle)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -35,7 +35,7 @@ export function parsePublicKey(line: string): Result<PublicKey, string> {
   if (type !== ED25519) return err(otherType(type));
   if (encoded === undefined) return err(`the key is missing after ${ED25519}`);
   const comment = rest.join(" ");
-  if (!isComment(comment)) {
+  if (!isValidComment(comment)) {
     return err(`a comment must be at most ${COMMENT_LENGTH_MAX} printable characters`);
   }
   const reader = new SshReader(fromBase64(encoded) ?? new Uint8Array(0));
@@ -48,7 +48,7 @@ export function parsePublicKey(line: string): Result<PublicKey, string> {
 }
 
 /** Whether `text` can be the comment of a key: one line without terminal control characters. */
-export function isComment(text: string): boolean {
+export function isValidComment(text: string): boolean {
   return text.length <= COMMENT_LENGTH_MAX && !/[\r\n]/.test(text) && printableText(text) === text;
 }
 

@@ -13,10 +13,10 @@ const CHUNK_BYTES = 64 * 1024;
 export type LengthAt = (bytes: Uint8Array, at: number) => number;
 
 /** Consecutive elements, as views of the chunks that contain them. */
-export type Run = { readonly count: number; readonly parts: readonly Uint8Array[] };
+export type ElementBatch = { readonly count: number; readonly parts: readonly Uint8Array[] };
 
 /** The position of an element. Positions increase and are never reused. */
-export type Place = number;
+export type QueuePosition = number;
 
 type Chunk = { readonly bytes: Uint8Array; used: number };
 
@@ -44,7 +44,7 @@ export class ByteQueue {
   }
 
   /** Appends a copy of `element`. */
-  push(element: Uint8Array): Place {
+  push(element: Uint8Array): QueuePosition {
     const { length } = element;
     const chunk = this.#chunkFor(length);
     const { bytes, used } = chunk;
@@ -56,7 +56,7 @@ export class ByteQueue {
   }
 
   /** A view of the element at `place`, which must still be in the queue. */
-  at(place: Place): Uint8Array {
+  at(place: QueuePosition): Uint8Array {
     const chunk = this.#chunks[Math.floor(place / CHUNK_BYTES) - this.#chunksGone];
     assert(chunk !== undefined, "the element is still in the queue");
     const at = place % CHUNK_BYTES;
@@ -64,7 +64,7 @@ export class ByteQueue {
   }
 
   /** The position of the oldest element. The queue must not be empty. */
-  get first(): Place {
+  get first(): QueuePosition {
     return this.#chunksGone * CHUNK_BYTES + this.#head;
   }
 
@@ -86,7 +86,7 @@ export class ByteQueue {
    * do not affect them. Where a run ends depends on the elements only, not on the chunks, so that
    * all nodes write the same snapshot.
    */
-  frozen(bytesMax: number): Iterable<Run> {
+  frozen(bytesMax: number): Iterable<ElementBatch> {
     const chunks = this.#chunks.map(({ bytes, used }) => bytes.subarray(0, used));
     return runsOf(chunks, this.#head, bytesMax, this.#lengthAt);
   }
@@ -106,7 +106,7 @@ function* runsOf(
   head: number,
   bytesMax: number,
   lengthAt: LengthAt,
-): Generator<Run, void, undefined> {
+): Generator<ElementBatch, void, undefined> {
   let parts: Uint8Array[] = [];
   let [count, sizeBytes] = [0, 0];
   let at = head;

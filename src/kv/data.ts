@@ -7,15 +7,15 @@ import { type Hash, invariant, limits } from "../base/mod.ts";
 import { ItemsDigest } from "./items/digest.ts";
 import { Expiries } from "./items/expiries.ts";
 import { HEAD_BYTES, SnapshotData } from "./snapshot_data.ts";
-import { countsAfter, Items, type StoredItem } from "./items/items.ts";
+import { countsAfterRewrite, Items, type StoredItem } from "./items/items.ts";
 import { Leases } from "./items/leases.ts";
 import { levelOf } from "./level.ts";
 import { usedBytesOf } from "./quota.ts";
 import { Records } from "./records.ts";
 import { Requests } from "./requests.ts";
 import { NO_SLOT, type Slot } from "./items/slots.ts";
-import type { Item, KeyRange, LeaseId } from "./types.ts";
-import { type View, Views } from "./items/views.ts";
+import type { Item, LeaseId } from "./types.ts";
+import { Views } from "./items/views.ts";
 
 /** The digest of all data. Items and expiry times are given by their digests, as snapshot data is checked without them. */
 export function digestOf(
@@ -46,6 +46,10 @@ export class ReplicatedData {
   compacted = 0;
   /** Whether `put` counts the writes of an item. Otherwise it stores the counts that it is given. */
   isCounting = false;
+  /** Items and expiry times can be read here. Only the methods of this class may change them. */
+  readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
+  readonly expiries: Pick<Expiries, "nextMs" | "due">;
+  readonly views: Views;
   readonly records: Records;
   readonly requests: Requests;
   readonly leases: Leases;
@@ -56,19 +60,18 @@ export class ReplicatedData {
   #usedBytes = 0;
   readonly #hash: Hash;
   readonly #items: Items;
-  readonly #views: Views;
   readonly #digest: ItemsDigest;
   readonly #expiries: Expiries;
 
   constructor(hash: Hash) {
     this.#hash = hash;
-    this.#items = new Items(hash);
-    this.#views = new Views(this.#items);
+    this.items = this.#items = new Items(hash);
+    this.views = new Views(this.#items);
     this.#digest = new ItemsDigest(hash);
     this.records = new Records(hash);
     this.requests = new Requests(hash);
     this.leases = new Leases(hash, this.#items);
-    this.#expiries = new Expiries(hash, this.#items);
+    this.expiries = this.#expiries = new Expiries(hash, this.#items);
   }
 
   /** The number of items. */
@@ -76,53 +79,14 @@ export class ReplicatedData {
     return this.#items.size;
   }
 
-  /** The memory for the bytes of items; see {@link Items}. */
-  get sizeBytes(): number {
-    return this.#items.sizeBytes;
-  }
-
-  get viewBytes(): number {
-    return this.#views.keptBytes;
-  }
-
-  get unusedBytes(): number {
-    return this.#items.unusedBytes;
-  }
-
   /** What the items count towards the quota. Unlike `sizeBytes`, it is the same on all nodes. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
 
-  /** When the next item expires, in cluster time; Infinity when none does. */
-  get nextExpiryMs(): number {
-    return this.#expiries.nextMs;
-  }
-
   get(key: Uint8Array): StoredItem | undefined {
     const slot = this.#items.find(key);
     return slot === NO_SLOT ? undefined : this.#items.at(slot);
-  }
-
-  /**
-   * The items in `range`. Read them within one turn, because the iterator follows later changes.
-   */
-  range(range: KeyRange, reverse: boolean): Generator<StoredItem> {
-    return this.#items.range(range, reverse);
-  }
-
-  count(range: KeyRange): number {
-    return this.#items.count(range);
-  }
-
-  /** The items as they are now. Later changes do not affect the view. */
-  view(): View {
-    return this.#views.open(this.applied);
-  }
-
-  /** See {@link Items.deferOrder}. */
-  deferOrder(isDeferred: boolean): void {
-    this.#items.deferOrder(isDeferred);
   }
 
   /** Returns whether the key had an item. The value must not change any more. */
@@ -133,7 +97,9 @@ export class ReplicatedData {
     const previous = slot === NO_SLOT ? null : this.#beforeChange(slot, keyCheck);
     if (previous === null) slot = this.#items.add(key, value, contentType);
     else this.#items.rewrite(slot, key, value, contentType);
-    const counts = previous !== null && this.isCounting ? countsAfter(previous, revision) : item;
+    const counts = previous !== null && this.isCounting
+      ? countsAfterRewrite(previous, revision)
+      : item;
     this.#items.setRevision(slot, revision, counts);
     this.#setLifetime(slot, key, item.expiresMs ?? 0, lease);
     const stored = this.#items.at(slot);
@@ -155,11 +121,6 @@ export class ReplicatedData {
     return true;
   }
 
-  /** The keys of the first `countMax` expired items. */
-  expiredKeys(countMax: number): Uint8Array[] {
-    return this.#expiries.due(this.timeMs, countMax);
-  }
-
   /** See {@link Expiries.beyond}. Change no item while reading them. */
   *expiringBeyond(timeMs: number, isAscending: boolean): Generator<StoredItem> {
     for (const slot of this.#expiries.beyond(timeMs, isAscending)) yield this.#items.at(slot);
@@ -168,7 +129,7 @@ export class ReplicatedData {
   /** Changes when an item expires. This is no write: its revision stays, and watches see nothing. */
   moveExpiry(key: Uint8Array, moved: (expiresMs: number) => number): void {
     const slot = this.#items.find(key);
-    this.#views.keep(slot, this.#items.at(slot));
+    this.views.keep(slot, this.#items.at(slot));
     this.#setLifetime(slot, key, moved(this.#items.expiresMs(slot)), undefined);
   }
 
@@ -187,7 +148,7 @@ export class ReplicatedData {
       level: levelOf(this.records),
       compacted: this.compacted,
       leases: this.leases.frozen(),
-      items: this.view(),
+      items: this.views.open(this.applied),
       hasCounts: this.#countedItems > 0,
       records: this.records.all(),
       requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),
@@ -218,7 +179,7 @@ export class ReplicatedData {
     this.#digest.remove(keyCheck, stored.keyBytes, stored);
     if (stored.isCounted) this.#countedItems--;
     this.#usedBytes -= usedBytesOf(stored);
-    this.#views.keep(slot, stored);
+    this.views.keep(slot, stored);
     return stored;
   }
 

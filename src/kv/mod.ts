@@ -8,7 +8,7 @@
  * that maintain them. May import: base.
  */
 
-export { actionBytes, eachStep } from "./commands/action_codec.ts";
+export { actionBytes, forEachStep } from "./commands/action_codec.ts";
 export {
   commandBytes,
   decodeCommand,
@@ -35,11 +35,11 @@ export { ACTIONS_LEVEL, checkCommand, levelSetBy, raiseLevelCommand } from "./le
 export { leaseOf } from "./items/leases.ts";
 export type { RevisionView } from "./history/revision_view.ts";
 export {
-  checkHolds,
   comparedBytes,
   isWithinBounds,
-  itemNumber,
+  numericFieldOf,
   rangeOfKeys,
+  satisfiesCheck,
   sortItems,
   withoutValue,
 } from "./commands/query.ts";
@@ -47,10 +47,10 @@ export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type Stored } from "./record_table.ts";
 export {
   correctTimeCommand,
-  doubtfulMs,
-  noteJumpCommand,
+  recordTimeJumpCommand,
   TIME_LEVEL,
   type TimeJump,
+  undoableJumpsMs,
 } from "./time_setting.ts";
 export type * from "./types.ts";
 export type { View } from "./items/views.ts";

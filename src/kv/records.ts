@@ -16,7 +16,7 @@ import {
   utf8,
 } from "../base/mod.ts";
 import { type Digestible, ItemsDigest } from "./items/digest.ts";
-import type { Mutation, RecordKind, StateRecord } from "./types.ts";
+import type { Mutation, RecordKind, RecordName, StateRecord } from "./types.ts";
 
 const KINDS: readonly RecordKind[] = [
   "token",
@@ -30,8 +30,6 @@ const KIND_TAGS = KINDS.map((_, at) => at + 1);
 
 /** What a record takes on the heap besides its body. */
 const MEMORY_BYTES = 512;
-
-export type RecordName = { readonly of: RecordKind; readonly name: string };
 
 export class Records {
   /** The index of the last change. */

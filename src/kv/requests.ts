@@ -24,7 +24,7 @@ import {
   printable,
   u32At,
 } from "../base/mod.ts";
-import { ByteQueue, type Place, type Run } from "./byte_queue.ts";
+import { ByteQueue, type ElementBatch, type QueuePosition } from "./byte_queue.ts";
 import { type Digestible, ItemsDigest } from "./items/digest.ts";
 
 /** The length before a name. */
@@ -35,7 +35,7 @@ const OUTCOME_LENGTH_BYTES = 4;
 /** What a request takes in the maps that find it. */
 const INDEX_BYTES = 48;
 
-export type KeptRequest = {
+export type StoredRequest = {
   /** A checksum of the command, to detect another request with the same name. */
   readonly proof: number;
   /** Encoded by `writeOutcome`; a view. */
@@ -50,9 +50,9 @@ export class Requests {
   /** Each request is encoded as in snapshot data, in about 70 bytes. */
   readonly #queue = new ByteQueue(lengthAt);
   /** The newest request for each CRC-32 of a name. */
-  readonly #newest = new Map<number, Place>();
+  readonly #newest = new Map<number, QueuePosition>();
   /** For a request, the next older one whose name has the same CRC-32. */
-  readonly #older = new Map<Place, Place>();
+  readonly #older = new Map<QueuePosition, QueuePosition>();
   /** When the oldest request was applied. Not used when there is none. */
   #oldestMs = 0;
   readonly #writer = new ByteWriter();
@@ -82,13 +82,13 @@ export class Requests {
   }
 
   /** `name` in UTF-8, here and below. */
-  get(name: Uint8Array): KeptRequest | undefined {
+  get(name: Uint8Array): StoredRequest | undefined {
     const request = this.#find(this.#hash.crc32(name), name);
     return request && readKept(request);
   }
 
   /** All present requests, encoded as in snapshot data, oldest first, in runs of about `bytesMax`. */
-  frozen(bytesMax: number): Iterable<Run> {
+  frozen(bytesMax: number): Iterable<ElementBatch> {
     return this.#queue.frozen(bytesMax);
   }
 
@@ -101,7 +101,7 @@ export class Requests {
   }
 
   /** Adds a new request, and forgets the oldest ones if there are too many. */
-  add(name: Uint8Array, { proof, outcome, timeMs }: KeptRequest): void {
+  add(name: Uint8Array, { proof, outcome, timeMs }: StoredRequest): void {
     const writer = this.#writer.reset().u16(name.length).raw(name);
     this.restore(writer.u64(timeMs).u32(proof).bytes(outcome).view());
     while (this.#isFull) this.#forgetOldest();
@@ -181,13 +181,15 @@ export class Requests {
   /**
    * Removes the oldest request from the chain of those with the same CRC-32, of which it is last.
    */
-  #unlink(check: number, oldest: Place): void {
-    let place = this.#newest.get(check) as Place;
+  #unlink(check: number, oldest: QueuePosition): void {
+    let place = this.#newest.get(check) as QueuePosition;
     if (place === oldest) {
       this.#newest.delete(check);
       return;
     }
-    for (let next = place; next !== oldest; next = this.#older.get(next) as Place) place = next;
+    for (let next = place; next !== oldest; next = this.#older.get(next) as QueuePosition) {
+      place = next;
+    }
     this.#older.delete(place);
   }
 }
@@ -211,7 +213,7 @@ function timeMsOf(request: Uint8Array): number {
   return u32At(request, at + 4) * 2 ** 32 + u32At(request, at);
 }
 
-function readKept(request: Uint8Array): KeptRequest {
+function readKept(request: Uint8Array): StoredRequest {
   const reader = new ByteReader(request.subarray(nameEnd(request, 0)));
   return { timeMs: reader.u64(), proof: reader.u32(), outcome: reader.bytes() };
 }

@@ -25,7 +25,7 @@
  */
 
 import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
-import type { Run } from "./byte_queue.ts";
+import type { ElementBatch } from "./byte_queue.ts";
 import type { StoredItem } from "./items/items.ts";
 import { COUNTS_BYTES_MAX, writeCounts } from "./items/item_codec.ts";
 import { LEASE_BYTES, writeLease } from "./items/leases.ts";
@@ -59,7 +59,7 @@ type Frozen = {
   /** Whether any item has a lease, or counts of its writes. */
   readonly hasCounts: boolean;
   readonly records: readonly StateRecord[];
-  readonly requests: Iterable<Run>;
+  readonly requests: Iterable<ElementBatch>;
   readonly requestsForgottenMs: number;
 };
 
@@ -177,7 +177,7 @@ export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterab
 }
 
 /** The header block `bytes` with another `applied`. */
-export function headerWith(applied: number, bytes: Uint8Array): Uint8Array {
+export function headerWithApplied(applied: number, bytes: Uint8Array): Uint8Array {
   const start = 2;
   return new ByteWriter().raw(bytes.subarray(0, start)).u64(applied)
     .raw(bytes.subarray(start + 8)).finish();

@@ -25,7 +25,7 @@ import { isStep } from "./commands/action_codec.ts";
 import {
   decodeCommand,
   decodeFirstOutcome,
-  type Named,
+  type NamedRequest,
   type StampedCommand,
   writeOutcome,
 } from "./commands/command.ts";
@@ -39,13 +39,13 @@ import { ACTIONS_LEVEL, levelOf } from "./level.ts";
 import { planActionStep } from "./commands/action.ts";
 import { type RevisionView, RevisionViews } from "./history/revision_view.ts";
 import { exceedsQuota, type MemberQuotas, memberQuotas, QUOTA_LEVEL } from "./quota.ts";
-import type { KeptRequest } from "./requests.ts";
+import type { StoredRequest } from "./requests.ts";
 import {
-  doubtfulMs,
   followTimeSetting,
   moveItems,
   type TimeSetting,
   timeSettingOf,
+  undoableJumpsMs,
 } from "./time_setting.ts";
 import { planSteps } from "./commands/transaction.ts";
 import type {
@@ -75,10 +75,10 @@ const BYTES_PER_WORK = 4096;
 const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 
 export class KvState {
+  readonly history: History;
   readonly #data: ReplicatedData;
   /** Reused, because its content is copied immediately. */
   readonly #outcomeWriter = new ByteWriter();
-  readonly #history: History;
   readonly #revisionViews: RevisionViews;
   #work = 0;
   #quotas: MemberQuotas = new Map();
@@ -90,14 +90,14 @@ export class KvState {
   /** `data`: loaded from snapshot data; by default empty. */
   constructor(hash: Hash, data = new ReplicatedData(hash)) {
     this.#data = data;
-    this.#history = new History(data.applied);
-    this.#revisionViews = new RevisionViews(data, this.#history);
+    this.history = new History(data.applied);
+    this.#revisionViews = new RevisionViews(data, this.history);
     data.isCounting = this.level >= ACTIONS_LEVEL;
     this.#followQuota();
     this.#timeSetting = timeSettingOf(this);
     data.onChange = (item, previous) => {
       const at = { revision: data.applied, position: this.#changesOfEntry++ };
-      this.#history.add(at, item, previous);
+      this.history.add(at, item, previous);
       this.#revisionViews.dropStaleIndex();
     };
   }
@@ -138,17 +138,17 @@ export class KvState {
 
   /** The memory for the bytes of items, of which up to a fifth may be deleted data. */
   get sizeBytes(): number {
-    return this.#data.sizeBytes;
+    return this.#data.items.sizeBytes;
   }
 
   /** The memory for old items that snapshots, backups and watches have yet to read. */
   get viewBytes(): number {
-    return this.#data.viewBytes;
+    return this.#data.views.keptBytes;
   }
 
   /** The part of `sizeBytes` that no present item takes. */
   get unusedBytes(): number {
-    return this.#data.unusedBytes;
+    return this.#data.items.unusedBytes;
   }
 
   /** What the items count towards the quota. */
@@ -172,19 +172,14 @@ export class KvState {
     return leases.sizeBytes + records.sizeBytes + requests.sizeBytes;
   }
 
-  /** The latest changes. */
-  get history(): History {
-    return this.#history;
-  }
-
   /** Frees what the last entry keeps in the history beyond its limit. */
   tidyHistory(): void {
-    this.#history.tidy();
+    this.history.tidy();
     this.#revisionViews.dropStaleIndex();
   }
 
   clearHistory(): void {
-    this.#history.clear();
+    this.history.clear();
     this.#revisionViews.dropStaleIndex();
   }
 
@@ -208,16 +203,13 @@ export class KvState {
     return this.#data.compacted;
   }
 
-  get leases(): Pick<
-    Leases,
-    "size" | "get" | "keys" | "itemCount" | "due" | "frozen"
-  > {
+  get leases(): Pick<Leases, "size" | "get" | "keys" | "itemCount" | "due" | "frozen"> {
     return this.#data.leases;
   }
 
   /** When the next item expires, in cluster time; Infinity when none does. */
   get nextExpiryMs(): number {
-    return this.#data.nextExpiryMs;
+    return this.#data.expiries.nextMs;
   }
 
   record(kind: RecordKind, name: string): StateRecord | undefined {
@@ -265,7 +257,7 @@ export class KvState {
 
   /** The items as they are now. Later changes do not affect the view, which must be closed. */
   view(): View {
-    return this.#data.view();
+    return this.#data.views.open(this.applied);
   }
 
   /**
@@ -273,7 +265,7 @@ export class KvState {
    * turn, because the iterator follows later changes.
    */
   *items(range: KeyRange, reverse: boolean): Generator<[key: Uint8Array, item: Item]> {
-    for (const { key, item } of this.#data.range(range, reverse)) yield [key, item];
+    for (const { key, item } of this.#data.items.range(range, reverse)) yield [key, item];
   }
 
   // --- Applying ---------------------------------------------------------------------------------
@@ -297,8 +289,8 @@ export class KvState {
    * applied faster then. The replicated data does not depend on it.
    */
   expect(bytes: number): void {
-    this.#data.deferOrder(bytes > 0);
-    this.#history.expect(bytes);
+    this.#data.items.deferOrder(bytes > 0);
+    this.history.expect(bytes);
   }
 
   /** Counts the entry at `index`, which is not a command. */
@@ -313,9 +305,9 @@ export class KvState {
   }
 
   /** A repeated request gets the outcome of the first one and is not executed again. */
-  #executeOnce(command: StampedCommand, { name, plain }: Named): Outcome {
+  #executeOnce(command: StampedCommand, { name, plain }: NamedRequest): Outcome {
     const { requests } = this.#data;
-    requests.forgetUntil(this.timeMs - doubtfulMs(this.#timeSetting, this.timeMs));
+    requests.forgetUntil(this.timeMs - undoableJumpsMs(this.#timeSetting, this.timeMs));
     const proof = requests.proofOf(plain);
     const kept = requests.get(name);
     if (kept !== undefined) {
@@ -423,14 +415,14 @@ export class KvState {
         if (action.revision <= this.compacted) return err("compacted");
         if (action.revision >= this.applied) return err("futureRevision");
         this.#data.compacted = action.revision;
-        this.#history.release(action.revision);
+        this.history.release(action.revision);
         this.#revisionViews.dropStaleIndex();
         return NO_LEASES;
     }
   }
 
   #applyStep(step: ActionStep): Result<ActionResult, Refusal> {
-    this.#history.extend();
+    this.history.extend();
     const draft = new Draft(this, this.applied);
     const result = planActionStep(step, draft);
     this.#countPlanning(draft);
@@ -506,7 +498,7 @@ export class KvState {
           this.#timeSetting = moveItems(this.#data, this.#timeSetting, mutation.countMax);
           return false;
         }
-        const keys = this.#data.expiredKeys(mutation.countMax);
+        const keys = this.#data.expiries.due(this.timeMs, mutation.countMax);
         this.#work += keys.length;
         for (const key of keys) this.#data.delete(key);
         return keys.length > 0;
@@ -522,7 +514,7 @@ export class KvState {
   }
 }
 
-function outcomeOf({ outcome }: KeptRequest): FirstOutcome {
+function outcomeOf({ outcome }: StoredRequest): FirstOutcome {
   const decoded = decodeFirstOutcome(outcome);
   assert(decoded.ok, "a remembered request has a valid outcome");
   return decoded.value;

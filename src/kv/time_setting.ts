@@ -13,7 +13,7 @@
 
 import type { ByteReader, ByteWriter } from "../base/mod.ts";
 import type { ReplicatedData } from "./data.ts";
-import { readMany, writeBoolean, writeMany } from "./items/item_codec.ts";
+import { readList, writeBoolean, writeList } from "./items/item_codec.ts";
 import { SettingRecord } from "./record_table.ts";
 import type { RecordSource, Revision, Write } from "./types.ts";
 
@@ -69,7 +69,7 @@ export function timeSettingOf(state: RecordSource): TimeSetting {
   return TIME.get(state) ?? NEVER_SET;
 }
 
-export function noteJumpCommand(state: RecordSource, jump: TimeJump): Write {
+export function recordTimeJumpCommand(state: RecordSource, jump: TimeJump): Write {
   const old = timeSettingOf(state);
   return TIME.update(state, { ...old, jumps: [...old.jumps, jump].slice(-JUMPS_MAX) });
 }
@@ -101,7 +101,7 @@ export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: num
 }
 
 /** How much of the time up to `nowMs` comes from jumps that the leader may still undo by itself. */
-export function doubtfulMs({ jumps }: TimeSetting, nowMs: number): number {
+export function undoableJumpsMs({ jumps }: TimeSetting, nowMs: number): number {
   let sumMs = 0;
   let doubtedMs = 0;
   for (let at = jumps.length - 1; at >= 0; at--) {
@@ -158,7 +158,7 @@ function movedBy(byMs: number, timeMs: number): number {
 function writeSetting(writer: ByteWriter, setting: TimeSetting): void {
   const { correctionMs, setBackMs, jumps, move } = setting;
   writer.i64(BigInt(correctionMs)).u64(setBackMs);
-  writeMany(writer, jumps, (_, { revision, fromMs, toMs }) => {
+  writeList(writer, jumps, (_, { revision, fromMs, toMs }) => {
     writer.u64(revision).u64(fromMs).u64(toMs);
   });
   writeBoolean(writer, move !== null);
@@ -170,7 +170,7 @@ function writeSetting(writer: ByteWriter, setting: TimeSetting): void {
 function readSetting(reader: ByteReader): TimeSetting {
   const correctionMs = Number(reader.i64());
   const setBackMs = reader.u64();
-  const jumps = readMany(
+  const jumps = readList(
     reader,
     () => ({ revision: reader.u64(), fromMs: reader.u64(), toMs: reader.u64() }),
   );

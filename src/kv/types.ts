@@ -65,6 +65,8 @@ export type StateRecord = {
   readonly revision: Revision;
 };
 
+export type RecordName = { readonly of: RecordKind; readonly name: string };
+
 /** A condition on one key or record. It is checked when the command is applied. */
 export type Check =
   /** The item has this revision; 0: there is no item. */
@@ -73,34 +75,27 @@ export type Check =
   /** The item exists and has this value. */
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
   /** The record has this revision; 0: there is no record. */
-  | {
-    readonly kind: "record";
-    readonly of: RecordKind;
-    readonly name: string;
-    readonly revision: Revision;
-  };
+  | { readonly kind: "record"; readonly revision: Revision } & RecordName;
+
+/** What a put stores. */
+export type PutRequest = {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** The number of unused bytes before `value` in its buffer. The encoder may overwrite them. */
+  readonly valueRoomBytes?: number | undefined;
+  /** The content type is empty if the writer has specified none. */
+  readonly contentType: string;
+  /** Without a lifetime, the item does not expire. */
+  readonly lifetime?: Lifetime;
+};
 
 export type Mutation =
-  | {
-    readonly kind: "put";
-    readonly key: Uint8Array;
-    readonly value: Uint8Array;
-    /** So many bytes before `value` in its buffer are unused, and may be overwritten. */
-    readonly valueRoomBytes?: number | undefined;
-    readonly contentType: string;
-    /** Absent: the item does not expire. */
-    readonly lifetime?: Lifetime;
-  }
+  | { readonly kind: "put" } & PutRequest
   | { readonly kind: "delete"; readonly key: Uint8Array }
   /** Deletes expired items, at most `countMax`. After a correction of the time, it first moves them. */
   | { readonly kind: "expire"; readonly countMax: number }
-  | {
-    readonly kind: "setRecord";
-    readonly of: RecordKind;
-    readonly name: string;
-    readonly body: Uint8Array;
-  }
-  | { readonly kind: "deleteRecord"; readonly of: RecordKind; readonly name: string };
+  | { readonly kind: "setRecord"; readonly body: Uint8Array } & RecordName
+  | { readonly kind: "deleteRecord" } & RecordName;
 
 export type KeyMutation = Extract<Mutation, { readonly key: Uint8Array }>;
 
@@ -143,7 +138,7 @@ export type Step =
     readonly contentType: string;
   }
   /** From level 2 on. A put whose key gets the versionstamp of the transaction at its end. */
-  | { readonly kind: "putStamped" } & Omit<Extract<Mutation, { kind: "put" }>, "kind">;
+  | { readonly kind: "putStamped" } & PutRequest;
 
 /**
  * If all checks hold, `steps` are done, otherwise `elseSteps`. If one of these steps is not
@@ -167,7 +162,7 @@ export type ActionCheck =
   );
 
 /** A range of numbers that includes both ends. */
-export type Bounds = readonly [min: number, max: number];
+export type NumberRange = readonly [min: number, max: number];
 
 export type RangeQuery = {
   readonly keys: Keys;
@@ -177,8 +172,8 @@ export type RangeQuery = {
   readonly descending: boolean;
   readonly returns: "items" | "keys" | "count";
   /** Items outside of these bounds are counted, but not returned. */
-  readonly revisions: Bounds;
-  readonly created: Bounds;
+  readonly revisions: NumberRange;
+  readonly created: NumberRange;
 };
 
 /**

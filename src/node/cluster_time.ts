@@ -13,7 +13,7 @@
  */
 
 import { assert } from "../base/mod.ts";
-import { noteJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
+import { recordTimeJumpCommand, TIME_LEVEL, type TimeJump, type Write } from "../kv/mod.ts";
 import { majority, type NodeId } from "../raft/mod.ts";
 import type { NodeStatus } from "../wire/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -88,7 +88,7 @@ export class ClusterTime {
   /** What a leader must append before other commands, so that they are applied with the jump known. */
   get firstCommand(): Write | null {
     const { jump } = this;
-    return jump && noteJumpCommand(this.#context.state(), jump);
+    return jump && recordTimeJumpCommand(this.#context.state(), jump);
   }
 
   /** A command has been applied after `firstCommand`, so that needs no further attempt. */

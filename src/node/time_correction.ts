@@ -11,7 +11,7 @@
  */
 
 import { err, limits, ok, pollUntil, type Result, sleep } from "../base/mod.ts";
-import { correctTimeCommand, doubtfulMs } from "../kv/mod.ts";
+import { correctTimeCommand, undoableJumpsMs } from "../kv/mod.ts";
 import { CLOCK_SKEW_MS, CLOCKS_WAIT_MS, type ClusterTime, majorityTimeMs } from "./cluster_time.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import type { NodeContext } from "./context.ts";
@@ -60,7 +60,7 @@ export class TimeCorrection {
     const deadlineAt = clock.now() + limits.requestTimeoutMs;
     if (time.jump !== null) return void this.#alone(this.#noteJump(deadlineAt));
     const { timeSetting } = state();
-    if (timeSetting.setBackMs < CLOCK_SKEW_MS && doubtfulMs(timeSetting, time.nowMs()) === 0) {
+    if (timeSetting.setBackMs < CLOCK_SKEW_MS && undoableJumpsMs(timeSetting, time.nowMs()) === 0) {
       this.#reviewed.term = raft.term;
       return;
     }
@@ -120,7 +120,7 @@ export class TimeCorrection {
     const nowMs = time.estimateMs;
     const isJustAfter = nowMs < last.toMs + HOLD_MS;
     const isExplained = nowMs + offMs < last.toMs &&
-      (isJustAfter || -offMs <= doubtfulMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
+      (isJustAfter || -offMs <= undoableJumpsMs(timeSetting, nowMs) + CLOCK_SKEW_MS);
     if (isUnasked && !isExplained) return 0;
     const undoMs = last.fromMs - last.toMs;
     if (offMs <= undoMs - CLOCK_SKEW_MS) return undoMs;

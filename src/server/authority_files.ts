@@ -18,10 +18,10 @@ import {
 } from "../base/mod.ts";
 import { AUTHORITY_FILE } from "../config/mod.ts";
 import {
+  type ClusterTrust,
   decodeTrust,
   encodeTrust,
   type Stored,
-  type Trust,
   trustedCertificates,
 } from "../service/mod.ts";
 import { describeStorageError, SideFile, writeDurably } from "../storage/mod.ts";
@@ -36,7 +36,7 @@ export class AuthorityFiles {
   readonly file: SideFile;
   readonly #place: Place;
   readonly #log: Log;
-  #written: Stored<Trust> | undefined;
+  #written: Stored<ClusterTrust> | undefined;
   #writing: Promise<void> | undefined;
   #problem: string | null = null;
 
@@ -47,7 +47,7 @@ export class AuthorityFiles {
   }
 
   /** A damaged copy is ignored, because the state has it too. Somebody else's `ca.pem` is refused. */
-  read(): Result<Stored<Trust> | undefined, string> {
+  read(): Result<Stored<ClusterTrust> | undefined, string> {
     if (this.#isPemForeign()) {
       return err(
         `${this.#pemPath} has a certificate of another authority, and tls.authority would ` +
@@ -60,7 +60,7 @@ export class AuthorityFiles {
   }
 
   /** Does nothing while a write is under way, and logs failures. Call it regularly. */
-  keep(trust: Stored<Trust>): void {
+  keep(trust: Stored<ClusterTrust>): void {
     if (trust === this.#written || this.#writing !== undefined) return;
     this.#writing = this.#write(trust).then((problem) => {
       if (problem === null) this.#written = trust;
@@ -78,7 +78,7 @@ export class AuthorityFiles {
   }
 
   /** Returns why it has failed, or null. */
-  async #write(trust: Stored<Trust>): Promise<string | null> {
+  async #write(trust: Stored<ClusterTrust>): Promise<string | null> {
     const copied = await this.file.store(encodeTrust(trust));
     if (!copied.ok) return describeStorageError(copied.error);
     const pem = trustedCertificates(trust.authority);

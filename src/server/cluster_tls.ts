@@ -27,13 +27,13 @@ import type { Replica } from "../node/mod.ts";
 import {
   type Authority,
   type AuthorityInUse,
+  type ClusterTrust,
   createAuthority,
   newAuthority,
   signCertificate,
   type SigningPorts,
   type Stored,
   storedTrust,
-  type Trust,
   trustedCertificates,
 } from "../service/mod.ts";
 import { AuthorityFiles } from "./authority_files.ts";
@@ -72,7 +72,7 @@ export class ClusterTls implements AuthorityInUse {
   readonly #store: AuthorityFiles;
   #files: TlsFiles;
   /** Its revision is -1 while the authority is the node's own. */
-  #trust: Stored<Trust>;
+  #trust: Stored<ClusterTrust>;
   #own: OwnCertificate | undefined;
   #port: TlsPort | undefined;
   #recordsVersion = -1;
@@ -82,7 +82,11 @@ export class ClusterTls implements AuthorityInUse {
   #warnOfLevelAt: number | undefined;
   #unfollow: (() => void) | undefined;
 
-  private constructor(options: ClusterTlsOptions, store: AuthorityFiles, trust: Stored<Trust>) {
+  private constructor(
+    options: ClusterTlsOptions,
+    store: AuthorityFiles,
+    trust: Stored<ClusterTrust>,
+  ) {
     this.#options = options;
     this.#store = store;
     this.#files = options.files;
@@ -253,12 +257,12 @@ export async function credentialsWhileLoading(
   return ok(credentialsOf(trust, { files, own }));
 }
 
-async function ownTrust(ports: SigningPorts): Promise<Stored<Trust>> {
+async function ownTrust(ports: SigningPorts): Promise<Stored<ClusterTrust>> {
   return { revision: -1, authority: await newAuthority(ports), fingerprints: [] };
 }
 
 function credentialsOf(
-  { authority, fingerprints }: Trust,
+  { authority, fingerprints }: ClusterTrust,
   { files, own }: { files: TlsFiles; own: OwnCertificate | undefined },
 ): TlsCredentials {
   const issued = { authorities: trustedCertificates(authority), fingerprints };
@@ -288,6 +292,6 @@ function hostsOf({ self, http }: ClusterTlsOptions["config"], address: string): 
   return [...new Set(hosts.flatMap((host) => parseHost(host) ?? []).map(normalizeHost))];
 }
 
-function textOf({ authority, fingerprints }: Trust): string {
+function textOf({ authority, fingerprints }: ClusterTrust): string {
   return [trustedCertificates(authority), ...fingerprints].join();
 }

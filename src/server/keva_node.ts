@@ -20,7 +20,7 @@ import { embeddedOptions, type OpenOptions } from "./embedded_options.ts";
 import { type ClientApi, type FileBudget, openClientApi, openLoadingPort } from "./client_api.ts";
 import { LoadProgress } from "./loading.ts";
 import { type Node, type NodeMember, type StartError, startNode } from "../node/mod.ts";
-import { byNode, KeyRing } from "../service/mod.ts";
+import { groupKeysByNode, KeyRing } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
 /**
@@ -122,7 +122,7 @@ export class KevaNode {
           endpoint,
           own: keys.own.bytes,
           privateKey: () => privateKey,
-          authorised: byNode(authorised.value),
+          authorised: groupKeysByNode(authorised.value),
           publicKeyOf: (secret) => ed25519.publicKey(privateKeyPem(secret)),
           endpointOf: (secret) => ports.secureNetwork.as(privateKeyPem(secret)),
         },

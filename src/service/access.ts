@@ -4,7 +4,7 @@
  */
 
 import { ChangeNotifier, EMPTY, ok, type Result } from "../base/mod.ts";
-import type { Action, Bound } from "../access/mod.ts";
+import type { Action, KeyBoundary } from "../access/mod.ts";
 import type { KeyRange } from "../kv/mod.ts";
 import type { ServiceError } from "./errors.ts";
 
@@ -47,7 +47,7 @@ export type VisibleKeys = {
   /** The same keys as ranges that are sorted and do not overlap. */
   ranges(): readonly KeyRange[];
   /** Equal bounds mean equal keys. Null: every key, because there are no rules. */
-  readonly bounds: readonly Bound[] | null;
+  readonly bounds: readonly KeyBoundary[] | null;
 };
 
 export type KeyFilter = (key: Uint8Array) => boolean;
@@ -60,12 +60,12 @@ export interface Access {
   /**
    * The reason why `caller` may not do `action`, or null. `key` is absent if it is not about a key.
    */
-  refuse(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null;
+  check(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null;
   /**
    * The reason why `caller` may not do `action` to every key in `range`, or null. It does not
    * depend on which of the keys exist.
    */
-  refuseRange(caller: Caller, action: Action, range: KeyRange): ServiceError | null;
+  checkRange(caller: Caller, action: Action, range: KeyRange): ServiceError | null;
   /**
    * For requests about many keys: the answer leaves out the others, because an error would reveal
    * that they exist. An error here means that the token was revoked or that the policy is not
@@ -113,8 +113,8 @@ export const EVERY_KEY: VisibleKeys = {
 export const openAccess: Access = {
   guarded: false,
   identify: () => ok(nobody),
-  refuse: () => null,
-  refuseRange: () => null,
+  check: () => null,
+  checkRange: () => null,
   readable: () => ok(EVERY_KEY),
   version: 0,
   // It never notifies. A shared one would keep the listeners of closed nodes in memory.

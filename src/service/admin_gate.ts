@@ -12,6 +12,7 @@ import { type Clock, err, limits, type Log, type Result } from "../base/mod.ts";
 import type { Revision } from "../kv/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import type { Access, Caller } from "./access.ts";
+import type { Commands } from "./commands.ts";
 import { type Answer, refusal, type ServiceError } from "./errors.ts";
 import { linearize } from "./linearize.ts";
 import type { RequestOptions } from "./types.ts";
@@ -26,6 +27,12 @@ export type AdminGateOptions = {
   readonly deadline: (options?: RequestOptions) => number;
 };
 
+/** What all administrative services are built from. */
+export type AdminParts = Omit<AdminGateOptions, "log"> & {
+  readonly gate: AdminGate;
+  readonly commands: Commands;
+};
+
 export type AdminOptions = RequestOptions & {
   /** A stamp from an error `outdated`. Any other text asks for one. */
   readonly asOf?: string | undefined;
@@ -35,7 +42,7 @@ export type AdminOptions = RequestOptions & {
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
 /** What the gate tells a change that it lets through. */
-export type ChangeBounds = {
+export type AdminChangeContext = {
   /** The caller knew the cluster up to this revision. */
   readonly asOf: Revision;
   readonly deadlineAt: number;
@@ -71,8 +78,8 @@ export class AdminGate {
   async read<T>(caller: Caller, look: () => Result<T, ServiceError>): Answer<T> {
     const { replica, access, deadline } = this.#options;
     // The permission is checked again, because this node may not have known of a revocation.
-    const refused = access.refuse(caller, "admin") ?? await linearize(replica, deadline()) ??
-      access.refuse(caller, "admin");
+    const refused = access.check(caller, "admin") ?? await linearize(replica, deadline()) ??
+      access.check(caller, "admin");
     return refused === null ? look() : err(refused);
   }
 
@@ -87,7 +94,7 @@ export class AdminGate {
   async change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
-    act: (bounds: ChangeBounds) => Answer<T>,
+    act: (bounds: AdminChangeContext) => Answer<T>,
   ): Answer<T> {
     const { replica, clock, deadline } = this.#options;
     const hasStamp = request.asOf !== undefined;
@@ -135,7 +142,7 @@ export class AdminGate {
   /** Strangers are not logged, so that they cannot fill the log. */
   #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
-    const refused = access.refuse(caller, "admin");
+    const refused = access.check(caller, "admin");
     if (refused?.code === "forbidden") log?.warn("administration denied", fieldsOf(caller, action));
     return refused;
   }

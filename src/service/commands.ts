@@ -20,7 +20,7 @@ import {
   writeFailure,
 } from "./errors.ts";
 import { linearize } from "./linearize.ts";
-import type { CommandOptions, RequestOptions, Written } from "./types.ts";
+import type { CommandOptions, RequestOptions, WriteAnswer } from "./types.ts";
 import { checkIdempotencyKey } from "./validation.ts";
 
 export type CommandsOptions = {
@@ -30,7 +30,7 @@ export type CommandsOptions = {
   readonly requestTimeoutMs?: number;
 };
 
-export type Executed = {
+export type ExecutedCommand = {
   readonly outcome: Exclude<FirstOutcome, { kind: "refused" }>;
   readonly replayed: { readonly replayed?: true };
 };
@@ -78,9 +78,18 @@ export class Commands {
     return this.#replica.state.level >= level;
   }
 
-  /** Linearizes, and refuses if the cluster lacks `level` then. */
-  checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
-    return checkLevel({ replica: this.#replica, clock: this.#clock }, level, deadlineAt);
+  /**
+   * Catches up with the cluster, and returns an error if its level is below `level`. A new cluster
+   * raises its level a moment after its first election, so the check waits for that.
+   */
+  async checkLevel(level: number, deadlineAt: number): Promise<ServiceError | null> {
+    while (true) {
+      const isNew = !this.hasLevel(level) && this.#replica.origin === null;
+      const failed = await linearize(this.#replica, deadlineAt);
+      if (failed !== null || this.hasLevel(level)) return failed;
+      if (!isNew || this.#clock.now() + RETRY_MS >= deadlineAt) return UPGRADE_INCOMPLETE;
+      await sleep(this.#clock, RETRY_MS);
+    }
   }
 
   /**
@@ -93,7 +102,7 @@ export class Commands {
     { caller, check }: PermissionCheck,
     command: Command,
     options: CommandOptions,
-  ): Answer<Executed> {
+  ): Answer<ExecutedCommand> {
     const deadlineAt = this.deadline(options);
     let named = command;
     const { idempotencyKey } = options;
@@ -125,7 +134,7 @@ export class Commands {
     permission: PermissionCheck,
     action: Action,
     options: CommandOptions,
-  ): Answer<Written & { readonly result: ActionResult }> {
+  ): Answer<WriteAnswer & { readonly result: ActionResult }> {
     const deadlineAt = this.deadline(options);
     const refused = this.hasLevel(ACTIONS_LEVEL)
       ? null
@@ -152,24 +161,6 @@ export class Commands {
       }
       await sleep(this.#clock, RETRY_MS);
     }
-  }
-}
-
-/**
- * Linearizes, and refuses if the cluster lacks `level` then. A new cluster raises its level a moment
- * after its first election, so that is waited for.
- */
-export async function checkLevel(
-  { replica, clock }: Pick<CommandsOptions, "replica" | "clock">,
-  level: number,
-  deadlineAt: number,
-): Promise<ServiceError | null> {
-  while (true) {
-    const isNew = replica.state.level < level && replica.origin === null;
-    const failed = await linearize(replica, deadlineAt);
-    if (failed !== null || replica.state.level >= level) return failed;
-    if (!isNew || clock.now() + RETRY_MS >= deadlineAt) return UPGRADE_INCOMPLETE;
-    await sleep(clock, RETRY_MS);
   }
 }
 

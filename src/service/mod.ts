@@ -20,11 +20,12 @@ export type {
   Lease,
   LeaseId,
   Lifetime,
+  PutRequest,
   Revision,
   StepResult,
   Stored,
 } from "../kv/mod.ts";
-export { itemNumber } from "../kv/mod.ts";
+export { numericFieldOf } from "../kv/mod.ts";
 export type { Action } from "../access/mod.ts";
 export { type Access, type Caller, type Credentials, nobody } from "./access.ts";
 export { Administration } from "./admin/administration.ts";
@@ -40,21 +41,21 @@ export {
   makeOperatorToken,
   NO_CREDENTIALS,
   type OperatorToken,
-  TOKEN_IN_DOUBT,
+  TOKEN_UNKNOWN_ON_STALE_NODE,
 } from "./auth/authentication.ts";
 export { type AuthorityInUse, createAuthority } from "./auth/authority.ts";
 export {
   type Authority,
+  type ClusterTrust,
   decodeTrust,
   encodeTrust,
   storedTrust,
-  type Trust,
   trustedCertificates,
 } from "./auth/authority_records.ts";
 export { newAuthority, signCertificate, type SigningPorts } from "./auth/authority_signing.ts";
 export { GuardedAccess } from "./auth/guarded_access.ts";
 export {
-  byNode,
+  groupKeysByNode,
   KeyRing,
   type KeySource,
   type NodeKey,
@@ -64,13 +65,13 @@ export {
 export type { ListAnswer, ListRequest } from "./kv/list.ts";
 export { MEMBER_EVENTS, MEMBER_ROLES } from "../members/mod.ts";
 export type { ActionStepRequest } from "./kv/actions.ts";
-export type { ManyItems, ReadResult } from "./kv/range.ts";
+export type { ItemStream, ReadResult } from "./kv/range.ts";
 export type { RangeWatchRequest, StreamEvent, WatchStream } from "./watch/range_watches.ts";
 export type { PolicyQuestion } from "./auth/policies.ts";
 export { type PolicyFiles, PolicyInForce } from "./auth/policy_in_force.ts";
 export { Service, type ServiceOptions } from "./service.ts";
 export { type NewToken, storeChosenToken } from "./auth/tokens.ts";
-export type { KeyCheck, TransactAnswer, TransactRequest, WantedStep } from "./kv/transaction.ts";
+export type { KeyCheck, StepRequest, TransactAnswer, TransactRequest } from "./kv/transaction.ts";
 export type * from "./types.ts";
 export { checkOperationCount } from "./validation.ts";
 export type { Watch, WatchEvent, WatchRequest } from "./watch/watch.ts";

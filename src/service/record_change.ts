@@ -32,11 +32,11 @@ export async function updateRecords(
   if (outcome.ok && outcome.value.kind === "checkFailed") {
     return err(conflict(checks[outcome.value.check] as Check));
   }
-  return revisionOf(outcome);
+  return revisionOfOutcome(outcome);
 }
 
 /** The revision of a change of records; {@link OUTDATED} if one of its checks did not hold. */
-export function revisionOf(
+export function revisionOfOutcome(
   outcome: Result<Outcome, Failure>,
 ): Result<Revision, ServiceError> {
   if (!outcome.ok) return err(writeFailure(outcome.error));
@@ -51,7 +51,7 @@ export function revisionOf(
  * Waits until the other members have applied a change, but only for a short time. Otherwise a new
  * token might be refused by some nodes, and a revoked one accepted.
  */
-export async function settled(
+export async function waitUntilApplied(
   { replica, clock }: { readonly replica: Replica; readonly clock: Clock },
   revision: Revision,
 ): Promise<RecordChange> {

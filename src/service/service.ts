@@ -11,15 +11,16 @@ import {
   healthProblemOf,
   limits,
   ok,
+  pollUntil,
   type Result,
-  sleep,
 } from "../base/mod.ts";
 import type { Replica } from "../node/mod.ts";
 import {
   ACTIONS_LEVEL,
   type Check,
+  type KeyMutation,
   type KeyValue,
-  type Mutation,
+  type PutRequest,
   type Revision,
 } from "../kv/mod.ts";
 import {
@@ -30,7 +31,7 @@ import {
   openAccess,
   PermissionCheck,
 } from "./access.ts";
-import { AdminGate, type AdminGateOptions } from "./admin_gate.ts";
+import { AdminGate, type AdminGateOptions, type AdminParts } from "./admin_gate.ts";
 import {
   Administration,
   type AdministrationOptions,
@@ -46,7 +47,7 @@ import { KeyWatch } from "./watch/key_watch.ts";
 import { LeaseService } from "./kv/leases.ts";
 import { linearize } from "./linearize.ts";
 import { overlaps } from "./kv/key_ranges.ts";
-import { type ListAnswer, type ListRequest, rangeOf, readPage } from "./kv/list.ts";
+import { type ListAnswer, type ListRequest, rangeOfPage, readPage } from "./kv/list.ts";
 import { MemberService } from "./admin/members.ts";
 import { ActionService } from "./kv/actions.ts";
 import { RangeWatches } from "./watch/range_watches.ts";
@@ -55,9 +56,9 @@ import { RangeReader } from "./kv/range_reader.ts";
 import {
   appendLimits,
   checkTransaction,
-  levelFor,
+  requiredLevel,
   revealsValues,
-  stepFailed,
+  stepFailedError,
   type TransactAnswer,
   transactionOf,
   type TransactRequest,
@@ -65,13 +66,12 @@ import {
 import type {
   CommandOptions,
   DeleteAnswer,
-  PastOptions,
   PutAnswer,
-  PutRequest,
   ReadAnswer,
   ReadOptions,
   RequestOptions,
   RequestView,
+  RevisionReadOptions,
   WriteConditions,
   WriteOptions,
 } from "./types.ts";
@@ -86,21 +86,18 @@ import {
   firstError,
 } from "./validation.ts";
 
-type KeyMutation = Extract<Mutation, { key: Uint8Array }>;
-
 export type ServiceOptions =
-  & Omit<AdministrationOptions, "access" | "deadline" | "clusterView" | "gate">
+  & Omit<AdministrationOptions, "access" | "deadline" | "clusterView" | "gate" | "commands">
   & Pick<AdminGateOptions, "log">
   & Pick<AuthorityServiceOptions, "authority">
   & {
-    readonly clock: Clock;
     readonly valueBytesMax?: number;
     /** The timeout of requests that have none of their own. */
     readonly requestTimeoutMs?: number;
     /** Absent: everybody may do everything. */
     readonly access?: Access | undefined;
     /** Absent: `Service.auth` must not be used. */
-    readonly auth?: Omit<TokensOptions & PoliciesOptions, "replica" | "clock" | "gate">;
+    readonly auth?: Omit<TokensOptions & PoliciesOptions, keyof AdminParts>;
   };
 
 type AuthServices = {
@@ -180,12 +177,9 @@ export class Service {
 
   /** Waits a moment for a link with the leader. Returns why the caller should ask another node, or null. */
   async awaitLeader(): Promise<ServiceError | null> {
-    const giveUpAt = this.#clock.now() + LEADER_WAIT_MS;
-    while (!this.isOut && !this.reachesLeader) {
-      if (this.#clock.now() >= giveUpAt) return CUT_OFF;
-      await sleep(this.#clock, LEADER_POLL_MS);
-    }
-    return this.#outage();
+    const polling = { pollMs: LEADER_POLL_MS, deadlineAt: this.#clock.now() + LEADER_WAIT_MS };
+    const isDecided = await pollUntil(this.#clock, () => this.isOut || this.reachesLeader, polling);
+    return isDecided ? this.#outage() : CUT_OFF;
   }
 
   get outages(): ChangeNotifier {
@@ -217,13 +211,9 @@ export class Service {
     return { id, origin, term, revision: this.#commands.known };
   }
 
-  async read(caller: Caller, key: Uint8Array, options: PastOptions): Answer<ReadAnswer> {
-    const access = this.#access;
-    const permission = new PermissionCheck(
-      access,
-      caller,
-      () => access.refuse(caller, "read", key),
-    );
+  async read(caller: Caller, key: Uint8Array, options: RevisionReadOptions): Answer<ReadAnswer> {
+    const check = () => this.#access.check(caller, "read", key);
+    const permission = new PermissionCheck(this.#access, caller, check);
     const refused = checkKey(key) ?? permission.check() ?? await this.#catchUp(options) ??
       permission.recheck();
     if (refused !== null) return err(refused);
@@ -238,7 +228,11 @@ export class Service {
   }
 
   /** A page of items, without those that the caller may not read. */
-  async list(caller: Caller, request: ListRequest, options: PastOptions): Answer<ListAnswer> {
+  async list(
+    caller: Caller,
+    request: ListRequest,
+    options: RevisionReadOptions,
+  ): Answer<ListAnswer> {
     assert(request.limit > 0 && request.limit <= limits.listItemsMax, "a limit that is allowed");
     const failed = await this.#catchUp(options);
     if (failed !== null) return err(failed);
@@ -261,8 +255,8 @@ export class Service {
     const readable = this.#access.readable(caller, "read");
     if (!readable.ok) return readable;
     const visible = readable.value.ranges();
-    const hidden = requests.map(rangeOf).find((range) => !overlaps(range, visible));
-    const refused = hidden && this.#access.refuseRange(caller, "read", hidden);
+    const hidden = requests.map(rangeOfPage).find((range) => !overlaps(range, visible));
+    const refused = hidden && this.#access.checkRange(caller, "read", hidden);
     if (refused) return err(refused);
     const { state } = this.#replica;
     const reader = new RangeReader(state, state.applied, this.#clock);
@@ -275,13 +269,9 @@ export class Service {
     }));
   }
 
-  async put(
-    caller: Caller,
-    request: PutRequest,
-    options: WriteOptions = {},
-  ): Answer<PutAnswer> {
+  async put(caller: Caller, request: PutRequest, options: WriteOptions = {}): Answer<PutAnswer> {
     const { key, value, valueRoomBytes, contentType, lifetime } = request;
-    const refused = checkKey(key) ?? this.#access.refuse(caller, "write", key) ??
+    const refused = checkKey(key) ?? this.#access.check(caller, "write", key) ??
       checkValue(value, this.valueBytesMax) ?? checkContentType(contentType) ??
       checkLifetime(lifetime) ??
       (lifetime && "lease" in lifetime
@@ -296,12 +286,8 @@ export class Service {
     return ok({ revision, created: !existed, ...replayed && { replayed } });
   }
 
-  async delete(
-    caller: Caller,
-    key: Uint8Array,
-    options: WriteOptions = {},
-  ): Answer<DeleteAnswer> {
-    const refused = checkKey(key) ?? this.#access.refuse(caller, "write", key);
+  async delete(caller: Caller, key: Uint8Array, options: WriteOptions = {}): Answer<DeleteAnswer> {
+    const refused = checkKey(key) ?? this.#access.check(caller, "write", key);
     if (refused !== null) return err(refused);
     return await this.#write(caller, { kind: "delete", key }, options);
   }
@@ -342,7 +328,7 @@ export class Service {
     const deadlineAt = commands.deadline(options);
     // Rules name callers, so no rule applies to a caller without a name.
     const isGuarded = caller.name !== null && revealsValues(request);
-    const level = levelFor(request);
+    const level = requiredLevel(request);
     const refused = check() ??
       (level > this.level ? await commands.checkLevel(level, deadlineAt) ?? check() : null) ??
       (isGuarded ? await linearize(this.#replica, deadlineAt) ?? permission.recheck() : null);
@@ -364,7 +350,7 @@ export class Service {
     const { outcome, replayed } = executed.value;
     if (outcome.kind === "transactionApplied") return ok({ ...outcome, ...replayed });
     assert(outcome.kind === "stepFailed", "a transaction is done or cannot be");
-    return err({ ...stepFailed(outcome, request, appendBytesMax), ...replayed });
+    return err({ ...stepFailedError(outcome, request, appendBytesMax), ...replayed });
   }
 
   /**
@@ -399,7 +385,7 @@ export class Service {
     const check = () =>
       firstError(
         keys,
-        (key) => access.refuse(caller, "watch", key) ?? access.refuse(caller, "read", key),
+        (key) => access.check(caller, "watch", key) ?? access.check(caller, "read", key),
       );
     const permission = new PermissionCheck(access, caller, check);
     const refused = permission.check() ?? await confirm() ?? permission.recheck();
@@ -432,10 +418,7 @@ export class Service {
    * meanwhile get the same answer, so that frequent probes cause no load.
    */
   ready(): Answer<void> {
-    this.#readiness ??= this.#probe().finally(() => {
-      this.#readiness = null;
-    });
-    return this.#readiness;
+    return this.#readiness ??= this.#probe().finally(() => this.#readiness = null);
   }
 
   /** Why this node serves no clients at present, or null. */
@@ -473,7 +456,7 @@ export class Service {
     caller: Caller,
     { key, lifetime }: Pick<PutRequest, "key" | "lifetime">,
   ): ServiceError | null {
-    return this.#access.refuse(caller, "write", key) ??
+    return this.#access.check(caller, "write", key) ??
       (lifetime && "lease" in lifetime ? this.leases.checkItems(caller, lifetime.lease) : null);
   }
 
@@ -495,11 +478,7 @@ export class Service {
     return outage === null ? ok() : err(outage);
   }
 
-  async #write(
-    caller: Caller,
-    mutation: KeyMutation,
-    options: WriteOptions,
-  ): Answer<DeleteAnswer> {
+  async #write(caller: Caller, mutation: KeyMutation, options: WriteOptions): Answer<DeleteAnswer> {
     const { conditions } = options;
     const checks = conditions === undefined ? [] : checksOf(mutation.key, conditions);
     const command = { checks, mutations: [mutation] };

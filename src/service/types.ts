@@ -1,6 +1,6 @@
 /** The requests and answers of the service. */
 
-import type { Item, Lifetime, Revision } from "../kv/mod.ts";
+import type { Item, Revision } from "../kv/mod.ts";
 
 /**
  * `linearizable`: the answer reflects every write that was acknowledged before the read began.
@@ -15,7 +15,7 @@ export type RequestOptions = {
 
 export type ReadOptions = RequestOptions & { readonly consistency: Consistency };
 
-export type PastOptions = ReadOptions & {
+export type RevisionReadOptions = ReadOptions & {
   /** The items as of this revision, if the node still has the changes since then. Absent: the newest. */
   readonly revision?: Revision | undefined;
 };
@@ -45,19 +45,8 @@ export type RequestView =
    */
   | { readonly state: "notSeen"; readonly forgottenMs: number };
 
-export type PutRequest = {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  /** So many bytes before `value` in its buffer are unused, and may be overwritten. */
-  readonly valueRoomBytes?: number | undefined;
-  /** Empty: the writer specified none. */
-  readonly contentType: string;
-  /** Absent: the item does not expire. */
-  readonly lifetime?: Lifetime;
-};
-
 export type ReadAnswer = { readonly item: Item | null; readonly consistency: Consistency };
 /** `replayed`: the request was sent before, and this is its first answer again. */
-export type Written = { readonly revision: Revision; readonly replayed?: true };
-export type PutAnswer = Written & { readonly created: boolean };
-export type DeleteAnswer = Written & { readonly existed: boolean };
+export type WriteAnswer = { readonly revision: Revision; readonly replayed?: true };
+export type PutAnswer = WriteAnswer & { readonly created: boolean };
+export type DeleteAnswer = WriteAnswer & { readonly existed: boolean };

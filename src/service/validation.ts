@@ -74,6 +74,13 @@ export function checkOperationCount(
   );
 }
 
+/** A write or transaction becomes one command in the log, whose size is limited. */
+export function checkCommandSize(what: string, bytes: number): ServiceError | null {
+  if (bytes <= limits.commandBytesMax) return null;
+  const detail = `The ${what} needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
+  return refusal("valueTooLarge", detail);
+}
+
 const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
 
 /** Visible ASCII without spaces. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type Enforcer, newEnforcer, newModelFromString } from "casbin";
 import { compareBytes, limits } from "../../src/base/mod.ts";
-import { begins, MODEL, rowsOf } from "../../src/access/casbin.ts";
+import { casbinRowsOf, hasTextPrefix, MODEL } from "../../src/access/casbin.ts";
 import {
   type Action,
   ACTIONS,
@@ -36,8 +36,8 @@ function permissionsOf(...lines: string[]): Permissions {
 /** Casbin used as in its documentation, with all rules and its own role manager. */
 async function reference(rules: readonly Rule[], { name, roles }: CallerNames): Promise<Enforcer> {
   const enforcer = await newEnforcer(newModelFromString(MODEL));
-  await enforcer.addFunction("begins", begins);
-  for (const row of rowsOf(rules)) await enforcer.addPolicy(...row);
+  await enforcer.addFunction("begins", hasTextPrefix);
+  for (const row of casbinRowsOf(rules)) await enforcer.addPolicy(...row);
   for (const rule of rules) {
     if (rule.kind === "role") await enforcer.addGroupingPolicy(rule.name, `role:${rule.role}`);
   }

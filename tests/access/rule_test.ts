@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { limits } from "../../src/base/mod.ts";
 import {
   callerName,
-  isName,
+  isPlainName,
   parsePolicy,
   parseRule,
   readPolicyFiles,
@@ -112,11 +112,11 @@ Deno.test("each common name has a spelling of its own, which a rule keeps", () =
   );
 });
 
-Deno.test("isName() accepts names that never need an escape", () => {
+Deno.test("isPlainName() accepts names that never need an escape", () => {
   const names = ["a", "A1", "ci", "ann@example.com", "x".repeat(64), "9-_."];
   const others = ["", "-a", ".a", "a b", "a:b", "a,b", "ä", "a\n", "x".repeat(65), "__proto__"];
-  for (const name of names) assert.ok(isName(name), name);
-  for (const name of others) assert.ok(!isName(name), JSON.stringify(name));
+  for (const name of names) assert.ok(isPlainName(name), name);
+  for (const name of others) assert.ok(!isPlainName(name), JSON.stringify(name));
 });
 
 Deno.test("parsePolicy() reads one rule per line, and reports file and line of each error", () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { concat, setU32At, u32At } from "../../src/base/mod.ts";
-import { ByteQueue, type Place } from "../../src/kv/byte_queue.ts";
+import { ByteQueue, type QueuePosition } from "../../src/kv/byte_queue.ts";
 import { fc } from "../support/property.ts";
 
 const BYTES_MAX = 1_000;
@@ -26,7 +26,7 @@ Deno.test("ByteQueue is a queue, and finds each record by its place", () => {
   const step = fc.oneof({ weight: 3, arbitrary: length }, fc.constant("shift" as const));
   fc.assert(fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
     const queue = new ByteQueue(lengthAt);
-    const model: { place: Place; record: Uint8Array }[] = [];
+    const model: { place: QueuePosition; record: Uint8Array }[] = [];
     let last = -1;
     steps.forEach((step, at) => {
       if (step === "shift") {

@@ -8,10 +8,10 @@ import type {
   Action,
   ActionCheck,
   ActionStep,
-  Bounds,
   Command,
   KeyRange,
   Keys,
+  NumberRange,
   Step,
 } from "../../src/kv/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
@@ -29,7 +29,7 @@ export type RandomActionsOptions = {
 const NAMES = ["a", "a\0", "a/1", "a/2", "ab", "b", "b/1", "c", "d", "\xff"];
 const BOUNDS = [...NAMES, "", "a/", "a0", "b\0"];
 const CHOSEN_IDS = [1n, -1n, 2n ** 63n - 1n];
-const ANY: Bounds = [0, Number.MAX_SAFE_INTEGER];
+const ANY: NumberRange = [0, Number.MAX_SAFE_INTEGER];
 
 export class RandomActions {
   /** All keys that the actions touch. */
@@ -159,7 +159,7 @@ export class RandomActions {
 
   query(): Extract<ActionStep, { kind: "range" }> {
     const bounds = () =>
-      this.pick<Bounds>([ANY, ANY, ANY, ANY, [this.revision(), ANY[1]], [0, this.revision()]]);
+      this.pick<NumberRange>([ANY, ANY, ANY, ANY, [this.revision(), ANY[1]], [0, this.revision()]]);
     return {
       kind: "range",
       keys: this.#random.chance(1, 4) ? this.key() : this.range(),

@@ -201,7 +201,7 @@ Deno.test("a denied action is logged, unless its caller is a stranger", () => {
   const clock = new VirtualClock();
   const access: Access = {
     ...openAccess,
-    refuse: ({ name }) => refusal(name === null ? "unauthenticated" : "forbidden", "No."),
+    check: ({ name }) => refusal(name === null ? "unauthenticated" : "forbidden", "No."),
   };
   const gate = new AdminGate({ replica: new FakeReplica(), clock, log, access, deadline: () => 0 });
   for (const caller of [nobody, { name: "eve", roles: [] }]) {

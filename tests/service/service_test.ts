@@ -295,11 +295,11 @@ Deno.test("Service and its parts for operators check the permission of every ope
   const access: Access = {
     guarded: true,
     identify: () => ok(nobody),
-    refuse: (caller, action, key) => {
+    check: (caller, action, key) => {
       asked.push([caller.name, action, key]);
       return refusal("forbidden", "refused");
     },
-    refuseRange: () => assert.fail("no operation is about a range"),
+    checkRange: () => assert.fail("no operation is about a range"),
     readable: () => assert.fail("what is filtered has tests of its own"),
     version: 0,
     changes: new ChangeNotifier(),
@@ -364,7 +364,7 @@ Deno.test("readRanges() leaves out what the caller may not read, and refuses a h
     access: {
       ...openAccess,
       readable: () => ok({ includes: null, bounds: null, ranges }),
-      refuseRange: () => refusal("forbidden", "refused"),
+      checkRange: () => refusal("forbidden", "refused"),
     },
   });
   for (const key of ["a", "b1", "b2", "c"]) replica.store(key, VALUE);

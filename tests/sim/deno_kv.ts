@@ -10,7 +10,7 @@
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
 import { latin1Text, limits, ok, sleep, U64_TYPE, utf8, V8_TYPE } from "../../src/base/mod.ts";
-import { type KeyValue, nobody, type Service, type WantedStep } from "../../src/service/mod.ts";
+import { type KeyValue, nobody, type Service, type StepRequest } from "../../src/service/mod.ts";
 import type { KeyWatch } from "../../src/service/watch/key_watch.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
@@ -32,7 +32,7 @@ const RANGES = [COUNTER, BIGINT, STAMPED].map((prefix) => ({
   values: true,
 }));
 const ONE = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
-const STEPS: readonly WantedStep[] = [
+const STEPS: readonly StepRequest[] = [
   { kind: "combine", how: "sum", key: COUNTER, value: ONE, contentType: U64_TYPE },
   {
     kind: "combine",
@@ -43,7 +43,7 @@ const STEPS: readonly WantedStep[] = [
   },
   { kind: "putStamped", key: STAMPED, value: ONE, contentType: "" },
 ];
-const FILLER: readonly WantedStep[] = Array(limits.operationsPerCommandMax).fill({
+const FILLER: readonly StepRequest[] = Array(limits.operationsPerCommandMax).fill({
   kind: "delete",
   key: utf8("deno/x"),
 });

@@ -10,7 +10,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/mod.ts";
 import type { KvState } from "../../src/kv/mod.ts";
-import { type ListRequest, nobody, type WantedStep } from "../../src/service/mod.ts";
+import { type ListRequest, nobody, type StepRequest } from "../../src/service/mod.ts";
 import type { SeededRandom } from "../support/seeded_random.ts";
 import type { SimCluster } from "../support/sim_cluster.ts";
 import { Asking } from "./asking.ts";
@@ -100,7 +100,7 @@ export class Tellers {
     const check = seen === undefined
       ? { kind: "revision", key, revision: 0 } as const
       : { kind: "value", key, value: seen.value.slice() } as const;
-    const steps: WantedStep[] = [
+    const steps: StepRequest[] = [
       { kind: "sum", key, operand: -amount },
       { kind: "sum", key: utf8(to), operand: amount },
       { kind: "sum", key: utf8(COUNT), operand: 1n },
@@ -131,7 +131,7 @@ export class Tellers {
   }
 
   async #look(name: string, id: string): Promise<void> {
-    const steps = ALL.map((key): WantedStep => ({ kind: "get", key: utf8(key) }));
+    const steps = ALL.map((key): StepRequest => ({ kind: "get", key: utf8(key) }));
     const least = this.#highest;
     const request = { checks: [], steps, elseSteps: [] };
     const answer = await this.#asking.ask(id, (service) => service.transact(nobody, request));

@@ -15,7 +15,7 @@ import {
   VERSIONSTAMP_KEY_BYTES,
   versionstampOf,
 } from "../../base/mod.ts";
-import type { Item, ListRequest, TransactRequest, WantedStep } from "../../service/mod.ts";
+import type { Item, ListRequest, StepRequest, TransactRequest } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import type { Decoded } from "../protobuf/schema.ts";
 import {
@@ -101,7 +101,7 @@ export class Database {
     });
   }
 
-  #stepOf({ type, expireAtMs, value: { data, encoding }, ...mutation }: Mutation): WantedStep {
+  #stepOf({ type, expireAtMs, value: { data, encoding }, ...mutation }: Mutation): StepRequest {
     const key = this.#key(mutation.key);
     if (type === MutationType.delete) return { kind: "delete", key };
     const item = { key, value: data, contentType: CONTENT_TYPES[encoding] as string };

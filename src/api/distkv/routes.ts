@@ -5,7 +5,7 @@
 
 import * as z from "zod";
 import { EMPTY, err, fromUtf8, ok, type Result, utf8 } from "../../base/mod.ts";
-import type { Service, WantedStep, Written } from "../../service/mod.ts";
+import type { Service, StepRequest, WriteAnswer } from "../../service/mod.ts";
 import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
@@ -97,7 +97,7 @@ export const distkvRoutes: readonly Route[] = [
  * At level 1, other nodes of the cluster may have a version that does not send this header on these
  * routes. Until the upgrade is finished, all nodes respond alike.
  */
-function done({ replayed }: Written, { level }: Service): Response {
+function done({ replayed }: WriteAnswer, { level }: Service): Response {
   const isReplayed = replayed === true && level > 1;
   return isReplayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED]: "true" } } : DONE;
 }
@@ -108,7 +108,7 @@ const NO_TEXT = refusal(
 );
 
 /** It does not use `textsSchema`, because Zod drops the key `__proto__`. */
-function stepsOf(json: Result<unknown, string>): Parsed<WantedStep[]> {
+function stepsOf(json: Result<unknown, string>): Parsed<StepRequest[]> {
   if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
   const { value } = json;
   const isMap = typeof value === "object" && value !== null && !Array.isArray(value);

@@ -1,7 +1,7 @@
 /** What clients of etcd ask about the cluster, and how they log in. */
 
 import { err, ok } from "../../base/mod.ts";
-import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
+import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
 import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { isOfGoClient } from "../http/go_client.ts";
@@ -104,6 +104,7 @@ export const authenticate: UnaryHandler<
   }
   if (!caller.ok && caller.error.code !== "unauthenticated") return caller;
   if (!service.needsCredentials) return err(errors.authenticationOff);
-  const isInDoubt = !caller.ok && caller.error === TOKEN_IN_DOUBT && isOfGoClient(request);
-  return err(isInDoubt ? TOKEN_IN_DOUBT : errors.authenticationFailed);
+  const isInDoubt = !caller.ok && caller.error === TOKEN_UNKNOWN_ON_STALE_NODE &&
+    isOfGoClient(request);
+  return err(isInDoubt ? TOKEN_UNKNOWN_ON_STALE_NODE : errors.authenticationFailed);
 };

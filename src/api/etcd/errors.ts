@@ -11,7 +11,7 @@
  */
 
 import { latin1Text } from "../../base/mod.ts";
-import { NO_CREDENTIALS, TOKEN_IN_DOUBT } from "../../service/mod.ts";
+import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import type { CallError, Translate } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
@@ -130,7 +130,7 @@ export function translatorFor(request: Request): Translate {
     if (error.effect === "unknown") return repeatsWrite ? { ...error, grpcCode: DATA_LOSS } : error;
     const isOfThisNode = error.code === "noLeader"
       ? !wantsNoLeader
-      : describeError(error).status === 503 || error.detail === TOKEN_IN_DOUBT.detail;
+      : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;
     return isGo && isOfThisNode ? { ...error, grpcCode: UNAVAILABLE, message: SEND_AGAIN } : error;
   };
 }

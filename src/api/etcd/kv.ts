@@ -3,8 +3,8 @@
 import { err, ok } from "../../base/mod.ts";
 import type {
   ActionStepRequest,
+  ItemStream,
   KeyValue,
-  ManyItems,
   ReadResult,
   Service,
 } from "../../service/mod.ts";
@@ -156,7 +156,7 @@ function taken(operation: ActionStepRequest, succeeded: boolean): readonly Actio
 }
 
 function keyValuesOf(
-  items: readonly KeyValue[] | ManyItems,
+  items: readonly KeyValue[] | ItemStream,
   service: Service,
 ): KeyValueMessage[] | LongList<KeyValueMessage> {
   if (typeof items !== "function") return listOf(items, keyValue, service);

@@ -1,7 +1,7 @@
 /** The parts that several of etcd's responses have. */
 
 import { limits, NetworkError, utf8 } from "../../base/mod.ts";
-import { type Item, itemNumber, type Revision, type Service } from "../../service/mod.ts";
+import { type Item, numericFieldOf, type Revision, type Service } from "../../service/mod.ts";
 import type { Encodable, LongList } from "../protobuf/schema.ts";
 import type { HEADER, KEY_VALUE } from "./messages.ts";
 
@@ -42,9 +42,9 @@ export function idOf(origin: string | null, member: string): bigint {
 export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
   return {
     key,
-    create_revision: itemNumber(item, "created"),
+    create_revision: numericFieldOf(item, "created"),
     mod_revision: item.revision,
-    version: itemNumber(item, "version"),
+    version: numericFieldOf(item, "version"),
     value: item.value,
     lease: item.lease,
   };

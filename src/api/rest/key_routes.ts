@@ -9,11 +9,11 @@ import type {
   Caller,
   Consistency,
   Item,
-  PastOptions,
   ReadAnswer,
+  RevisionReadOptions,
   Service,
+  WriteAnswer,
   WriteOptions,
-  Written,
 } from "../../service/mod.ts";
 import { conditionHeaders, entityTag, namesRevision, writeConditions } from "./conditions.ts";
 import { parseParameters } from "../http/define_route.ts";
@@ -134,7 +134,7 @@ const LINEARIZABLE: ReadQuery = {
 };
 
 type ReadQuery = {
-  readonly options: PastOptions;
+  readonly options: RevisionReadOptions;
   readonly missingStatus: 204 | 404;
   readonly versions: boolean;
 };
@@ -191,7 +191,7 @@ async function deleteKey(
 }
 
 /** `tagged` adds an ETag, which only an existing item has. */
-function written({ revision, replayed }: Written, body: string, tagged: boolean): Response {
+function written({ revision, replayed }: WriteAnswer, body: string, tagged: boolean): Response {
   const headers: Record<string, string> = { "Content-Type": "application/json" };
   if (tagged) headers["ETag"] = entityTag(revision);
   headers["Keva-Revision"] = String(revision);

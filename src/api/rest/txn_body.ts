@@ -7,8 +7,8 @@ import {
   checkOperationCount,
   type KeyCheck,
   type Lifetime,
+  type StepRequest,
   type TransactRequest,
-  type WantedStep,
 } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { type JsonCheck, type JsonStep, transactionSchema } from "./txn_schema.ts";
@@ -79,7 +79,7 @@ function checkOf(check: JsonCheck): KeyCheck {
   }
 }
 
-function stepOf(step: JsonStep): WantedStep {
+function stepOf(step: JsonStep): StepRequest {
   if (step.op === "delete-range") return rangeOf(step);
   const key = bytesOf(step, "key");
   switch (step.op) {
@@ -112,7 +112,7 @@ function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetim
 }
 
 /** To delete every key, a client must send an empty prefix: a step without a range is a mistake. */
-function rangeOf(step: Fields): WantedStep {
+function rangeOf(step: Fields): StepRequest {
   const prefix = optionalBytes(step, "prefix");
   const start = optionalBytes(step, "start");
   const end = optionalBytes(step, "end");

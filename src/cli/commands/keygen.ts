@@ -1,7 +1,7 @@
 /** `keva keygen`: creates or checks the key of a node. */
 
 import { Command } from "@commander-js/extra-typings";
-import { fingerprint, isComment, publicKeyLine } from "../../keys/mod.ts";
+import { fingerprint, isValidComment, publicKeyLine } from "../../keys/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { createKeyFile, KEY_FILE, readKeyFile } from "../config/key_file.ts";
@@ -32,7 +32,7 @@ export function keygenCommand(context: Context) {
     .option("--check", "check the existing key and print its public key, without changing anything")
     .addHelpText("after", EPILOGUE)
     .action(async ({ out, comment = context.hostname(), check }) => {
-      if (!isComment(comment)) {
+      if (!isValidComment(comment)) {
         throw usageError("--comment must be one line of at most 255 visible characters");
       }
       const path = `${out}/${KEY_FILE}`;

@@ -3,7 +3,7 @@
 import { err, ok, type Result } from "../../base/mod.ts";
 import { KEY_VALUE_BYTES } from "./action_codec.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
-import { checkHolds, comparedBytes, isWithinBounds, sortItems, withoutValue } from "./query.ts";
+import { comparedBytes, isWithinBounds, satisfiesCheck, sortItems, withoutValue } from "./query.ts";
 import type {
   ActionCheck,
   ActionStep,
@@ -60,15 +60,15 @@ function plan(step: ActionStep, draft: Draft): Planned {
 function heldBefore(check: ActionCheck, draft: Draft): boolean {
   const { keys } = check;
   draft.countItem();
-  if (keys instanceof Uint8Array) return checkHolds(check, draft.before.get(keys) ?? null);
+  if (keys instanceof Uint8Array) return satisfiesCheck(check, draft.before.get(keys) ?? null);
   let isEmpty = true;
   for (const [, item] of draft.before.items(keys, false)) {
     isEmpty = false;
     draft.countItem();
     draft.countCompared(comparedBytes(check, item));
-    if (draft.exceededLimit !== null || !checkHolds(check, item)) return false;
+    if (draft.exceededLimit !== null || !satisfiesCheck(check, item)) return false;
   }
-  return !isEmpty || checkHolds(check, null);
+  return !isEmpty || satisfiesCheck(check, null);
 }
 
 function range(query: RangeQuery, draft: Draft): ActionStepResult {

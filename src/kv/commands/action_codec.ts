@@ -31,12 +31,12 @@ import {
   readBoolean,
   readCounts,
   readKey,
-  readMany,
+  readList,
   readRange,
   readValue,
   writeBoolean,
   writeCounts,
-  writeMany,
+  writeList,
   writeRange,
 } from "../items/item_codec.ts";
 import { LEASE_BYTES, readLease, readLeaseId, writeLease } from "../items/leases.ts";
@@ -82,11 +82,11 @@ type Budget = { left: number };
 // --- Actions -------------------------------------------------------------------------------------
 
 /** Calls `visit` for `step` and for those in both of its branches. */
-export function eachStep(step: ActionStep, visit: (one: ActionStep) => void): void {
+export function forEachStep(step: ActionStep, visit: (one: ActionStep) => void): void {
   visit(step);
   if (step.kind !== "if") return;
-  for (const one of step.steps) eachStep(one, visit);
-  for (const one of step.elseSteps) eachStep(one, visit);
+  for (const one of step.steps) forEachStep(one, visit);
+  for (const one of step.elseSteps) forEachStep(one, visit);
 }
 
 export function isStep(action: Action): action is ActionStep {
@@ -98,7 +98,7 @@ export function isStep(action: Action): action is ActionStep {
 export function actionBytes(action: Action): number {
   if (!isStep(action)) return STEP_BYTES + ("ids" in action ? 8 * action.ids.length : 0);
   let bytes = 0;
-  eachStep(action, (one) => {
+  forEachStep(action, (one) => {
     bytes += STEP_BYTES;
     if (one.kind === "put") bytes += one.key.length + (one.value?.length ?? 0);
     else if (one.kind !== "if") bytes += keysBytes(one.keys);
@@ -115,7 +115,7 @@ export function actionBytes(action: Action): number {
 export function resultBytesMax(action: Action): number {
   if (!isStep(action)) return LEASE_BYTES * ("ids" in action ? action.ids.length : 1);
   let [bytes, hasItems] = [0, false];
-  eachStep(action, (one) => {
+  forEachStep(action, (one) => {
     bytes += STEP_BYTES;
     hasItems ||= one.kind === "range" || (one.kind !== "if" && one.returnsPrevious);
   });
@@ -143,17 +143,17 @@ export function writeAction(writer: ByteWriter, action: Action): void {
       writeKeys(writer.u8(DELETE), action.keys);
       return writeBoolean(writer, action.returnsPrevious);
     case "if":
-      writeMany(writer.u8(IF), action.checks, writeCheck);
-      writeMany(writer, action.steps, writeAction);
-      return void writeMany(writer, action.elseSteps, writeAction);
+      writeList(writer.u8(IF), action.checks, writeCheck);
+      writeList(writer, action.steps, writeAction);
+      return void writeList(writer, action.elseSteps, writeAction);
     case "grant":
       return void writer.u8(GRANT).i64(action.id).u64(action.ttlMs);
     case "renew":
-      return void writeMany(writer.u8(RENEW), action.ids, writeId);
+      return void writeList(writer.u8(RENEW), action.ids, writeId);
     case "revoke":
       return void writer.u8(REVOKE).i64(action.id).u64(action.asOf);
     case "expireLeases":
-      return void writeMany(writer.u8(EXPIRE), action.ids, writeId);
+      return void writeList(writer.u8(EXPIRE), action.ids, writeId);
     case "compact":
       return void writer.u8(COMPACT).u64(action.revision);
   }
@@ -161,7 +161,7 @@ export function writeAction(writer: ByteWriter, action: Action): void {
 
 export function readAction(reader: ByteReader): Action {
   const kind = reader.tag(ACTIONS, "action");
-  const readIds = () => readMany(reader, readId);
+  const readIds = () => readList(reader, () => reader.i64());
   switch (kind) {
     case GRANT: {
       const [id, ttlMs] = [reader.i64(), reader.u64()];
@@ -212,7 +212,7 @@ function readStep(reader: ByteReader, kind: number, budget: Budget): ActionStep 
 }
 
 function readWithin<T>(reader: ByteReader, budget: Budget, read: (reader: ByteReader) => T): T[] {
-  return readMany(reader, () => {
+  return readList(reader, () => {
     if (--budget.left < 0) throw new DecodeError("too many operations");
     return read(reader);
   }, budget.left);
@@ -247,10 +247,6 @@ function writeId(writer: ByteWriter, id: LeaseId): void {
   writer.i64(id);
 }
 
-function readId(reader: ByteReader): LeaseId {
-  return reader.i64();
-}
-
 function readChoice<T>(reader: ByteReader, choices: readonly T[]): T {
   const choice = choices[reader.u8()];
   if (choice === undefined) throw new DecodeError(`unknown choice at byte ${reader.offset - 1}`);
@@ -260,26 +256,26 @@ function readChoice<T>(reader: ByteReader, choices: readonly T[]): T {
 // --- Results -------------------------------------------------------------------------------------
 
 export function writeActionResult(writer: ByteWriter, result: ActionResult): void {
-  if (result.kind === "leases") writeMany(writer.u8(LEASES), result.leases, writeLease);
+  if (result.kind === "leases") writeList(writer.u8(LEASES), result.leases, writeLease);
   else if (result.kind === "branch") {
     writeBoolean(writer.u8(BRANCH), result.succeeded);
-    writeMany(writer, result.results, writeActionResult);
+    writeList(writer, result.results, writeActionResult);
   } else {
     writeBoolean(writer.u8(ITEMS).u32(result.count), result.more);
-    writeMany(writer, result.items, writeKeyValue);
+    writeList(writer, result.items, writeKeyValue);
   }
 }
 
 export function readActionResult(reader: ByteReader): ActionResult {
   const kind = reader.tag([ITEMS, BRANCH, LEASES], "result");
-  if (kind === LEASES) return { kind: "leases", leases: readMany(reader, readLease) };
+  if (kind === LEASES) return { kind: "leases", leases: readList(reader, readLease) };
   return readResult(reader, kind, { left: limits.operationsPerLargeCommandMax });
 }
 
 function readResult(reader: ByteReader, kind: number, budget: Budget): ActionStepResult {
   if (kind === ITEMS) {
     const [count, more] = [reader.u32(), readBoolean(reader)];
-    const items = readMany(reader, readKeyValue, limits.transactionItemsMax);
+    const items = readList(reader, readKeyValue, limits.transactionItemsMax);
     return { kind: "items", items, count, more };
   }
   const readNested = () => readResult(reader, reader.tag([ITEMS, BRANCH], "result"), budget);

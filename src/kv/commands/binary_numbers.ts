@@ -31,7 +31,7 @@ const NUMBER_BYTES_MAX = 1_024;
 /** Processors differ in the bits of the NaN that they compute. */
 const NAN_BITS = 0x7ff8n << 48n;
 
-export function combine(
+export function combineValues(
   stored: Typed | null,
   step: Extract<Step, { kind: "combine" }>,
 ): Result<Typed, StepFailure> {
@@ -46,7 +46,7 @@ export function combine(
   if (typeof present !== "bigint" || typeof operand !== "bigint") return err("otherType");
   if (stored.contentType === U64_TYPE) {
     if (BigInt.asUintN(64, operand) !== operand) return err("otherType");
-    const result = BigInt.asUintN(64, combined(how, present, operand));
+    const result = BigInt.asUintN(64, combineIntegers(how, present, operand));
     return ok({ value: littleEndian(result, 8), contentType: U64_TYPE });
   }
   if (contentType === U64_TYPE) return err("otherType");
@@ -56,7 +56,11 @@ export function combine(
     : ok({ value: sum, contentType: V8_TYPE });
 }
 
-export function combined(how: "sum" | "min" | "max", present: bigint, operand: bigint): bigint {
+export function combineIntegers(
+  how: "sum" | "min" | "max",
+  present: bigint,
+  operand: bigint,
+): bigint {
   if (how === "sum") return present + operand;
   const isLess = operand < present;
   return isLess === (how === "min") ? operand : present;

@@ -81,11 +81,11 @@ import {
   readBoolean,
   readContentType,
   readKey,
-  readMany,
+  readList,
   readRange,
   readValue,
   writeBoolean,
-  writeMany,
+  writeList,
   writeRange,
 } from "../items/item_codec.ts";
 import { readLeaseId } from "../items/leases.ts";
@@ -104,8 +104,6 @@ import type {
   Step,
   StepFailure,
   StepResult,
-  Transaction,
-  Write,
 } from "../types.ts";
 
 export const WRITE = 1;
@@ -176,13 +174,13 @@ const LONG_VALUE_BYTES = 16 * 1024;
 /** A command with the time at which the leader appended it. */
 export type StampedCommand = Command & {
   readonly timeMs: number;
-  readonly named?: Named;
+  readonly named?: NamedRequest;
 };
 
 /**
  * A request with an idempotency key: its name in UTF-8, and the command without it. Both are views.
  */
-export type Named = { readonly name: Uint8Array; readonly plain: Uint8Array };
+export type NamedRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
 /** Only the decoder knows the limits, so the result needs `checkCommand` before it enters a log. */
 export function encodeCommand(command: Command): Uint8Array {
@@ -225,32 +223,20 @@ function besideValue(
 /** About the length of the encoded command. */
 export function commandBytes(command: Command): number {
   if ("action" in command) return actionBytes(command.action);
-  return partsOfCommand(command).reduce((sum, part) => sum + sizeOf(part), 0);
-}
-
-function partsOfCommand(
-  command: Write | Transaction,
-): readonly (readonly (Check | Mutation | Step)[])[] {
-  const { checks } = command;
-  return "mutations" in command
-    ? [checks, command.mutations]
-    : [checks, command.steps, command.elseSteps];
+  if ("mutations" in command) return sizeOf(command.checks) + sizeOf(command.mutations);
+  return sizeOf(command.checks) + sizeOf(command.steps) + sizeOf(command.elseSteps);
 }
 
 function writeCommand(writer: ByteWriter, command: Command): void {
   const { request } = command;
   if (request !== undefined) writeRequestName(writer.u8(NAMED).u64(0), request);
-  if ("action" in command) writeAction(writer.u8(ACTION).u64(0), command.action);
-  else writeChecked(writer, command);
-}
-
-function writeChecked(writer: ByteWriter, command: Write | Transaction): void {
+  if ("action" in command) return writeAction(writer.u8(ACTION).u64(0), command.action);
   writer.u8("mutations" in command ? WRITE : TRANSACTION).u64(0);
-  writeMany(writer, command.checks, writeCheck);
-  if ("mutations" in command) writeMany(writer, command.mutations, writeMutation);
+  writeList(writer, command.checks, writeCheck);
+  if ("mutations" in command) writeList(writer, command.mutations, writeMutation);
   else {
-    writeMany(writer, command.steps, writeStep);
-    writeMany(writer, command.elseSteps, writeStep);
+    writeList(writer, command.steps, writeStep);
+    writeList(writer, command.elseSteps, writeStep);
   }
 }
 
@@ -308,12 +294,12 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): ByteWriter {
   switch (outcome.kind) {
     case "writeApplied":
       writer.u8(1).u64(outcome.revision);
-      return writeMany(writer, outcome.existed, writeBoolean);
+      return writeList(writer, outcome.existed, writeBoolean);
     case "checkFailed":
       return writer.u8(2).u16(outcome.check).u64(outcome.revision);
     case "transactionApplied":
       writer.u8(3).u64(outcome.revision).u16(outcome.failedCheck ?? NO_CHECK);
-      return writeMany(writer, outcome.results, writeResult);
+      return writeList(writer, outcome.results, writeResult);
     case "stepFailed":
       writeBoolean(writer.u8(4), outcome.isElse);
       return writer.u16(outcome.step).u8(STEP_FAILURES.indexOf(outcome.reason) + 1);
@@ -355,7 +341,7 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
       return {
         kind: "writeApplied",
         revision: reader.u64(),
-        existed: readMany(reader, readBoolean),
+        existed: readList(reader, readBoolean),
       };
     case 2:
       return { kind: "checkFailed", check: reader.u16(), revision: reader.u64() };
@@ -367,7 +353,7 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
         kind: "transactionApplied",
         revision,
         failedCheck,
-        results: readMany(reader, readResult),
+        results: readList(reader, readResult),
       };
     }
     case 4: {
@@ -404,11 +390,11 @@ function readCommand(reader: ByteReader): StampedCommand {
  */
 function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
   if (kind === ACTION) return { timeMs, action: readAction(reader) };
-  const checks = readMany(reader, readCheck);
+  const checks = readList(reader, readCheck);
   const left = limits.operationsPerLargeCommandMax - checks.length;
-  if (kind === WRITE) return { timeMs, checks, mutations: readMany(reader, readMutation, left) };
-  const steps = readMany(reader, readStep, left);
-  const elseSteps = readMany(reader, readStep, left - steps.length);
+  if (kind === WRITE) return { timeMs, checks, mutations: readList(reader, readMutation, left) };
+  const steps = readList(reader, readStep, left);
+  const elseSteps = readList(reader, readStep, left - steps.length);
   return { timeMs, checks, steps, elseSteps };
 }
 

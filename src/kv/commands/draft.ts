@@ -1,7 +1,7 @@
 /** The items as a transaction sees them while it is planned. The state itself is not changed yet. */
 
 import { latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
-import { countsAfter } from "../items/items.ts";
+import { countsAfterRewrite } from "../items/items.ts";
 import { expiryOf } from "../items/expiries.ts";
 import { leaseOf, type Leases } from "../items/leases.ts";
 import type {
@@ -21,9 +21,6 @@ type StateBefore = {
   get(key: Uint8Array): Item | undefined;
   items(range: KeyRange, reverse: boolean): Iterable<[key: Uint8Array, item: Item]>;
 };
-
-/** The cost of planning: items accessed, and bytes read or written. */
-export type Cost = { readonly items: number; readonly bytes: number };
 
 type ExceededLimit = Extract<Refusal, "tooManyItems" | "tooManyBytes" | "resultsTooLong">;
 
@@ -45,7 +42,8 @@ export class Draft {
     this.revision = revision;
   }
 
-  get cost(): Cost {
+  /** The cost of planning so far: the items accessed, and the bytes read, written or compared. */
+  get cost(): { readonly items: number; readonly bytes: number } {
     return {
       items: this.#items,
       bytes: this.#bytesRead + this.#bytesWritten + this.#bytesCompared,
@@ -116,7 +114,7 @@ export class Draft {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
     const previous = this.get(key);
-    const counts = previous && countsAfter(previous, revision);
+    const counts = previous && countsAfterRewrite(previous, revision);
     const isRewritten = counts !== null && counts.version > 1;
     this.#changed.set(latin1Text(key), {
       value,

@@ -8,14 +8,18 @@ export function rangeOfKeys(keys: Keys): KeyRange {
 }
 
 /** `item` is null if there is none in the keys of the check. */
-export function checkHolds(check: ActionCheck, item: Item | null): boolean {
+export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
   let order: number;
   if (check.target === "value") {
     if (item === null) return false;
     order = compareBytes(item.value, check.operand);
   } else {
     const { target, operand } = check;
-    const own = item === null ? 0 : target === "lease" ? item.lease ?? 0 : itemNumber(item, target);
+    const own = item === null
+      ? 0
+      : target === "lease"
+      ? item.lease ?? 0
+      : numericFieldOf(item, target);
     order = own < operand ? -1 : own > operand ? 1 : 0;
   }
   switch (check.relation) {
@@ -37,14 +41,14 @@ export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): nu
   return of.target === "value" ? Math.min(value.length, of.operand.length) : 0;
 }
 
-export function itemNumber(item: Item, name: "version" | "created" | "revision"): number {
+export function numericFieldOf(item: Item, name: "version" | "created" | "revision"): number {
   if (name === "version") return item.version ?? 1;
   return name === "created" ? item.created ?? item.revision : item.revision;
 }
 
 /** Whether the query returns the item, unless there are too many. */
 export function isWithinBounds({ revisions, created }: RangeQuery, item: Item): boolean {
-  const first = itemNumber(item, "created");
+  const first = numericFieldOf(item, "created");
   return item.revision >= revisions[0] && item.revision <= revisions[1] &&
     first >= created[0] && first <= created[1];
 }
@@ -56,7 +60,7 @@ export function sortItems({ sortBy, descending }: RangeQuery, items: KeyValue[])
     if (sortBy === "key") return sign * compareBytes(a.key, b.key);
     const order = sortBy === "value"
       ? compareBytes(a.item.value, b.item.value)
-      : itemNumber(a.item, sortBy) - itemNumber(b.item, sortBy);
+      : numericFieldOf(a.item, sortBy) - numericFieldOf(b.item, sortBy);
     return sign * order || compareBytes(a.key, b.key);
   });
 }

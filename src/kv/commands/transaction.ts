@@ -13,7 +13,7 @@ import {
   utf8,
   versionstampOf,
 } from "../../base/mod.ts";
-import { combine, combined } from "./binary_numbers.ts";
+import { combineIntegers, combineValues } from "./binary_numbers.ts";
 import { type Draft, sameLifetime } from "./draft.ts";
 import type { Item, Step, StepFailure, StepResult } from "../types.ts";
 
@@ -52,7 +52,7 @@ function planStep(step: Step, draft: Draft): Planned {
     case "append":
       return append(step, draft);
     case "combine": {
-      const result = combine(draft.get(step.key), step);
+      const result = combineValues(draft.get(step.key), step);
       return result.ok ? planStep({ kind: "put", key: step.key, ...result.value }, draft) : result;
     }
     case "putStamped": {
@@ -89,7 +89,7 @@ function calculate({ kind, key, operand }: NumberStep, draft: Draft): Planned {
   const item = draft.get(key);
   const present = item === null ? null : numberOf(item.value);
   if (item !== null && present === null) return err("notANumber");
-  const value = present === null ? operand : combined(kind, present, operand);
+  const value = present === null ? operand : combineIntegers(kind, present, operand);
   if (!isInt64(value)) return err("overflow");
   const contentType = item?.contentType ?? NUMBER_TYPE;
   draft.put({ kind: "put", key, value: utf8(String(value)), contentType, ...sameLifetime(item) });

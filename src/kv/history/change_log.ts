@@ -10,7 +10,7 @@
 
 import { limits } from "../../base/mod.ts";
 import { ContentTypes, StoredItem } from "../items/items.ts";
-import { Copies, type Slab } from "../items/slabs.ts";
+import { ItemCopies, type Slab } from "../items/slabs.ts";
 import { PAGE_SLOTS, type Slot, Slots } from "../items/slots.ts";
 import type { KeyRange, Revision } from "../types.ts";
 
@@ -186,7 +186,7 @@ export class ChangeLog {
 
 /** Measures the memory of a sequence of items, of which the small ones fill one slab after another. */
 class SlabSequence {
-  readonly copies = new Copies();
+  readonly copies = new ItemCopies();
   #slab: Slab | undefined;
   #used = 0;
 

@@ -9,7 +9,7 @@
  * - The memory that the changes keep in use is limited, unless all are of one entry.
  */
 
-import { assert, EMPTY, hasPrefix, latin1Text, limits } from "../../base/mod.ts";
+import { assert, EMPTY, hasPrefix, latin1Text, limits, partitionPoint } from "../../base/mod.ts";
 import { ChangeLog } from "./change_log.ts";
 import type { StoredItem } from "../items/items.ts";
 import type { Item, KeyRange, Revision } from "../types.ts";
@@ -204,13 +204,8 @@ export class History {
 
   /** The number in `log` of the first change after `cursor`. */
   firstAfter({ revision, position }: Cursor): number {
-    let [low, high] = [this.log.head, this.log.end];
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if (this.#isAfter(middle, revision, position)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    const { head, end } = this.log;
+    return partitionPoint(head, end, (at) => !this.#isAfter(at, revision, position));
   }
 
   /** Adds one change per key, although a transaction may change it twice, or create and delete it. */

@@ -5,7 +5,14 @@
  * call does a bounded amount of work, and says which keys are left for the next one.
  */
 
-import { compareBytes, latin1Bytes, latin1Text, limits, successor } from "../../base/mod.ts";
+import {
+  compareBytes,
+  latin1Bytes,
+  latin1Text,
+  limits,
+  partitionPoint,
+  successor,
+} from "../../base/mod.ts";
 import type { ChangeLog } from "./change_log.ts";
 import type { ReplicatedData } from "../data.ts";
 import type { History } from "./history.ts";
@@ -101,7 +108,7 @@ export class RevisionView {
     const { log } = this.#undone;
     const { changed, next } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);
     const [part, rest] = cut(range, next, false);
-    let count = this.#data.count(part);
+    let count = this.#data.items.count(part);
     for (const changes of changed) {
       const at = this.#firstUndone(changes);
       if (at === undefined) continue;
@@ -116,7 +123,7 @@ export class RevisionView {
     let [part, rest] = cut(range, next, reverse);
     const items: KeyValue[] = [];
     let examined = 0;
-    for (const stored of this.#data.range(part, reverse)) {
+    for (const stored of this.#data.items.range(part, reverse)) {
       if (examined++ === countMax) {
         [part, rest] = cut(range, stored.key, reverse);
         break;
@@ -156,13 +163,8 @@ export class RevisionView {
 
   /** Of the changes of one key, the first after the revision. Its previous item is the one to return. */
   #firstUndone(changes: readonly number[]): number | undefined {
-    let [low, high] = [0, changes.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((changes[middle] as number) < this.#undone.first) low = middle + 1;
-      else high = middle;
-    }
-    return changes[low];
+    const { first } = this.#undone;
+    return changes[partitionPoint(0, changes.length, (at) => (changes[at] as number) < first)];
   }
 }
 

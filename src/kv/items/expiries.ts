@@ -11,7 +11,7 @@
 import type { Hash } from "../../base/mod.ts";
 import { ItemsDigest } from "./digest.ts";
 import type { Items } from "./items.ts";
-import { KeyOrder, slotsDown, slotsUp } from "./key_order.ts";
+import { ascendingSlots, descendingSlots, KeyOrder } from "./key_order.ts";
 import type { Slot } from "./slots.ts";
 import type { Lifetime } from "../types.ts";
 
@@ -49,21 +49,21 @@ export class Expiries {
   /** The item in `slot` has got an expiry time. */
   add(slot: Slot, key: Uint8Array): void {
     this.#due.add(slot, this.#items.lifetimeComparison(slot, key));
-    this.#digest.add(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#digest.add(...expiryDigestInput(this.#hash, key, this.#items.expiresMs(slot)));
     this.#size++;
   }
 
   /** The item in `slot` is about to lose its expiry time. */
   remove(slot: Slot, key: Uint8Array): void {
     this.#due.remove(slot, this.#items.lifetimeComparison(slot, key));
-    this.#digest.remove(...digestedExpiry(this.#hash, key, this.#items.expiresMs(slot)));
+    this.#digest.remove(...expiryDigestInput(this.#hash, key, this.#items.expiresMs(slot)));
     this.#size--;
   }
 
   /** The keys of the first `countMax` items that have expired at `timeMs`. */
   due(timeMs: number, countMax: number): Uint8Array[] {
     const keys: Uint8Array[] = [];
-    for (const slot of slotsUp(this.#due.runs)) {
+    for (const slot of ascendingSlots(this.#due.runs)) {
       if (keys.length >= countMax || this.#items.expiresMs(slot) > timeMs) break;
       keys.push(this.#items.keyAt(slot));
     }
@@ -74,7 +74,7 @@ export class Expiries {
   beyond(timeMs: number, isAscending: boolean): Generator<Slot> {
     const boundMs = isAscending ? timeMs + 1 : timeMs;
     const compare = (slot: Slot) => boundMs > this.#items.expiresMs(slot) ? 1 : -1;
-    return (isAscending ? slotsUp : slotsDown)(this.#due.runs, compare);
+    return (isAscending ? ascendingSlots : descendingSlots)(this.#due.runs, compare);
   }
 
   /** The part for the digest of the whole state. */
@@ -84,7 +84,7 @@ export class Expiries {
 }
 
 /** The arguments with which an expiry time is added to a digest, or removed from it. */
-export function digestedExpiry(
+export function expiryDigestInput(
   hash: Hash,
   key: Uint8Array,
   expiresMs: number,

@@ -78,7 +78,7 @@ export function readBoolean(reader: ByteReader): boolean {
   return reader.tag([0, 1], "boolean") === 1;
 }
 
-export function writeMany<T>(
+export function writeList<T>(
   writer: ByteWriter,
   many: readonly T[],
   write: (writer: ByteWriter, one: T) => void,
@@ -88,7 +88,7 @@ export function writeMany<T>(
   return writer;
 }
 
-export function readMany<T>(
+export function readList<T>(
   reader: ByteReader,
   read: (reader: ByteReader) => T,
   countMax: number = limits.operationsPerLargeCommandMax,

@@ -6,9 +6,15 @@
 import { fromUtf8, type Hash, pooledBytes, utf8 } from "../../base/mod.ts";
 import type { Digestible } from "./digest.ts";
 import { KeyIndex } from "./key_index.ts";
-import { countBetween, KeyOrder, type Runs, slotsDown, slotsUp } from "./key_order.ts";
+import {
+  ascendingSlots,
+  countBetween,
+  descendingSlots,
+  KeyOrder,
+  type SortedRuns,
+} from "./key_order.ts";
 import { sortByKey, SORTED_SLOTS_MAX } from "./key_sort.ts";
-import { type Copies, type Slab, Slabs } from "./slabs.ts";
+import { type ItemCopies, type Slab, Slabs } from "./slabs.ts";
 import { type Slot, Slots } from "./slots.ts";
 import type { Item, KeyRange, KeyValue, LeaseId } from "../types.ts";
 
@@ -121,7 +127,7 @@ export class Items {
    * Prepares to read all items of `run`, which takes half the time then. Their bytes are scattered over
    * the memory.
    */
-  fetch(run: Runs[number]): void {
+  fetch(run: SortedRuns[number]): void {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
 
@@ -131,7 +137,7 @@ export class Items {
   }
 
   /** Like `at`, but the result stays valid, and keeps no other items of the state in memory. */
-  copyAt(slot: Slot, copies: Copies): StoredItem {
+  copyAt(slot: Slot, copies: ItemCopies): StoredItem {
     const stored = this.at(slot);
     if (!stored.slab.isShared) return stored.lent();
     const length = this.#slots.bytes(slot);
@@ -146,7 +152,7 @@ export class Items {
   *range({ start, end }: KeyRange, reverse: boolean): Generator<StoredItem> {
     const [low, high] = [this.comparison(start), end === null ? undefined : this.comparison(end)];
     const { runs } = this.order;
-    for (const slot of reverse ? slotsDown(runs, high) : slotsUp(runs, low)) {
+    for (const slot of reverse ? descendingSlots(runs, high) : ascendingSlots(runs, low)) {
       if (reverse ? low(slot) > 0 : high !== undefined && high(slot) <= 0) return;
       yield this.at(slot);
     }
@@ -184,11 +190,7 @@ export class Items {
   }
 
   #holds(slot: Slot, key: Uint8Array): boolean {
-    if (this.#slots.keyBytes(slot) !== key.length) return false;
-    const { bytes } = this.#slabs.of(slot);
-    const start = this.#slots.offset(slot);
-    for (let i = 0; i < key.length; i++) if (bytes[start + i] !== key[i]) return false;
-    return true;
+    return this.#slots.keyBytes(slot) === key.length && this.#compare(key, slot) === 0;
   }
 
   #compare(key: Uint8Array, slot: Slot): number {
@@ -327,7 +329,7 @@ export class ContentTypes {
 }
 
 /** The counts of an item that replaces `previous`. Several writes in one entry count as one. */
-export function countsAfter(
+export function countsAfterRewrite(
   { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
   revision: number,
 ): { readonly created: number; readonly version: number } {

@@ -30,7 +30,7 @@ class Run {
 
 /** Compares a searched key with the key in `slot`: negative when it is lower, 0 when equal. */
 export type Comparison = (slot: Slot) => number;
-export type Runs = readonly Run[];
+export type SortedRuns = readonly Run[];
 type Place = { readonly run: number; readonly position: number };
 
 export class KeyOrder {
@@ -38,13 +38,13 @@ export class KeyOrder {
   #epoch = 0;
 
   /** The present order. Later changes do not affect it. */
-  freeze(): Runs {
+  freeze(): SortedRuns {
     this.#epoch++;
     return this.#runs.slice();
   }
 
   /** The present order, valid only until the next change. */
-  get runs(): Runs {
+  get runs(): SortedRuns {
     return this.#runs;
   }
 
@@ -123,10 +123,10 @@ export class KeyOrder {
  * The slots in ascending order, from the first key that is not below the searched one. `prepare` gets
  * each run before its slots.
  */
-export function* slotsUp(
-  runs: Runs,
+export function* ascendingSlots(
+  runs: SortedRuns,
   from?: Comparison,
-  prepare?: (run: Runs[number]) => void,
+  prepare?: (run: SortedRuns[number]) => void,
 ): Generator<Slot> {
   const start = from === undefined ? { run: 0, position: 0 } : placeOf(runs, from);
   for (let at = start.run; at < runs.length; at++) {
@@ -137,7 +137,7 @@ export function* slotsUp(
 }
 
 /** The slots in descending order, from the last key that is below the searched one. */
-export function* slotsDown(runs: Runs, below?: Comparison): Generator<Slot> {
+export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generator<Slot> {
   const start = below === undefined
     ? { run: runs.length - 1, position: runs.at(-1)?.length ?? 0 }
     : placeOf(runs, below);
@@ -149,7 +149,7 @@ export function* slotsDown(runs: Runs, below?: Comparison): Generator<Slot> {
 }
 
 /** The number of keys from the first searched one up to the second, or to the end. */
-export function countBetween(runs: Runs, from: Comparison, below?: Comparison): number {
+export function countBetween(runs: SortedRuns, from: Comparison, below?: Comparison): number {
   const start = placeOf(runs, from);
   const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);
   if (end.run < start.run) return 0;
@@ -159,7 +159,7 @@ export function countBetween(runs: Runs, from: Comparison, below?: Comparison): 
 }
 
 /** The place of the first key that is not below the searched one. */
-function placeOf(runs: Runs, compare: Comparison): Place {
+function placeOf(runs: SortedRuns, compare: Comparison): Place {
   // The last run whose first key is not above the searched one, or else the first run.
   let run = 0;
   for (let end = runs.length; end - run > 1;) {

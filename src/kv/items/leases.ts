@@ -15,7 +15,7 @@ import {
 } from "../../base/mod.ts";
 import { type Digestible, ItemsDigest } from "./digest.ts";
 import type { Items } from "./items.ts";
-import { KeyOrder, slotsUp } from "./key_order.ts";
+import { ascendingSlots, KeyOrder } from "./key_order.ts";
 import { NO_SLOT, type Slot } from "./slots.ts";
 import { newTree } from "./tree.ts";
 import type { Lease, LeaseId, Lifetime, Mutation, Refusal, Revision } from "../types.ts";
@@ -79,7 +79,7 @@ export class Leases {
   *keys(id: LeaseId): Generator<Uint8Array> {
     const unsigned = (one: LeaseId | undefined) => BigInt.asUintN(64, one as LeaseId);
     const start = (slot: Slot) => unsigned(id) > unsigned(this.#items.lease(slot)) ? 1 : -1;
-    for (const slot of slotsUp(this.#leased.runs, start).take(this.itemCount(id))) {
+    for (const slot of ascendingSlots(this.#leased.runs, start).take(this.itemCount(id))) {
       yield this.#items.keyAt(slot);
     }
   }

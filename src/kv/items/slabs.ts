@@ -125,7 +125,7 @@ export class Slab {
 }
 
 /** Copies of old items, each of which would otherwise keep its whole slab in memory. */
-export class Copies {
+export class ItemCopies {
   #open: Slab | undefined;
 
   /** Appends the first `length` bytes of an item to a slab, and returns that. Hold or lend it. */

@@ -11,8 +11,8 @@
 
 import { assert, compareBytes, hasPrefix, invariant } from "../../base/mod.ts";
 import type { Items, StoredItem } from "./items.ts";
-import { type Comparison, type Runs, slotsUp } from "./key_order.ts";
-import { Copies } from "./slabs.ts";
+import { ascendingSlots, type Comparison, type SortedRuns } from "./key_order.ts";
+import { ItemCopies } from "./slabs.ts";
 import type { Slot } from "./slots.ts";
 import type { Item } from "../types.ts";
 
@@ -20,7 +20,7 @@ export class Views {
   readonly #items: Items;
   /** Oldest first. */
   readonly #open: View[] = [];
-  readonly #copies = new Copies();
+  readonly #copies = new ItemCopies();
 
   constructor(items: Items) {
     this.#items = items;
@@ -56,7 +56,7 @@ export class View {
   readonly kept = new Map<Slot, StoredItem>();
   keptBytes = 0;
   readonly #items: Items;
-  readonly #runs: Runs;
+  readonly #runs: SortedRuns;
   readonly #open: View[];
   /** The last item of `entriesOnce` so far. Its slab is held. */
   #passed: StoredItem | undefined;
@@ -72,8 +72,10 @@ export class View {
   *#entries(from?: Uint8Array): Generator<StoredItem> {
     const compare: Comparison | undefined = from &&
       ((slot) => compareBytes(from, this.#at(slot).key));
-    const prepare = from === undefined ? (run: Runs[number]) => this.#items.fetch(run) : undefined;
-    for (const slot of slotsUp(this.#runs, compare, prepare)) yield this.#at(slot);
+    const prepare = from === undefined
+      ? (run: SortedRuns[number]) => this.#items.fetch(run)
+      : undefined;
+    for (const slot of ascendingSlots(this.#runs, compare, prepare)) yield this.#at(slot);
   }
 
   /** All items in order, as the last use of this view. So items that were read need not be kept. */

@@ -19,7 +19,7 @@ import {
   FORGOTTEN,
   FORMAT,
   HEADER,
-  headerWith,
+  headerWithApplied,
   ITEMS,
   LEASES,
   RECORDS,
@@ -229,7 +229,7 @@ export class SnapshotDataCopy {
   block(bytes: Uint8Array): Result<Uint8Array, string> {
     const read = this.#reader.block(bytes);
     if (!read.ok) return read;
-    return ok(bytes[0] === HEADER ? headerWith(this.#applied, bytes) : bytes);
+    return ok(bytes[0] === HEADER ? headerWithApplied(this.#applied, bytes) : bytes);
   }
 
   /** Fails like {@link ImageLoader.finish}. */
@@ -272,7 +272,9 @@ export async function loadSnapshotData<E>(
   source: SnapshotDataSource<E>,
   options: ReadOptions,
 ): Promise<Result<KvState, E | string>> {
-  return await readAll(source, new SnapshotLoader(options.hash), options);
+  const reader = new SnapshotDataReader(new ReplicatedData(options.hash));
+  const data = await readAll(source, reader, options);
+  return data.ok ? ok(new KvState(options.hash, data.value)) : data;
 }
 
 /** Makes all checks of {@link loadImage} that need no memory for the items. */
@@ -283,14 +285,9 @@ export async function checkSnapshotData<E>(
   return await readAll(source, new SnapshotDataReader(new SnapshotSummary(options.hash)), options);
 }
 
-type Reader<T> = {
-  block(bytes: Uint8Array): Result<void, string>;
-  finish(digest: string): Result<T, string>;
-};
-
-async function readAll<E, T>(
+async function readAll<E, T extends SnapshotDataTarget>(
   source: SnapshotDataSource<E>,
-  reader: Reader<T>,
+  reader: SnapshotDataReader<T>,
   { pause }: ReadOptions,
 ): Promise<Result<T, E | string>> {
   while (true) {

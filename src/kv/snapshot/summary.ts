@@ -6,7 +6,7 @@
 import type { Hash } from "../../base/mod.ts";
 import { digestOf } from "../data.ts";
 import { ItemsDigest } from "../items/digest.ts";
-import { digestedExpiry } from "../items/expiries.ts";
+import { expiryDigestInput } from "../items/expiries.ts";
 import { Items } from "../items/items.ts";
 import { Leases } from "../items/leases.ts";
 import { Records } from "../records.ts";
@@ -55,7 +55,7 @@ export class SnapshotSummary {
 
   /** Whether the item exists is not known here. The digest shows if the snapshot data was changed. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
-    this.#expiries.add(...digestedExpiry(this.#hash, key, expiresMs));
+    this.#expiries.add(...expiryDigestInput(this.#hash, key, expiresMs));
     this.#expiryCount++;
     return true;
   }

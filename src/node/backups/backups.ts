@@ -9,7 +9,7 @@
 
 import { BackupKeeper, type BackupPlan, CLEANUP_MS, StoreError } from "../../backup/mod.ts";
 import { hex, limits } from "../../base/mod.ts";
-import { doubtfulMs } from "../../kv/mod.ts";
+import { undoableJumpsMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
@@ -176,7 +176,7 @@ export class Backups {
   #doubtfulSince(atMs: number): number {
     const { timeSetting } = this.#context.state();
     const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
-    return doubtfulMs({ ...timeSetting, jumps }, this.#nowMs());
+    return undoableJumpsMs({ ...timeSetting, jumps }, this.#nowMs());
   }
 
   async #pause(): Promise<void> {

@@ -1,6 +1,6 @@
 /** What operators ask of a node and its cluster: status, metrics, backup, upgrade, drain and keys. */
 
-import { type Clock, err, ok, printableText, type Result } from "../../base/mod.ts";
+import { err, ok, printableText, type Result } from "../../base/mod.ts";
 import { TIME_LEVEL } from "../../kv/mod.ts";
 import type { Backup, ClusterStatus, NodeMetrics, Replica } from "../../node/mod.ts";
 import type {
@@ -10,25 +10,17 @@ import type {
   KeysView,
   NodeStatus,
 } from "../../wire/mod.ts";
-import type { Access, Caller } from "../access.ts";
-import { type AdminAction, type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
-import { checkLevel } from "../commands.ts";
+import type { Caller } from "../access.ts";
+import { type AdminAction, type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
 import type { KeyRing } from "./key_ring.ts";
 import { linearize } from "../linearize.ts";
-import type { RequestOptions } from "../types.ts";
-import { revisionOf, settled } from "../record_change.ts";
+import { revisionOfOutcome, waitUntilApplied } from "../record_change.ts";
 
-export type AdministrationOptions = {
-  readonly replica: Replica;
-  readonly clock: Clock;
-  readonly access: Access;
-  readonly gate: AdminGate;
+export type AdministrationOptions = AdminParts & {
   /** Absent: nodes do not authenticate each other. */
   readonly keyRing?: KeyRing | undefined;
   readonly clusterView: () => Promise<ClusterView>;
-  /** When a request that begins now times out, on the scale of Clock.now(). */
-  readonly deadline: (options?: RequestOptions) => number;
 };
 
 export class Administration {
@@ -48,7 +40,7 @@ export class Administration {
 
   async clusterStatus(caller: Caller): Answer<ClusterView> {
     const { access, clusterView } = this.#options;
-    const refused = access.refuse(caller, "inspect");
+    const refused = access.check(caller, "inspect");
     return refused === null ? ok(await clusterView()) : err(refused);
   }
 
@@ -57,7 +49,7 @@ export class Administration {
     const { access, gate, replica, deadline } = this.#options;
     // The permission is checked again, because rules may have changed meanwhile.
     const refused = gate.admit(caller, { action: "backup" }) ??
-      await linearize(replica, deadline()) ?? access.refuse(caller, "admin");
+      await linearize(replica, deadline()) ?? access.check(caller, "admin");
     if (refused !== null) return err(refused);
     const backup = replica.backup();
     return backup.ok ? backup : err(readFailure(backup.error));
@@ -71,7 +63,7 @@ export class Administration {
     const { replica, gate, access, deadline } = this.#options;
     return gate.run(caller, { action: "upgrade finish" }, async () => {
       const deadlineAt = deadline();
-      const refused = await linearize(replica, deadlineAt) ?? access.refuse(caller, "admin");
+      const refused = await linearize(replica, deadlineAt) ?? access.check(caller, "admin");
       if (refused !== null) return err(refused);
       const levels = [...replica.levels()];
       const level = Math.max(...levels.map(([, supported]) => supported ?? 0));
@@ -85,22 +77,22 @@ export class Administration {
           `${names(older)} still ${have} a version that cannot read data of level ${level}.`,
         );
       }
-      const raised = revisionOf(await replica.raiseLevel(level, deadlineAt));
+      const raised = revisionOfOutcome(await replica.raiseLevel(level, deadlineAt));
       // If it is outdated, another request has raised the level meanwhile.
       if (!raised.ok && raised.error !== OUTDATED) return raised;
       const revision = raised.ok ? raised.value : replica.state.applied;
-      const { pending } = await settled(this.#options, revision);
+      const { pending } = await waitUntilApplied(this.#options, revision);
       return ok({ level, pending });
     });
   }
 
   /** Sets cluster time to the clocks of the voters, and says by how much. */
   syncClock(caller: Caller): Answer<{ readonly byMs: number }> {
-    const { replica, gate, access, deadline } = this.#options;
+    const { replica, gate, access, commands, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
       const deadlineAt = deadline();
-      const refused = await checkLevel(this.#options, TIME_LEVEL, deadlineAt) ??
-        access.refuse(caller, "admin");
+      const refused = await commands.checkLevel(TIME_LEVEL, deadlineAt) ??
+        access.check(caller, "admin");
       if (refused !== null) return err(refused);
       const corrected = await replica.correctTime(deadlineAt);
       if (corrected.ok) return ok({ byMs: corrected.value });
@@ -160,7 +152,7 @@ export class Administration {
   }
 
   #inspect<T>(caller: Caller, look: () => T): Result<T, ServiceError> {
-    const refused = this.#options.access.refuse(caller, "inspect");
+    const refused = this.#options.access.check(caller, "inspect");
     return refused === null ? ok(look()) : err(refused);
   }
 }

@@ -75,7 +75,7 @@ export class KeyRing {
     if (!read.ok) return this.#reloadFailed(read.error);
     const before = this.#authorised;
     this.#authorised = read.value;
-    replica.authorise(byNode(read.value));
+    replica.authorise(groupKeysByNode(read.value));
     this.#audit("key authorised", without(read.value, before));
     const deleted = without([...this.#stillTrusted, ...before], read.value);
     this.#stillTrusted = deleted.filter(({ node, key }) => replica.keepsTrusting(node, key.bytes));
@@ -184,7 +184,7 @@ export class KeyRing {
 }
 
 /** Groups keys by their node, which is the form that the links use. */
-export function byNode(keys: readonly NodeKey[]): Map<string, Uint8Array[]> {
+export function groupKeysByNode(keys: readonly NodeKey[]): Map<string, Uint8Array[]> {
   const nodes = new Map<string, Uint8Array[]>();
   for (const { node, key } of keys) nodes.set(node, [...nodes.get(node) ?? [], key.bytes]);
   return nodes;

@@ -1,7 +1,6 @@
 /** The members of the cluster: their list, a watch of it, and changes. */
 
 import {
-  type Clock,
   err,
   isNodeName,
   leaderAmong,
@@ -13,7 +12,7 @@ import {
   servesClients,
 } from "../../base/mod.ts";
 import { memberEvents } from "../../members/mod.ts";
-import type { MemberAnswer, MemberChangeOptions, NewInvitation, Replica } from "../../node/mod.ts";
+import type { MemberAnswer, MemberChangeOptions, NewInvitation } from "../../node/mod.ts";
 import type {
   ClusterView,
   EndpointList,
@@ -22,20 +21,12 @@ import type {
   NodeStatus,
   Removal,
 } from "../../wire/mod.ts";
-import type { Access, Caller } from "../access.ts";
-import type { AdminAction, AdminGate, AdminOptions } from "../admin_gate.ts";
+import type { Caller } from "../access.ts";
+import type { AdminAction, AdminOptions, AdminParts } from "../admin_gate.ts";
 import { authorOf } from "../auth/authors.ts";
 import { type Answer, readFailure, refusal, type ServiceError, writeFailure } from "../errors.ts";
-import type { RequestOptions } from "../types.ts";
 
-export type MemberServiceOptions = {
-  readonly replica: Replica;
-  readonly clock: Clock;
-  readonly access: Access;
-  readonly clusterView: () => Promise<ClusterView>;
-  readonly gate: AdminGate;
-  readonly deadline: (options?: RequestOptions) => number;
-};
+type MemberServiceOptions = AdminParts & { readonly clusterView: () => Promise<ClusterView> };
 
 type MemberRequest = AdminOptions & { readonly name: string };
 
@@ -63,7 +54,7 @@ export class MemberService {
   /** It asks no other node, so that it also works without a majority. */
   list(caller: Caller): Result<MemberList, ServiceError> {
     const { access, replica } = this.#options;
-    const refused = access.refuse(caller, "inspect");
+    const refused = access.check(caller, "inspect");
     if (refused !== null) return err(refused);
     return replica.outage === null ? ok(replica.memberList()) : err(readFailure(replica.outage));
   }

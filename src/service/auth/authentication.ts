@@ -26,9 +26,9 @@ import {
   isTokenText,
   newTokenText,
   saltedHash,
-  type TokenCheck,
   tokenIdOf,
   TOKENS,
+  type TokenVerifier,
 } from "./token_text.ts";
 
 export type AuthenticationOptions = {
@@ -40,9 +40,9 @@ export type AuthenticationOptions = {
   readonly operator?: OperatorToken | undefined;
 };
 
-export type OperatorToken = { readonly text: Secret; readonly check: TokenCheck };
+export type OperatorToken = { readonly text: Secret; readonly check: TokenVerifier };
 
-type Holder = { readonly caller: Caller; readonly check: TokenCheck };
+type Holder = { readonly caller: Caller; readonly check: TokenVerifier };
 type Identified = Result<Caller, ServiceError>;
 
 /** Has the length of other ids, but no other token can have it, because those are hexadecimal. */
@@ -86,7 +86,7 @@ export class Authentication {
   }
 
   /** The reason why a request of `caller` is refused before any rule is looked at, or null. */
-  refuse(caller: Caller): ServiceError | null {
+  checkAuthenticated(caller: Caller): ServiceError | null {
     return caller.name === null && this.#options.required ? NO_CREDENTIALS : null;
   }
 
@@ -132,7 +132,7 @@ export class Authentication {
       if (outage?.code === "joining") return err(readFailure(outage));
       if (tokenIdOf(text) === null) return err(NO_TOKEN);
       const isCurrent = reachesLeader && (outage === null || outage.code === "stopping");
-      return err(isCurrent ? WRONG_TOKEN : TOKEN_IN_DOUBT);
+      return err(isCurrent ? WRONG_TOKEN : TOKEN_UNKNOWN_ON_STALE_NODE);
     }
     const identified = ok(holder.caller);
     if (this.#known.size >= limits.knownTokensMax) this.#known.clear();
@@ -175,7 +175,7 @@ const WRONG_TOKEN = refusal(
   "This node knows no such token: it is wrong, was revoked, or is the operator token of another " +
     "node or of an earlier start.",
 );
-export const TOKEN_IN_DOUBT = refusal(
+export const TOKEN_UNKNOWN_ON_STALE_NODE = refusal(
   "unauthenticated",
   `${WRONG_TOKEN.detail} If it is new, use another node, because this one is not up to date.`,
 );

@@ -7,7 +7,6 @@
 import { callerName } from "../../access/mod.ts";
 import {
   assert,
-  type Clock,
   err,
   type Hash,
   hex,
@@ -28,8 +27,13 @@ import type {
   Revocation,
   Rotation,
 } from "../../wire/mod.ts";
-import type { Access, Caller } from "../access.ts";
-import { type AdminGate, type AdminOptions, type ChangeBounds, OUTDATED } from "../admin_gate.ts";
+import type { Caller } from "../access.ts";
+import {
+  type AdminChangeContext,
+  type AdminOptions,
+  type AdminParts,
+  OUTDATED,
+} from "../admin_gate.ts";
 import {
   AUTHORITY,
   type Authority,
@@ -42,7 +46,7 @@ import {
 import { newAuthority, signCertificate, type SigningPorts } from "./authority_signing.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
-import { settled, updateRecords } from "../record_change.ts";
+import { updateRecords, waitUntilApplied } from "../record_change.ts";
 
 /** The TLS of a node with `tls.authority`. */
 export interface AuthorityInUse {
@@ -59,11 +63,7 @@ export type AuthorityParts = SigningPorts & {
   readonly inUse?: AuthorityInUse | undefined;
 };
 
-export type AuthorityServiceOptions = {
-  readonly replica: Replica;
-  readonly clock: Clock;
-  readonly access: Access;
-  readonly gate: AdminGate;
+export type AuthorityServiceOptions = AdminParts & {
   /** Absent: the authority must not be changed. */
   readonly authority?: AuthorityParts | undefined;
 };
@@ -76,7 +76,7 @@ export type IssueRequest = {
 };
 
 /** What a change starts from. */
-type Change = ChangeBounds & { readonly authority: Stored<Authority>; readonly by: string };
+type Change = AdminChangeContext & { readonly authority: Stored<Authority>; readonly by: string };
 
 /** X.509 allows no longer common name. */
 const NAME_LENGTH_MAX = 64;
@@ -140,16 +140,16 @@ export class AuthorityService {
   }
 
   /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */
-  issue(
-    caller: Caller,
-    request: IssueRequest,
-    options: AdminOptions,
-  ): Answer<IssuedCertificate> {
+  issue(caller: Caller, request: IssueRequest, options: AdminOptions): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
       const issued = await this.#issue(request, change);
       if (!issued.ok) return issued;
       const { certificate, revision } = issued.value;
-      return ok({ ...view(issued.value), certificate, ...await settled(this.#options, revision) });
+      return ok({
+        ...view(issued.value),
+        certificate,
+        ...await waitUntilApplied(this.#options, revision),
+      });
     });
   }
 
@@ -169,7 +169,10 @@ export class AuthorityService {
       const changed = await this.#write(deletions(revoked), change);
       if (!changed.ok) return changed;
       this.#logRevoked(revoked, change);
-      return ok({ revoked: revoked.map(view), ...await settled(this.#options, changed.value) });
+      return ok({
+        revoked: revoked.map(view),
+        ...await waitUntilApplied(this.#options, changed.value),
+      });
     });
   }
 
@@ -237,10 +240,7 @@ export class AuthorityService {
     if (!signed.ok) return invalid(signed.error);
     const fingerprint = this.#sha256(signed.value.certificate);
     const made = { ...signed.value, name, authority: authority.id, keyHash: key, fingerprint };
-    const written = await this.#write(
-      [...deletions(expired), CERTIFICATES.set(made)],
-      change,
-    );
+    const written = await this.#write([...deletions(expired), CERTIFICATES.set(made)], change);
     if (!written.ok) return written;
     this.#parts.log.info("certificate issued", { certificate: name, id: made.id, by });
     return ok({ ...made, revision: written.value });
@@ -266,7 +266,7 @@ export class AuthorityService {
       certificates: trustedCertificates(authority),
       isChanged: revoked !== undefined,
       revoked: revoked?.map(view) ?? [],
-      ...await settled(this.#options, authority.revision),
+      ...await waitUntilApplied(this.#options, authority.revision),
     };
   }
 

@@ -34,7 +34,10 @@ export type ClientCertificate = CertificateView & {
 };
 
 /** What a node needs for TLS. */
-export type Trust = { readonly authority: Authority; readonly fingerprints: readonly string[] };
+export type ClusterTrust = {
+  readonly authority: Authority;
+  readonly fingerprints: readonly string[];
+};
 
 export const AUTHORITY = new SettingRecord<Authority>({
   name: "authority",
@@ -62,7 +65,7 @@ export function storedCertificates({ state }: Replica): Stored<ClientCertificate
   return CERTIFICATES.all(state).sort((a, b) => a.revision - b.revision);
 }
 
-export function storedTrust(replica: Replica): Trust | undefined {
+export function storedTrust(replica: Replica): ClusterTrust | undefined {
   const authority = storedAuthority(replica);
   const fingerprints = storedCertificates(replica).map(({ fingerprint }) => fingerprint);
   return authority && { authority, fingerprints };
@@ -73,13 +76,15 @@ export function trustedCertificates({ certificate, former }: Authority): string 
   return certificate + (former?.certificate ?? "");
 }
 
-export function encodeTrust({ revision, authority, fingerprints }: Stored<Trust>): Uint8Array {
+export function encodeTrust(
+  { revision, authority, fingerprints }: Stored<ClusterTrust>,
+): Uint8Array {
   const writer = writeAuthority(new ByteWriter().u64(revision), authority).u16(fingerprints.length);
   for (const fingerprint of fingerprints) writer.text(fingerprint);
   return writer.finish();
 }
 
-export function decodeTrust(bytes: Uint8Array): Result<Stored<Trust>, unknown> {
+export function decodeTrust(bytes: Uint8Array): Result<Stored<ClusterTrust>, unknown> {
   return decode(bytes, (reader) => ({
     revision: reader.u64(),
     authority: readAuthority(reader),

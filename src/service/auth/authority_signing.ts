@@ -57,11 +57,9 @@ export async function newAuthority(ports: SigningPorts, former?: Authority): Pro
 
 export type SigningRequest =
   & Pick<CertificateRequest, "name" | "publicKey" | "purpose" | "hosts">
-  & {
-    readonly ttlMs: number;
-  };
+  & { readonly ttlMs: number };
 
-export type Signed = {
+export type SignedCertificate = {
   readonly id: string;
   readonly certificate: string;
   readonly expiresMs: number;
@@ -72,7 +70,7 @@ export async function signCertificate(
   ports: SigningPorts,
   authority: Authority,
   { ttlMs, ...request }: SigningRequest,
-): Promise<Result<Signed, string>> {
+): Promise<Result<SignedCertificate, string>> {
   const nowMs = ports.clock.wallTime();
   const [id, expiresMs] = [newSerial(ports), wholeSeconds(nowMs + ttlMs)];
   const signed = await ports.certificateSigner.sign({

@@ -38,14 +38,14 @@ export class GuardedAccess implements Access {
     return this.#authentication.identify(credentials);
   }
 
-  refuse(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null {
+  check(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok) return permissions.error;
     if (permissions.value === null || permissions.value.of(caller).allows(action, key)) return null;
     return forbidden(caller, action, key === undefined ? "" : ` for the key ${shown(key)}`);
   }
 
-  refuseRange(caller: Caller, action: Action, { start, end }: KeyRange): ServiceError | null {
+  checkRange(caller: Caller, action: Action, { start, end }: KeyRange): ServiceError | null {
     const permissions = this.#permissionsOf(caller);
     if (!permissions.ok) return permissions.error;
     if (permissions.value === null || permissions.value.of(caller).allowsAll(action, start, end)) {
@@ -77,7 +77,7 @@ export class GuardedAccess implements Access {
 
   /** The permissions to look up; null: this caller may do everything. */
   #permissionsOf(caller: Caller): Result<Permissions | null, ServiceError> {
-    const refused = this.#authentication.refuse(caller);
+    const refused = this.#authentication.checkAuthenticated(caller);
     if (refused !== null) return err(refused);
     // The token may have been revoked since `identify`, above all during a watch.
     if (!this.#authentication.isCurrent(caller)) return REVOKED;

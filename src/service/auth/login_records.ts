@@ -13,14 +13,14 @@ import { type ByteReader, type ByteWriter, DecodeError } from "../../base/mod.ts
 import { RecordTable } from "../../kv/mod.ts";
 import { type Author, isRevoked } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
-import { decodeTokenCheck, encodeTokenCheck, type TokenCheck } from "./token_text.ts";
+import { decodeTokenVerifier, encodeTokenVerifier, type TokenVerifier } from "./token_text.ts";
 
 /** The first level with these records. */
 export const LOGIN_LEVEL = 3;
 
 export type Login = {
   readonly name: string;
-  readonly check: TokenCheck;
+  readonly check: TokenVerifier;
   /** The cluster that has made it. A restored one refuses it, because it may be used by now. */
   readonly origin: string;
   readonly expiresMs: number;
@@ -37,12 +37,12 @@ export const LOGINS = new RecordTable<Login>({
 });
 
 export function writeLogin(writer: ByteWriter, { check, origin, expiresMs, author }: Login): void {
-  writer.bytes(encodeTokenCheck(check)).text(origin).u64(expiresMs).u8(Number(author !== null));
+  writer.bytes(encodeTokenVerifier(check)).text(origin).u64(expiresMs).u8(Number(author !== null));
   if (author !== null) writer.text(author.name).u64(author.revision);
 }
 
 export function readLogin(reader: ByteReader, name: string): Login {
-  const check = decodeTokenCheck(reader.bytes());
+  const check = decodeTokenVerifier(reader.bytes());
   if (!check.ok) throw new DecodeError(check.error);
   return {
     name,
@@ -54,11 +54,14 @@ export function readLogin(reader: ByteReader, name: string): Login {
 }
 
 export function openLogins(replica: Replica): Login[] {
-  return LOGINS.all(replica.state).filter((login) => whyEnded(login, replica) === null);
+  return LOGINS.all(replica.state).filter((login) => checkStillOpen(login, replica) === null);
 }
 
 /** Why the invitation cannot be used, as the end of a sentence; or null. */
-export function whyEnded({ origin, expiresMs, author }: Login, replica: Replica): string | null {
+export function checkStillOpen(
+  { origin, expiresMs, author }: Login,
+  replica: Replica,
+): string | null {
   if (origin !== replica.origin) return "was made before the cluster was restored";
   if (author !== null && isRevoked(replica.state, author)) {
     return "was made with a certificate or token that was revoked";

@@ -8,25 +8,24 @@
  * Invariant: the answer to a wrong secret does not depend on the stored names, and causes no write.
  */
 
-import { err, limits, ok, type Secret, sleep } from "../../base/mod.ts";
+import { err, limits, ok, pollUntil, type Secret } from "../../base/mod.ts";
 import type { KvState, Stored } from "../../kv/mod.ts";
 import { authorCheck } from "../../members/mod.ts";
 import type { OpenInvitation, UserInvitation } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
 import { type AdminOptions, OUTDATED } from "../admin_gate.ts";
 import { authorOf } from "./authors.ts";
-import { checkLevel } from "../commands.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import {
+  checkStillOpen,
   type Login,
   LOGIN_LEVEL,
   LOGINS,
   openLogins,
   steadyTimeMs,
-  whyEnded,
 } from "./login_records.ts";
-import { settled, updateRecords } from "../record_change.ts";
+import { updateRecords, waitUntilApplied } from "../record_change.ts";
 import { rulesOfName } from "./token_rules.ts";
 import {
   isTokenText,
@@ -36,9 +35,13 @@ import {
   saltedHash,
   TOKENS,
 } from "./token_text.ts";
-import { nameTaken, type NewToken, type TokensOptions, tokenView, whatIsWrong } from "./tokens.ts";
-
-type LoginsOptions = TokensOptions & { readonly deadline: () => number };
+import {
+  checkNameAndRoles,
+  nameTakenError,
+  type NewToken,
+  type TokensOptions,
+  tokenView,
+} from "./tokens.ts";
 
 export type InviteRequest = {
   readonly name: string;
@@ -65,10 +68,10 @@ const UNKNOWN = refusal(
 const NOT_READY = refusal("timeout", "This node cannot check invitations now.");
 
 export class Logins {
-  readonly #options: LoginsOptions;
+  readonly #options: TokensOptions;
   #catchingUp: Promise<ServiceError | null> | null = null;
 
-  constructor(options: LoginsOptions) {
+  constructor(options: TokensOptions) {
     this.#options = options;
   }
 
@@ -90,58 +93,55 @@ export class Logins {
     { name, roles, ttlMs = limits.loginMs }: InviteRequest,
     options: AdminOptions = {},
   ): Answer<NewInvitation> {
-    const { gate, replica, clock, random, log } = this.#options;
-    return gate.change(
-      caller,
-      { action: "token invite", ...options },
-      async ({ asOf, deadlineAt }) => {
-        const invalid = whatIsWrong(name, roles) ?? whatIsWrongWithTtl(ttlMs);
-        if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-        // The author is looked up before any wait, in which it could be revoked.
-        const author = authorOf(replica, caller);
-        if (!author.ok) return author;
-        const tooOld = await checkLevel(this.#options, LOGIN_LEVEL, deadlineAt);
-        if (tooOld !== null) return err(tooOld);
-        const origin = await this.#origin(deadlineAt);
-        if (origin === null) return err(NOT_READY);
-        const { state } = replica;
-        if (TOKENS.get(state, name) !== undefined) return err(nameTaken(name));
-        const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
-        if (changedAt > asOf) return err(OUTDATED);
-        const others = LOGINS.all(state).filter((login) => login.name !== name);
-        const ended = others.filter((login) => whyEnded(login, replica) !== null);
-        if (others.length - ended.length >= limits.loginsMax) {
-          return err(
-            refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`),
-          );
-        }
-        const swept = ended.slice(0, SWEPT_MAX).map((login) => login.name);
-        const secret = newLoginSecret(random);
-        const id = newTokenId(random);
-        const login: Login = {
-          name,
-          check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
-          origin,
-          expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
-          author: author.value,
-        };
-        const checks = [
-          TOKENS.unchanged(state, name),
-          ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
-        ];
-        const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
-        const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
-        if (!changed.ok) return changed;
-        const { value: revision } = changed;
-        const by = caller.name ?? "nobody";
-        log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
-        const change = {
-          ...await settled(this.#options, revision),
-          ...rulesOfName(this.#options, name),
-        };
-        return ok({ ...invitationView(state, login), ...change, origin, secret });
-      },
-    );
+    const { gate, commands, replica, clock, random, log } = this.#options;
+    const action = { action: "token invite", ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const invalid = checkNameAndRoles(name, roles) ?? whatIsWrongWithTtl(ttlMs);
+      if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+      // The author is looked up before any wait, in which it could be revoked.
+      const author = authorOf(replica, caller);
+      if (!author.ok) return author;
+      const tooOld = await commands.checkLevel(LOGIN_LEVEL, deadlineAt);
+      if (tooOld !== null) return err(tooOld);
+      const origin = await this.#origin(deadlineAt);
+      if (origin === null) return err(NOT_READY);
+      const { state } = replica;
+      if (TOKENS.get(state, name) !== undefined) return err(nameTakenError(name));
+      const changedAt = Math.max(state.recordDeletedAt, LOGINS.revision(state, name));
+      if (changedAt > asOf) return err(OUTDATED);
+      const others = LOGINS.all(state).filter((login) => login.name !== name);
+      const ended = others.filter((login) => checkStillOpen(login, replica) !== null);
+      if (others.length - ended.length >= limits.loginsMax) {
+        return err(
+          refusal("recordsFull", `There are ${limits.loginsMax} open invitations already.`),
+        );
+      }
+      const swept = ended.slice(0, SWEPT_MAX).map((login) => login.name);
+      const secret = newLoginSecret(random);
+      const id = newTokenId(random);
+      const login: Login = {
+        name,
+        check: { id, createdAtMs: clock.wallTime(), roles, ...saltedHash(secret, this.#options) },
+        origin,
+        expiresMs: Math.floor(steadyTimeMs(replica)) + ttlMs,
+        author: author.value,
+      };
+      const checks = [
+        TOKENS.unchanged(state, name),
+        ...[name, ...swept].map((each) => LOGINS.unchanged(state, each)),
+      ];
+      const mutations = [...swept.map((each) => LOGINS.delete(each)), LOGINS.set(login)];
+      const changed = await updateRecords(replica, { checks, mutations }, deadlineAt);
+      if (!changed.ok) return changed;
+      const { value: revision } = changed;
+      const by = caller.name ?? "nobody";
+      log.info("user invited", { token: name, id, roles: roles.join(" "), by, revision });
+      const change = {
+        ...await waitUntilApplied(this.#options, revision),
+        ...rulesOfName(this.#options, name),
+      };
+      return ok({ ...invitationView(state, login), ...change, origin, secret });
+    });
   }
 
   /** Exchanges an invitation for its token. The caller needs no credentials. */
@@ -160,11 +160,11 @@ export class Logins {
       if (failed !== null) return err(failed);
       const made = this.#tokenOf(request);
       if (made !== undefined) {
-        return ok({ ...made, ...await settled(this.#options, made.revision) });
+        return ok({ ...made, ...await waitUntilApplied(this.#options, made.revision) });
       }
       const login = this.#loginOf(request);
       if (login === undefined) return err(UNKNOWN);
-      const end = whyEnded(login, replica);
+      const end = checkStillOpen(login, replica);
       if (end !== null) return err(refusal("loginRefused", `This invitation ${end}.`));
       const token = await this.#exchange(login, request, deadlineAt);
       if (token.ok || token.error !== OUTDATED) return token;
@@ -188,7 +188,11 @@ export class Logins {
     if (!changed.ok) return changed;
     const { value: revision } = changed;
     log.info("token created", { token: name, id, roles: roles.join(" "), by: "login", revision });
-    return ok({ ...tokenView(name, check), ...await settled(this.#options, revision), token });
+    return ok({
+      ...tokenView(name, check),
+      ...await waitUntilApplied(this.#options, revision),
+      token,
+    });
   }
 
   #loginOf({ name, secret }: LoginRequest): Stored<Login> | undefined {
@@ -217,7 +221,7 @@ export class Logins {
   /** A new cluster has its origin a moment after it has begun to serve. Null at the deadline. */
   async #origin(deadlineAt: number): Promise<string | null> {
     const { replica, clock } = this.#options;
-    while (replica.origin === null && clock.now() < deadlineAt) await sleep(clock, POLL_MS);
+    await pollUntil(clock, () => replica.origin !== null, { pollMs: POLL_MS, deadlineAt });
     return replica.origin;
   }
 }

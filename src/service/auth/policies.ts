@@ -7,47 +7,33 @@
 import {
   type Action,
   type CallerNames,
+  casbinRowsOf,
   hasPlainNames,
   parseCallerName,
   parseRule,
   roleSubject,
-  rowsOf,
   type Rule,
   ruleText,
   type SourcedRule,
 } from "../../access/mod.ts";
-import {
-  type Clock,
-  err,
-  type Hash,
-  limits,
-  type Log,
-  ok,
-  type Result,
-  utf8,
-} from "../../base/mod.ts";
-import type { Replica } from "../../node/mod.ts";
+import { err, type Hash, limits, type Log, ok, type Result, utf8 } from "../../base/mod.ts";
 import type { PolicyChange, PolicyVerdict, PolicyView } from "../../wire/mod.ts";
 import { type Caller, OPERATOR_ROLE } from "../access.ts";
-import { type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
-import { checkLevel } from "../commands.ts";
+import { type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import {
-  NOBODY_IS_KNOWN,
+  firstRuleGuard,
+  POLICY_NEEDS_AUTHENTICATION,
   type PolicyInForce,
   ruleRecord,
   RULES,
-  samePolicyState,
 } from "./policy_in_force.ts";
-import { type RecordUpdate, settled, updateRecords } from "../record_change.ts";
+import { type RecordUpdate, updateRecords, waitUntilApplied } from "../record_change.ts";
 import { TOKENS } from "./token_text.ts";
 
-export type PoliciesOptions = {
-  readonly replica: Replica;
-  readonly clock: Clock;
+export type PoliciesOptions = AdminParts & {
   readonly hash: Hash;
   readonly log: Log;
-  readonly gate: AdminGate;
   readonly policy: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required: boolean;
@@ -91,66 +77,56 @@ export class Policies {
     text: string,
     { keepAdmin = false, ...options }: AddOptions = {},
   ): Answer<PolicyChange> {
-    const { gate, replica, required, policy } = this.#options;
-    return gate.change(
-      caller,
-      { action: "policy add", ...options },
-      async ({ asOf, deadlineAt }) => {
-        const rule = ruleOf(text);
-        if (!rule.ok) return rule;
-        if (!required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
-        if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
-        if (!hasPlainNames(rule.value)) {
-          const refused = await checkLevel(this.#options, ANY_NAMES_LEVEL, deadlineAt);
-          if (refused !== null) return err(refused);
-        }
-        if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
-        if (RULES.names(replica.state).length >= limits.policyRulesMax) {
-          return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
-        }
-        if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
-          return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
-        }
-        const record = ruleRecord(this.#options.hash, rule.value);
-        const isNew = RULES.isAt(record.name, 0);
-        const same = samePolicyState(replica);
-        return await this.#change(caller, rule.value, {
-          event: "policy rule added",
-          checks: [isNew, ...same.checks],
-          mutations: [RULES.set(record), ...same.mutations],
-          conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
-        }, deadlineAt);
-      },
-    );
+    const { gate, commands, replica, required, policy } = this.#options;
+    const action = { action: "policy add", ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const rule = ruleOf(text);
+      if (!rule.ok) return rule;
+      if (!required) return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
+      if (utf8(ruleText(rule.value)).length > limits.policyRuleBytesMax) return err(TOO_LONG);
+      if (!hasPlainNames(rule.value)) {
+        const refused = await commands.checkLevel(ANY_NAMES_LEVEL, deadlineAt);
+        if (refused !== null) return err(refused);
+      }
+      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
+      if (RULES.names(replica.state).length >= limits.policyRulesMax) {
+        return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
+      }
+      if (keepAdmin && !policy.exists && !leavesAdmin(rule.value, caller)) {
+        return err(refusal("policyLocksOut", lockedOut(caller.name ?? "")));
+      }
+      const record = ruleRecord(this.#options.hash, rule.value);
+      const isNew = RULES.isAt(record.name, 0);
+      const same = firstRuleGuard(replica);
+      return await this.#change(caller, rule.value, {
+        event: "policy rule added",
+        checks: [isNew, ...same.checks],
+        mutations: [RULES.set(record), ...same.mutations],
+        conflict: (failed) => failed === isNew ? EXISTS : OUTDATED,
+      }, deadlineAt);
+    });
   }
 
-  remove(
-    caller: Caller,
-    text: string,
-    options: AdminOptions = {},
-  ): Answer<PolicyChange> {
+  remove(caller: Caller, text: string, options: AdminOptions = {}): Answer<PolicyChange> {
     const { gate, replica } = this.#options;
-    return gate.change(
-      caller,
-      { action: "policy remove", ...options },
-      async ({ asOf, deadlineAt }) => {
-        const rule = ruleOf(text);
-        if (!rule.ok) return rule;
-        const { name } = ruleRecord(this.#options.hash, rule.value);
-        const found = RULES.get(replica.state, name);
-        const missing = refusal("policyMissing", "The cluster has no such rule.");
-        if (found === undefined) return err(missing);
-        if (found.revision > asOf) {
-          return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
-        }
-        return await this.#change(caller, rule.value, {
-          event: "policy rule removed",
-          checks: [RULES.isAt(name, found.revision)],
-          mutations: [RULES.delete(name)],
-          conflict: () => missing,
-        }, deadlineAt);
-      },
-    );
+    const action = { action: "policy remove", ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const rule = ruleOf(text);
+      if (!rule.ok) return rule;
+      const { name } = ruleRecord(this.#options.hash, rule.value);
+      const found = RULES.get(replica.state, name);
+      const missing = refusal("policyMissing", "The cluster has no such rule.");
+      if (found === undefined) return err(missing);
+      if (found.revision > asOf) {
+        return err(refusal("policyMissing", "The rule is newer than this request, and stays."));
+      }
+      return await this.#change(caller, rule.value, {
+        event: "policy rule removed",
+        checks: [RULES.isAt(name, found.revision)],
+        mutations: [RULES.delete(name)],
+        conflict: () => missing,
+      }, deadlineAt);
+    });
   }
 
   /** Answers for this node, since others may have other rules in their files. */
@@ -187,7 +163,7 @@ export class Policies {
     const { value: revision } = changed;
     const text = ruleText(rule);
     log.info(event, { rule: text, by: caller.name ?? "nobody", revision });
-    return ok({ rule: text, ...await settled(this.#options, revision) });
+    return ok({ rule: text, ...await waitUntilApplied(this.#options, revision) });
   }
 }
 
@@ -220,5 +196,5 @@ function view({ rule, source }: SourcedRule): { rule: string; source: string } {
 }
 
 function hasRow(rule: Rule, row: readonly string[]): boolean {
-  return rowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
+  return casbinRowsOf([rule]).some((own) => own.every((field, at) => field === row[at]));
 }

@@ -61,7 +61,7 @@ export const RULES = new RecordTable<RuleRecord>({
   write: (writer, { rule }) => writer.raw(utf8(ruleText(rule))),
 });
 
-/** Only the revision of this empty record matters; see {@link samePolicyState}. */
+/** Only the revision of this empty record matters; see {@link firstRuleGuard}. */
 const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
 /** The first level with that record. */
 const FIRST_RULE_LEVEL = 3;
@@ -200,7 +200,7 @@ export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
  * For a command that adds rules: it fails if the cluster has got its first rule or lost its last one
  * since now. No check can say that there is no rule, so every first rule rewrites one record.
  */
-export function samePolicyState({ state }: Replica): Write {
+export function firstRuleGuard({ state }: Replica): Write {
   const [name] = RULES.names(state);
   if (name !== undefined) return { checks: [RULES.unchanged(state, name)], mutations: [] };
   if (state.level < FIRST_RULE_LEVEL) return { checks: [], mutations: [] };
@@ -213,6 +213,6 @@ function textsOf(rules: readonly SourcedRule[]): string[] {
 
 const LOADING = err(refusal("policyLoading", "This node is still loading the policy."));
 
-export const NOBODY_IS_KNOWN =
+export const POLICY_NEEDS_AUTHENTICATION =
   "Callers do not have to prove who they are on this node, so a policy would shut all of them out: " +
   'set access.clients = "authenticated" first.';

@@ -12,11 +12,11 @@ import type { Replica } from "../../node/mod.ts";
 import type { TokenChange } from "../../wire/mod.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import {
-  NOBODY_IS_KNOWN,
+  firstRuleGuard,
+  POLICY_NEEDS_AUTHENTICATION,
   type PolicyInForce,
   ruleRecord,
   RULES,
-  samePolicyState,
 } from "./policy_in_force.ts";
 
 export type TokenRulesOptions = {
@@ -30,7 +30,7 @@ export type TokenRulesOptions = {
   readonly acceptsCertificates?: boolean;
 };
 
-export type Grant = {
+export type TokenGrant = {
   readonly role: string;
   /** Literal text; `*` is every key. */
   readonly prefixes: readonly string[];
@@ -49,17 +49,19 @@ const FULL_ACCESS = "full-access";
 const OTHERS_MAX = 100;
 const ROLE_LENGTH_MAX = 64;
 
-export function ownRole(name: string, id: string): string {
+export function roleOfToken(name: string, id: string): string {
   return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
 }
 
 /** If they are the first rules, others are added by which all other callers keep their access. */
 export function addedRules(
   options: TokenRulesOptions,
-  { role, prefixes, isReadOnly, others }: Grant,
+  { role, prefixes, isReadOnly, others }: TokenGrant,
 ): Result<RulesChange, ServiceError> {
   const { replica, hash, policy, required, acceptsCertificates } = options;
-  if (policy === undefined || !required) return err(refusal("policyInvalid", NOBODY_IS_KNOWN));
+  if (policy === undefined || !required) {
+    return err(refusal("policyInvalid", POLICY_NEEDS_AUTHENTICATION));
+  }
   const invalid = whatIsWrong(prefixes);
   if (invalid !== null) return err(refusal("tokenInvalid", invalid));
   const words = isReadOnly ? ["consume"] : ["consume", "write"];
@@ -74,7 +76,7 @@ export function addedRules(
   if (RULES.names(replica.state).length + lines.length > limits.policyRulesMax) {
     return err(refusal("recordsFull", `There can be at most ${limits.policyRulesMax} rules.`));
   }
-  const same = samePolicyState(replica);
+  const same = firstRuleGuard(replica);
   const mutations = [...same.mutations];
   for (const line of lines) {
     const rule = parseRule(line);

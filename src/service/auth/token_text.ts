@@ -25,7 +25,7 @@ import {
   Secret,
   utf8,
 } from "../../base/mod.ts";
-import { isName } from "../../access/mod.ts";
+import { isPlainName } from "../../access/mod.ts";
 import { RecordTable } from "../../kv/mod.ts";
 
 const VERSION = 1;
@@ -37,7 +37,7 @@ const BASE64 = { alphabet: "base64url", omitPadding: true } as const;
 const TEXT = /^keva_([0-9a-z]{12})_[A-Za-z0-9_-]{43}$/;
 const ID = /^[0-9a-f]{12}$/;
 
-export type TokenCheck = {
+export type TokenVerifier = {
   /** The part of the text that is not secret. */
   readonly id: string;
   readonly createdAtMs: number;
@@ -46,11 +46,11 @@ export type TokenCheck = {
   readonly hash: Uint8Array;
 };
 
-export const TOKENS = new RecordTable<{ readonly name: string; readonly check: TokenCheck }>({
+export const TOKENS = new RecordTable<{ readonly name: string; readonly check: TokenVerifier }>({
   kind: "token",
   nameOf: ({ name }) => name,
-  read: (reader, name) => ({ name, check: readTokenCheck(reader) }),
-  write: (writer, { check }) => writer.raw(encodeTokenCheck(check)),
+  read: (reader, name) => ({ name, check: readTokenVerifier(reader) }),
+  write: (writer, { check }) => writer.raw(encodeTokenVerifier(check)),
 });
 
 export function newTokenId(random: Random): string {
@@ -91,17 +91,17 @@ export function anyTokenId(text: string, hash: Hash): string {
 export function saltedHash(
   text: Secret,
   { random, hash }: { random: Random; hash: Hash },
-): Pick<TokenCheck, "salt" | "hash"> {
+): Pick<TokenVerifier, "salt" | "hash"> {
   const salt = random.bytes(SALT_BYTES);
   return { salt, hash: digest(text.reveal(), salt, hash) };
 }
 
 /** Compares in constant time, so that the time reveals nothing about the token. */
-export function isTokenText(text: string, check: TokenCheck, hash: Hash): boolean {
+export function isTokenText(text: string, check: TokenVerifier, hash: Hash): boolean {
   return hash.equal(digest(text, check.salt, hash), check.hash);
 }
 
-export function encodeTokenCheck(check: TokenCheck): Uint8Array {
+export function encodeTokenVerifier(check: TokenVerifier): Uint8Array {
   const writer = new ByteWriter().u8(VERSION).text(check.id).u64(check.createdAtMs);
   writer.u8(check.roles.length);
   for (const role of check.roles) writer.text(role);
@@ -109,18 +109,18 @@ export function encodeTokenCheck(check: TokenCheck): Uint8Array {
 }
 
 /** The salt and the hash are views of `bytes`, not copies. */
-export function decodeTokenCheck(bytes: Uint8Array): Result<TokenCheck, string> {
-  return decode(bytes, readTokenCheck);
+export function decodeTokenVerifier(bytes: Uint8Array): Result<TokenVerifier, string> {
+  return decode(bytes, readTokenVerifier);
 }
 
-function readTokenCheck(reader: ByteReader): TokenCheck {
+function readTokenVerifier(reader: ByteReader): TokenVerifier {
   reader.tag([VERSION], "version of a token");
   const id = reader.text();
   if (!ID.test(id)) throw new DecodeError("id of a token");
   const createdAtMs = reader.u64();
   const roles: string[] = [];
   for (let left = reader.u8(); left > 0; left--) roles.push(reader.text());
-  if (roles.length > limits.rolesPerTokenMax || !roles.every(isName)) {
+  if (roles.length > limits.rolesPerTokenMax || !roles.every(isPlainName)) {
     throw new DecodeError("roles of a token");
   }
   const salt = reader.bytes();

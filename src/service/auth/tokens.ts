@@ -6,21 +6,21 @@
  * neither stored nor logged.
  */
 
-import { type Clock, err, limits, type Log, ok, type Random, type Secret } from "../../base/mod.ts";
-import { callerName, isName } from "../../access/mod.ts";
+import { err, limits, type Log, ok, type Random, type Secret } from "../../base/mod.ts";
+import { callerName, isPlainName } from "../../access/mod.ts";
 import type { Check, Revision } from "../../kv/mod.ts";
 import type { TokenChange, TokenView } from "../../wire/mod.ts";
 import type { Caller } from "../access.ts";
-import { type AdminGate, type AdminOptions, OUTDATED } from "../admin_gate.ts";
+import { type AdminOptions, type AdminParts, OUTDATED } from "../admin_gate.ts";
 import { storedCertificates } from "./authority_records.ts";
 import { type Answer, refusal, type ServiceError } from "../errors.ts";
-import { LOGIN_LEVEL, LOGINS, openLogins, whyEnded } from "./login_records.ts";
-import { settled, updateRecords } from "../record_change.ts";
+import { checkStillOpen, LOGIN_LEVEL, LOGINS, openLogins } from "./login_records.ts";
+import { updateRecords, waitUntilApplied } from "../record_change.ts";
 import {
   addedRules,
   NO_RULES,
-  ownRole,
   removedRules,
+  roleOfToken,
   rulesOfName,
   type TokenRulesOptions,
 } from "./token_rules.ts";
@@ -29,16 +29,14 @@ import {
   newTokenId,
   newTokenText,
   saltedHash,
-  type TokenCheck,
   TOKENS,
+  type TokenVerifier,
 } from "./token_text.ts";
 
-export type TokensOptions = TokenRulesOptions & {
-  readonly clock: Clock;
+export type TokensOptions = AdminParts & TokenRulesOptions & {
   /** Must be unpredictable in production. */
   readonly random: Random;
   readonly log: Log;
-  readonly gate: AdminGate;
 };
 
 export type TokenRequest = {
@@ -74,103 +72,93 @@ export class Tokens {
     options: AdminOptions = {},
   ): Answer<NewToken> {
     const { gate, replica, clock, random, log } = this.#options;
-    return gate.change(
-      caller,
-      { action: "token create", ...options },
-      async ({ asOf, deadlineAt }) => {
-        const { state } = replica;
-        const invalid = whatIsWrong(name, request.roles) ??
-          whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
-        if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-        if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
-        const login = LOGINS.get(state, name);
-        if (login !== undefined && whyEnded(login, replica) === null) {
-          return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
-        }
-        const id = newTokenId(random);
-        const role = ownRole(name, id);
-        const added = prefixes.length === 0 ? ok(NO_RULES) : addedRules(this.#options, {
-          role,
-          prefixes,
-          isReadOnly: readOnly,
-          others: this.#names(),
-        });
-        if (!added.ok) return added;
-        const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
-        const token = newTokenText(id, random);
-        const createdAtMs = clock.wallTime();
-        const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
-        const checks = [
-          TOKENS.isAt(name, 0),
-          ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
-          ...added.value.checks,
-        ];
-        const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
-        if (login !== undefined) mutations.push(LOGINS.delete(name));
-        const conflict = (failed: Check) =>
-          added.value.checks.includes(failed) ? OUTDATED : nameTaken(name);
-        const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
-        if (!changed.ok) return changed;
-        const { value: revision } = changed;
-        const { rules } = added.value;
-        const by = caller.name ?? "nobody";
-        log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
-        for (const rule of rules) log.info("policy rule added", { rule, by, revision });
-        return ok({
-          ...tokenView(name, check),
-          ...await this.#change(name, revision, rules),
-          token,
-        });
-      },
-    );
+    const action = { action: "token create", ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const { state } = replica;
+      const invalid = checkNameAndRoles(name, request.roles) ??
+        whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
+      if (invalid !== null) return err(refusal("tokenInvalid", invalid));
+      if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
+      const login = LOGINS.get(state, name);
+      if (login !== undefined && checkStillOpen(login, replica) === null) {
+        return err(refusal("tokenExists", `There is an open invitation for ${name}.`));
+      }
+      const id = newTokenId(random);
+      const role = roleOfToken(name, id);
+      const added = prefixes.length === 0 ? ok(NO_RULES) : addedRules(this.#options, {
+        role,
+        prefixes,
+        isReadOnly: readOnly,
+        others: this.#names(),
+      });
+      if (!added.ok) return added;
+      const roles = prefixes.length === 0 ? request.roles : [...request.roles, role];
+      const token = newTokenText(id, random);
+      const createdAtMs = clock.wallTime();
+      const check = { id, createdAtMs, roles, ...saltedHash(token, this.#options) };
+      const checks = [
+        TOKENS.isAt(name, 0),
+        ...state.level >= LOGIN_LEVEL ? [LOGINS.unchanged(state, name)] : [],
+        ...added.value.checks,
+      ];
+      const mutations = [TOKENS.set({ name, check }), ...added.value.mutations];
+      if (login !== undefined) mutations.push(LOGINS.delete(name));
+      const conflict = (failed: Check) =>
+        added.value.checks.includes(failed) ? OUTDATED : nameTakenError(name);
+      const changed = await updateRecords(replica, { checks, mutations, conflict }, deadlineAt);
+      if (!changed.ok) return changed;
+      const { value: revision } = changed;
+      const { rules } = added.value;
+      const by = caller.name ?? "nobody";
+      log.info("token created", { token: name, id, roles: roles.join(" "), by, revision });
+      for (const rule of rules) log.info("policy rule added", { rule, by, revision });
+      return ok({
+        ...tokenView(name, check),
+        ...await this.#change(name, revision, rules),
+        token,
+      });
+    });
   }
 
   /** Revokes a token, or the invitation for one. */
-  revoke(
-    caller: Caller,
-    nameOrId: string,
-    options: AdminOptions = {},
-  ): Answer<TokenChange> {
+  revoke(caller: Caller, nameOrId: string, options: AdminOptions = {}): Answer<TokenChange> {
     const { gate, replica, log } = this.#options;
-    return gate.change(
-      caller,
-      { action: "token revoke", ...options },
-      async ({ asOf, deadlineAt }) => {
-        const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
-        const found = all.find(({ name }) => name === nameOrId) ??
-          all.find(({ check }) => check.id === nameOrId);
-        const missing = refusal("tokenMissing", "No token has this name or id.");
-        if (found === undefined) return err(missing);
-        const { name, check: { id } } = found;
-        if (found.revision > asOf) {
-          return err(
-            refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
-          );
-        }
-        const isInvitation = "expiresMs" in found;
-        const table = isInvitation ? LOGINS : TOKENS;
-        const { checks, mutations, rules } = removedRules(replica, ownRole(name, id));
-        const changed = await updateRecords(replica, {
-          checks: [table.isAt(name, found.revision), ...checks],
-          mutations: [table.delete(name), ...mutations],
-          // An invitation may have become a token meanwhile, and another rule may be gone.
-          conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
-        }, deadlineAt);
-        if (!changed.ok) return changed;
-        const { value: revision } = changed;
-        const by = caller.name ?? "nobody";
-        const event = isInvitation ? "invitation revoked" : "token revoked";
-        log.info(event, { token: name, id, by, revision });
-        for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
-        return ok(await this.#change(name, revision, rules));
-      },
-    );
+    const action = { action: "token revoke", ...options };
+    return gate.change(caller, action, async ({ asOf, deadlineAt }) => {
+      const all = [...TOKENS.all(replica.state), ...LOGINS.all(replica.state)];
+      const found = all.find(({ name }) => name === nameOrId) ??
+        all.find(({ check }) => check.id === nameOrId);
+      const missing = refusal("tokenMissing", "No token has this name or id.");
+      if (found === undefined) return err(missing);
+      const { name, check: { id } } = found;
+      if (found.revision > asOf) {
+        return err(
+          refusal("tokenMissing", `The token ${name} is newer than this request, and stays.`),
+        );
+      }
+      const isInvitation = "expiresMs" in found;
+      const table = isInvitation ? LOGINS : TOKENS;
+      const { checks, mutations, rules } = removedRules(replica, roleOfToken(name, id));
+      const changed = await updateRecords(replica, {
+        checks: [table.isAt(name, found.revision), ...checks],
+        mutations: [table.delete(name), ...mutations],
+        // An invitation may have become a token meanwhile, and another rule may be gone.
+        conflict: () => isInvitation || checks.length > 0 ? OUTDATED : missing,
+      }, deadlineAt);
+      if (!changed.ok) return changed;
+      const { value: revision } = changed;
+      const by = caller.name ?? "nobody";
+      const event = isInvitation ? "invitation revoked" : "token revoked";
+      log.info(event, { token: name, id, by, revision });
+      for (const rule of rules) log.info("policy rule removed", { rule, by, revision });
+      return ok(await this.#change(name, revision, rules));
+    });
   }
 
   async #change(name: string, revision: Revision, rules: readonly string[]): Promise<TokenChange> {
     return {
       name,
-      ...await settled(this.#options, revision),
+      ...await waitUntilApplied(this.#options, revision),
       ...rules.length > 0 && { rules },
       ...rulesOfName(this.#options, name),
     };
@@ -200,19 +188,19 @@ export async function storeChosenToken(
   return stored.ok ? ok() : stored;
 }
 
-export function nameTaken(name: string): ServiceError {
+export function nameTakenError(name: string): ServiceError {
   return refusal("tokenExists", `There is a token named ${name} already.`);
 }
 
-export function tokenView(name: string, { id, roles, createdAtMs }: TokenCheck): TokenView {
+export function tokenView(name: string, { id, roles, createdAtMs }: TokenVerifier): TokenView {
   return { name, id, roles, createdAtMs };
 }
 
 const NAMES = "1 to 64 letters, digits and . _ @ -, the first a letter or a digit";
 
-export function whatIsWrong(name: string, roles: readonly string[]): string | null {
-  if (!isName(name)) return `The name of a token is ${NAMES}.`;
-  if (!roles.every(isName)) return `The name of a role is ${NAMES}.`;
+export function checkNameAndRoles(name: string, roles: readonly string[]): string | null {
+  if (!isPlainName(name)) return `The name of a token is ${NAMES}.`;
+  if (!roles.every(isPlainName)) return `The name of a role is ${NAMES}.`;
   if (new Set(roles).size < roles.length) return "A role is given twice.";
   return roles.length > limits.rolesPerTokenMax
     ? `A token has at most ${limits.rolesPerTokenMax} roles.`

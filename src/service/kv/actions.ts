@@ -13,7 +13,7 @@ import {
   ACTIONS_LEVEL,
   type ActionStep,
   type ActionStepResult,
-  eachStep,
+  forEachStep,
   type KeyRange,
   type Keys,
   rangeOfKeys,
@@ -26,10 +26,23 @@ import { type Answer, readFailure, refusal, REFUSALS, type ServiceError } from "
 import type { LeaseService } from "./leases.ts";
 import { linearize } from "../linearize.ts";
 import { intersection } from "./key_ranges.ts";
-import { answerCheck, answerQuery, type Budget, newBudget, type ReadResult } from "./range.ts";
+import {
+  answerCheck,
+  answerQuery,
+  newReadBudget,
+  type ReadBudget,
+  type ReadResult,
+} from "./range.ts";
 import { RangeReader } from "./range_reader.ts";
-import type { ReadOptions, RequestOptions, Written } from "../types.ts";
-import { checkKey, checkKeys, checkOperationCount, checkValue, firstError } from "../validation.ts";
+import type { ReadOptions, RequestOptions, WriteAnswer } from "../types.ts";
+import {
+  checkCommandSize,
+  checkKey,
+  checkKeys,
+  checkOperationCount,
+  checkValue,
+  firstError,
+} from "../validation.ts";
 
 export type ActionServiceOptions = {
   readonly replica: Replica;
@@ -51,7 +64,7 @@ type Request = { readonly step: ActionStepRequest; readonly permission: Permissi
 type ReadContext = {
   readonly caller: Caller;
   readonly present: RangeReader;
-  readonly budget: Budget;
+  readonly budget: ReadBudget;
 };
 
 /** Kubernetes records its compactions under this key. Whoever may write it may compact. */
@@ -73,7 +86,7 @@ export class ActionService {
   /** `options.consistency` applies only to a step without writes. */
   run(caller: Caller, step: ActionStepRequest, options: ReadOptions): Answer<ActionAnswer> {
     const all: ActionStepRequest[] = [];
-    eachStep(step, (one) => all.push(one));
+    forEachStep(step, (one) => all.push(one));
     const writes = all.some(({ kind }) => kind === "put" || kind === "delete");
     const check = () => firstError(all, (one) => this.#checkAccess(caller, one, writes));
     const permission = new PermissionCheck(this.#options.access, caller, check);
@@ -83,9 +96,9 @@ export class ActionService {
     return writes ? this.#write(request, options) : this.#read(request, options);
   }
 
-  async compact(caller: Caller, revision: Revision, options: RequestOptions): Answer<Written> {
+  async compact(caller: Caller, revision: Revision, options: RequestOptions): Answer<WriteAnswer> {
     const { access, commands } = this.#options;
-    const check = () => access.refuse(caller, "write", COMPACTION_KEY);
+    const check = () => access.check(caller, "write", COMPACTION_KEY);
     const permission = new PermissionCheck(access, caller, check);
     const refused = permission.check();
     if (refused !== null) return err(refused);
@@ -103,7 +116,7 @@ export class ActionService {
         if (one.kind === "if") return firstError(one.checks, checkCondition);
         if (one.kind !== "put") return checkKeys(one.keys);
         return checkKey(one.key) ?? (one.value && checkValue(one.value, valueBytesMax));
-      }) ?? (writes ? checkSize(all[0] as ActionStep) : null);
+      }) ?? (writes ? checkCommandSize("write", actionBytes(all[0] as ActionStep)) : null);
   }
 
   /**
@@ -115,8 +128,8 @@ export class ActionService {
     if (!access.guarded) return null;
     const check = (action: "read" | "write", keys: Keys) =>
       keys instanceof Uint8Array
-        ? access.refuse(caller, action, keys)
-        : access.refuseRange(caller, action, keys);
+        ? access.check(caller, action, keys)
+        : access.checkRange(caller, action, keys);
     switch (step.kind) {
       case "if":
         return step.checks.length === 0
@@ -147,10 +160,7 @@ export class ActionService {
 
   // --- Writes -------------------------------------------------------------------------------------
 
-  async #write(
-    { step, permission }: Request,
-    options: RequestOptions,
-  ): Answer<ActionAnswer> {
+  async #write({ step, permission }: Request, options: RequestOptions): Answer<ActionAnswer> {
     const { commands, replica } = this.#options;
     const { caller } = permission;
     const done = await commands.act(permission, step, options);
@@ -181,7 +191,7 @@ export class ActionService {
       return { ...result, results };
     }
     if (step.kind !== "delete") return result;
-    const refused = this.#options.access.refuseRange(caller, "read", rangeOfKeys(step.keys));
+    const refused = this.#options.access.checkRange(caller, "read", rangeOfKeys(step.keys));
     return refused === null ? result : { kind: "items", items: [], count: 0, more: false };
   }
 
@@ -202,7 +212,7 @@ export class ActionService {
     if (refused !== null) return err(refused);
     const { state } = replica;
     const present = new RangeReader(state, state.applied, clock);
-    const result = await this.#evaluate(step, { caller, present, budget: newBudget() });
+    const result = await this.#evaluate(step, { caller, present, budget: newReadBudget() });
     return result.ok ? ok({ revision: present.revision, result: result.value }) : result;
   }
 
@@ -260,14 +270,6 @@ function checkCondition({ keys, target, operand }: ActionCheck): ServiceError | 
 function checkIdentity(access: Access, caller: Caller): ServiceError | null {
   const known = access.readable(caller, "read");
   return known.ok ? null : known.error;
-}
-
-/** A write is one command in the log, whose size is limited. */
-function checkSize(step: ActionStep): ServiceError | null {
-  const bytes = actionBytes(step);
-  if (bytes <= limits.commandBytesMax) return null;
-  const detail = `The write needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
-  return refusal("valueTooLarge", detail);
 }
 
 function revealsValues(step: ActionStep, result: ActionStepResult): boolean {

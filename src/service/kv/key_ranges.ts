@@ -1,10 +1,10 @@
 /** Computations with ranges of keys. A list of ranges is sorted, and its ranges do not overlap. */
 
-import { compareBytes, prefixEnd } from "../../base/mod.ts";
+import { compareBytes, partitionPoint, prefixEnd } from "../../base/mod.ts";
 import type { KeyRange } from "../../kv/mod.ts";
 
 /** The keys that begin with `prefix` and are between `start` and `end`. */
-export function rangeUnder(prefix: Uint8Array, start?: Uint8Array, end?: Uint8Array): KeyRange {
+export function prefixRange(prefix: Uint8Array, start?: Uint8Array, end?: Uint8Array): KeyRange {
   const all = { start: prefix, end: prefixEnd(prefix) };
   return commonPart(all, { start: start ?? prefix, end: end ?? null });
 }
@@ -43,15 +43,8 @@ export function nextRange(
 }
 
 function countBefore(key: Uint8Array, ordered: readonly KeyRange[], reverse: boolean): number {
-  let [low, high] = [0, ordered.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const { start, end } = ordered[middle] as KeyRange;
-    const isBefore = reverse
-      ? compareBytes(start, key) > 0
-      : end !== null && compareBytes(end, key) <= 0;
-    if (isBefore) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(0, ordered.length, (at) => {
+    const { start, end } = ordered[at] as KeyRange;
+    return reverse ? compareBytes(start, key) > 0 : end !== null && compareBytes(end, key) <= 0;
+  });
 }

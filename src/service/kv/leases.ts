@@ -21,7 +21,7 @@ import type { Replica } from "../../node/mod.ts";
 import { type Access, type Caller, PermissionCheck } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, refusal, REFUSALS, type ServiceError } from "../errors.ts";
-import type { CommandOptions, RequestOptions, Written } from "../types.ts";
+import type { CommandOptions, RequestOptions, WriteAnswer } from "../types.ts";
 
 export type LeaseServiceOptions = {
   readonly replica: Replica;
@@ -60,7 +60,7 @@ export class LeaseService {
     caller: Caller,
     { id = 0n, ttlMs }: { readonly id?: LeaseId; readonly ttlMs: number },
     options: CommandOptions = {},
-  ): Answer<Written & { readonly lease: Lease }> {
+  ): Answer<WriteAnswer & { readonly lease: Lease }> {
     const { access, commands } = this.#options;
     const permission = new PermissionCheck(access, caller, () => this.#checkWriter(caller));
     const refused = permission.check() ?? checkTtl(ttlMs);
@@ -80,7 +80,7 @@ export class LeaseService {
     const { access, commands, replica } = this.#options;
     const isForeign = (id: LeaseId): boolean =>
       replica.state.leases.itemCount(id) > 0 &&
-      replica.state.leases.keys(id).every((key) => access.refuse(caller, "write", key) !== null);
+      replica.state.leases.keys(id).every((key) => access.check(caller, "write", key) !== null);
     const check = () =>
       this.#checkWriter(caller) ??
         (!this.#writesAll(caller) && new Set(ids).values().some(isForeign) ? HIDDEN_ITEMS : null);
@@ -93,7 +93,7 @@ export class LeaseService {
   }
 
   /** Ends the lease, and deletes its items. */
-  async revoke(caller: Caller, id: LeaseId, options: RequestOptions = {}): Answer<Written> {
+  async revoke(caller: Caller, id: LeaseId, options: RequestOptions = {}): Answer<WriteAnswer> {
     const { access, commands, replica } = this.#options;
     const refused = this.#checkWriter(caller) ?? (id === 0n ? REFUSALS.leaseMissing : null);
     if (refused !== null) return err(refused);
@@ -150,7 +150,7 @@ export class LeaseService {
       last = this.#allowed = { caller, applied, version: access.version, ids: new Set() };
     }
     const isAllowed = last.ids.has(id) ||
-      leases.keys(id).every((key) => access.refuse(caller, "write", key) === null);
+      leases.keys(id).every((key) => access.check(caller, "write", key) === null);
     if (isAllowed && leases.get(id) !== undefined) last.ids.add(id);
     return isAllowed ? null : HIDDEN_ITEMS;
   }
@@ -167,7 +167,7 @@ export class LeaseService {
   }
 
   #writesAll(caller: Caller): boolean {
-    return this.#options.access.refuseRange(caller, "write", ALL_KEYS) === null;
+    return this.#options.access.checkRange(caller, "write", ALL_KEYS) === null;
   }
 
   /** Refuses a caller that may write no key. */
@@ -175,9 +175,7 @@ export class LeaseService {
     const { access } = this.#options;
     const writable = access.readable(caller, "write");
     if (!writable.ok) return writable.error;
-    return writable.value.ranges().length > 0
-      ? null
-      : access.refuseRange(caller, "write", ALL_KEYS);
+    return writable.value.ranges().length > 0 ? null : access.checkRange(caller, "write", ALL_KEYS);
   }
 }
 

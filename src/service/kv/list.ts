@@ -2,7 +2,7 @@
 
 import { limits, successor } from "../../base/mod.ts";
 import type { KeyRange, KeyValue, Revision } from "../../kv/mod.ts";
-import { commonPart, rangeUnder } from "./key_ranges.ts";
+import { commonPart, prefixRange } from "./key_ranges.ts";
 import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 
@@ -48,7 +48,7 @@ export async function readPage(
   const items: KeyValue[] = [];
   let bytes = 0;
   let next: Uint8Array | null = null;
-  const scan = { range: rangeOf(request), visible, reverse, expected: limit + 1 };
+  const scan = { range: rangeOfPage(request), visible, reverse, expected: limit + 1 };
   const isKept = await reader.scan(scan, (found) => {
     bytes += found.key.length + (values ? found.item.value.length : 0);
     const last = items.at(-1);
@@ -59,8 +59,8 @@ export async function readPage(
   return isKept ? { items, next } : null;
 }
 
-export function rangeOf({ prefix, start, end, after, reverse }: ListRequest): KeyRange {
-  const range = rangeUnder(prefix, start, end);
+export function rangeOfPage({ prefix, start, end, after, reverse }: ListRequest): KeyRange {
+  const range = prefixRange(prefix, start, end);
   if (after === undefined) return range;
   const rest = reverse ? { start: prefix, end: after } : { start: successor(after), end: null };
   return commonPart(range, rest);

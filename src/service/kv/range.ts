@@ -4,12 +4,12 @@ import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
   type ActionCheck,
   type ActionStepResult,
-  checkHolds,
   comparedBytes,
   isWithinBounds,
   type KeyRange,
   type KeyValue,
   type RangeQuery,
+  satisfiesCheck,
   sortItems,
   withoutValue,
 } from "../../kv/mod.ts";
@@ -20,9 +20,9 @@ import type { RangeReader } from "./range_reader.ts";
  * Stands for more items than a request may keep in memory. Each call reads the same ones again. If
  * their revision is no longer kept, the last result is null.
  */
-export type ManyItems = () => AsyncGenerator<readonly KeyValue[] | null, void>;
+export type ItemStream = () => AsyncGenerator<readonly KeyValue[] | null, void>;
 
-export type ReadResult = ActionStepResult<readonly KeyValue[] | ManyItems>;
+export type ReadResult = ActionStepResult<readonly KeyValue[] | ItemStream>;
 
 type Read = Result<Extract<ReadResult, { kind: "items" }>, ServiceError>;
 
@@ -30,11 +30,11 @@ type Source = {
   readonly reader: RangeReader;
   /** The parts of the query's range that the caller may see. */
   readonly ranges: readonly KeyRange[];
-  readonly budget: Budget;
+  readonly budget: ReadBudget;
 };
 
 /** What one request may still keep in memory, sort and compare. */
-export type Budget = {
+export type ReadBudget = {
   items: number;
   sortedItems: number;
   sortedBytes: number;
@@ -53,7 +53,7 @@ const TOO_MUCH_TO_COMPARE = err(refusal(
   `At most ${limits.comparedBytesMax} bytes of values can be sorted or compared; use a smaller range.`,
 ));
 
-export function newBudget(): Budget {
+export function newReadBudget(): ReadBudget {
   return {
     items: limits.keptItemsMax,
     sortedItems: limits.sortedItemsMax,
@@ -86,23 +86,23 @@ export async function answerCheck(
   const { keys } = check;
   if (keys instanceof Uint8Array) {
     const item = await reader.get(keys);
-    return item === null ? COMPACTED : ok(checkHolds(check, item ?? null));
+    return item === null ? COMPACTED : ok(satisfiesCheck(check, item ?? null));
   }
   let isEmpty = true;
   for await (const page of reader.pages([keys], { expected: 1 })) {
     if (page === null) return COMPACTED;
     for (const { item } of page) {
       if ((budget.comparedBytes -= comparedBytes(check, item)) < 0) return TOO_MUCH_TO_COMPARE;
-      if (!checkHolds(check, item)) return ok(false);
+      if (!satisfiesCheck(check, item)) return ok(false);
     }
     isEmpty = false;
   }
-  return ok(!isEmpty || checkHolds(check, null));
+  return ok(!isEmpty || satisfiesCheck(check, null));
 }
 
 async function inKeyOrder(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const limit = query.limit || Infinity;
-  const many: ManyItems = () => matching(query, source, limit);
+  const many: ItemStream = () => matching(query, source, limit);
   const isFiltered = [query.revisions, query.created].some(([min, max]) =>
     min > 0 || max < Number.MAX_SAFE_INTEGER
   );
@@ -129,7 +129,7 @@ async function* matching(
   query: RangeQuery,
   { reader, ranges }: Source,
   countMax: number,
-): ReturnType<ManyItems> {
+): ReturnType<ItemStream> {
   let left = countMax;
   for await (const page of reader.pages(ranges, { reverse: query.descending, expected: left })) {
     if (page === null) return yield null;

@@ -8,7 +8,7 @@ import { type Clock, limits } from "../../base/mod.ts";
 import type { Item, KeyRange, KeyValue, KvState, Revision, RevisionView } from "../../kv/mod.ts";
 import { commonPart, intersection, nextRange } from "./key_ranges.ts";
 
-export type Scan = {
+export type ScanRequest = {
   readonly range: KeyRange;
   /** The keys that the caller may see. Others are skipped. */
   readonly visible: readonly KeyRange[];
@@ -89,7 +89,7 @@ export class RangeReader {
    * kept. The newest revision is read at once and without the history, so that cannot fail, and `visit`
    * must stop after a bounded number of items.
    */
-  async scan(scan: Scan, visit: (found: KeyValue) => boolean): Promise<boolean> {
+  async scan(scan: ScanRequest, visit: (found: KeyValue) => boolean): Promise<boolean> {
     if (this.revision === this.#state.applied) {
       this.#scanNewest(scan, visit);
       return true;
@@ -110,7 +110,7 @@ export class RangeReader {
    * Looks up the next item before its range, because a policy may divide the keys into thousands of
    * ranges, most of them without items.
    */
-  #scanNewest({ range, visible, reverse }: Scan, visit: (found: KeyValue) => boolean): void {
+  #scanNewest({ range, visible, reverse }: ScanRequest, visit: (found: KeyValue) => boolean): void {
     const ordered = reverse ? visible.toReversed() : visible;
     for (let rest: KeyRange | null = range; rest !== null;) {
       const [next] = this.#state.items(rest, reverse);

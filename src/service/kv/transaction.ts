@@ -9,7 +9,6 @@ import { limits, VERSIONSTAMP_KEY_BYTES } from "../../base/mod.ts";
 import {
   ACTIONS_LEVEL,
   type Check,
-  type KeyMutation,
   type LeaseId,
   leaseOf,
   type Outcome,
@@ -21,9 +20,10 @@ import {
 import type { Access, Caller } from "../access.ts";
 import { refusal, type ServiceError } from "../errors.ts";
 import type { LeaseService } from "./leases.ts";
-import { rangeUnder } from "./key_ranges.ts";
-import type { Written } from "../types.ts";
+import { prefixRange } from "./key_ranges.ts";
+import type { WriteAnswer } from "../types.ts";
 import {
+  checkCommandSize,
   checkContentType,
   checkKey,
   checkLifetime,
@@ -31,15 +31,10 @@ import {
   checkValue,
 } from "../validation.ts";
 
-type NumberStep = Extract<Step, { readonly operand: bigint }>;
-
 export type KeyCheck = Extract<Check, { readonly key: Uint8Array }>;
 
-export type WantedStep =
-  | KeyMutation
-  | NumberStep
-  | Extract<Step, { readonly kind: "combine" | "putStamped" }>
-  | { readonly kind: "get"; readonly key: Uint8Array }
+export type StepRequest =
+  | Exclude<Step, { readonly kind: "append" | "deleteRange" }>
   | { readonly kind: "append"; readonly key: Uint8Array; readonly value: Uint8Array }
   | {
     readonly kind: "deleteRange";
@@ -51,14 +46,14 @@ export type WantedStep =
 export type TransactRequest = {
   readonly checks: readonly KeyCheck[];
   /** Done if all checks hold. */
-  readonly steps: readonly WantedStep[];
+  readonly steps: readonly StepRequest[];
   /** Done otherwise. */
-  readonly elseSteps: readonly WantedStep[];
+  readonly elseSteps: readonly StepRequest[];
   /** It may have up to `limits.operationsPerLargeCommandMax` checks and steps. */
   readonly mayBeLarge?: boolean;
 };
 
-export type TransactAnswer = Written & {
+export type TransactAnswer = WriteAnswer & {
   /** Position of the first check that did not hold; null: all held. */
   readonly failedCheck: number | null;
   /** The results of the steps that were done, in order. */
@@ -76,7 +71,7 @@ type CheckContext = {
 const OPERATION_BYTES = 64 + limits.contentTypeBytesMax;
 
 export function transactionOf(request: TransactRequest, valueBytesMax: number): Transaction {
-  const steps = (wanted: readonly WantedStep[]) =>
+  const steps = (wanted: readonly StepRequest[]) =>
     wanted.map((step) => stepOf(step, valueBytesMax));
   const { checks } = request;
   return { checks, steps: steps(request.steps), elseSteps: steps(request.elseSteps) };
@@ -117,9 +112,9 @@ export function checkTransaction(
 }
 
 /** The lowest level whose nodes can apply the transaction. */
-export function levelFor({ checks, steps, elseSteps }: TransactRequest): number {
+export function requiredLevel({ checks, steps, elseSteps }: TransactRequest): number {
   if (steps.some(leaseIn) || elseSteps.some(leaseIn)) return ACTIONS_LEVEL;
-  const isNew = ({ kind }: WantedStep) => kind === "combine" || kind === "putStamped";
+  const isNew = ({ kind }: StepRequest) => kind === "combine" || kind === "putStamped";
   const isLarge = checks.length + steps.length + elseSteps.length > limits.operationsPerCommandMax;
   return isLarge || steps.some(isNew) || elseSteps.some(isNew) ? 2 : 1;
 }
@@ -130,7 +125,7 @@ export function revealsValues({ checks, steps, elseSteps }: TransactRequest): bo
     [...steps, ...elseSteps].some((step) => reads(step));
 }
 
-export function stepFailed(
+export function stepFailedError(
   { isElse, step, reason }: Extract<Outcome, { kind: "stepFailed" }>,
   { steps, elseSteps }: TransactRequest,
   valueBytesMax: number,
@@ -168,60 +163,56 @@ function checkCondition(check: KeyCheck, { caller, access }: CheckContext): Serv
   const { kind, key } = check;
   const refused = checkKey(key);
   if (refused !== null) return refused;
-  if (kind !== "value" && access.refuse(caller, "write", key) === null) return null;
-  return access.refuse(caller, "read", key);
+  if (kind !== "value" && access.check(caller, "write", key) === null) return null;
+  return access.check(caller, "read", key);
 }
 
-function checkStep(step: WantedStep, context: CheckContext): ServiceError | null {
+function checkStep(step: StepRequest, context: CheckContext): ServiceError | null {
   const { caller, access, valueBytesMax } = context;
   if (step.kind === "deleteRange") {
-    const range = rangeUnder(step.prefix, step.start, step.end);
+    const range = prefixRange(step.prefix, step.start, step.end);
     const bounds = [step.prefix, step.start ?? step.prefix, step.end ?? step.prefix];
     const long = bounds.find(({ length }) => length > limits.keyBytesMax);
-    return (long && checkKey(long)) ?? access.refuseRange(caller, "write", range);
+    return (long && checkKey(long)) ?? access.checkRange(caller, "write", range);
   }
   const { kind, key } = step;
   const lease = leaseIn(step);
   return checkKey(key) ??
-    (reads(step) ? access.refuse(caller, "read", key) : null) ??
+    (reads(step) ? access.check(caller, "read", key) : null) ??
     (kind === "putStamped" ? checkStampedKey(key, context) : null) ??
-    (kind === "get" ? null : access.refuse(caller, "write", key)) ??
+    (kind === "get" ? null : access.check(caller, "write", key)) ??
     ("value" in step ? checkValue(step.value, valueBytesMax) : null) ??
     ("contentType" in step ? checkContentType(step.contentType) : null) ??
     ("lifetime" in step ? checkLifetime(step.lifetime) : null) ??
     (lease === undefined ? null : context.leases.checkItems(caller, lease));
 }
 
-function leaseIn(step: WantedStep): LeaseId | undefined {
+function leaseIn(step: StepRequest): LeaseId | undefined {
   return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
 }
 
 /** The stamp at the end of the key is not known yet, so every stamp must be allowed. */
 function checkStampedKey(key: Uint8Array, { caller, access }: CheckContext): ServiceError | null {
   return checkKey(new Uint8Array(key.length + VERSIONSTAMP_KEY_BYTES)) ??
-    access.refuseRange(caller, "write", rangeUnder(key));
+    access.checkRange(caller, "write", prefixRange(key));
 }
 
-function reads(step: WantedStep): boolean {
+function reads(step: StepRequest): boolean {
   return step.kind === "get" || step.kind === "combine" || "operand" in step;
 }
 
-/** A transaction is one command in the log, whose size is limited. */
-function checkSize(operations: readonly (KeyCheck | WantedStep)[]): ServiceError | null {
+function checkSize(operations: readonly (KeyCheck | StepRequest)[]): ServiceError | null {
   let bytes = OPERATION_BYTES;
   for (const operation of operations) {
     bytes += OPERATION_BYTES;
     bytes += "key" in operation ? operation.key.length : 2 * limits.keyBytesMax;
     if ("value" in operation) bytes += operation.value.length;
   }
-  if (bytes <= limits.commandBytesMax) return null;
-  const detail =
-    `The transaction needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
-  return refusal("valueTooLarge", detail);
+  return checkCommandSize("transaction", bytes);
 }
 
-function stepOf(step: WantedStep, bytesMax: number): Step {
+function stepOf(step: StepRequest, bytesMax: number): Step {
   if (step.kind === "append") return { ...step, bytesMax };
   if (step.kind !== "deleteRange") return step;
-  return { kind: "deleteRange", range: rangeUnder(step.prefix, step.start, step.end) };
+  return { kind: "deleteRange", range: prefixRange(step.prefix, step.start, step.end) };
 }

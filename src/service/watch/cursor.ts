@@ -8,7 +8,7 @@ import type { Cursor, Revision } from "../../kv/mod.ts";
 import type { Waker } from "./waker.ts";
 
 /** The history never has the changes after this position. */
-export const LOST = afterRevision(-1);
+export const LOST_POSITION = afterRevision(-1);
 
 export function afterRevision(revision: Revision): Cursor {
   return { revision, position: Infinity };

@@ -66,8 +66,8 @@ export class WatchPermissions {
   /** Refuses a range in which the caller may see no key. */
   checkRange(range: KeyRange): ServiceError | null {
     if (this.#includesAll || partsOf(range, this.#grants).length > 0) return null;
-    return this.#access.refuseRange(this.#caller, "watch", range) ??
-      this.#access.refuseRange(this.#caller, "read", range);
+    return this.#access.checkRange(this.#caller, "watch", range) ??
+      this.#access.checkRange(this.#caller, "read", range);
   }
 
   get #includesAll(): boolean {

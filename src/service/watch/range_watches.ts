@@ -31,7 +31,7 @@ import type { Access, Caller } from "../access.ts";
 import type { Commands } from "../commands.ts";
 import { type Answer, readFailure, refusal, type ServiceError } from "../errors.ts";
 import { checkKeys } from "../validation.ts";
-import { afterRevision, LOST, WatchCursor } from "./cursor.ts";
+import { afterRevision, LOST_POSITION, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import { rangeIdOf, SharedBatches } from "./shared_batches.ts";
 import { Waiter, type Waker } from "./waker.ts";
@@ -154,7 +154,7 @@ export class WatchStream<W extends RangeWatchRequest> {
       request,
       range,
       rangeId: rangeIdOf(range),
-      cursor: new WatchCursor(waker, prefix, isCompacted ? LOST : afterRevision(after)),
+      cursor: new WatchCursor(waker, prefix, isCompacted ? LOST_POSITION : afterRevision(after)),
       lastSent: after,
       resumesAt: 0,
       progressAt: this.#nextProgressAt(request),
@@ -255,7 +255,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     if (differs.value === null) return null;
     for (const watch of this.#watches.values()) {
       if (!differs.value(watch.range)) continue;
-      watch.cursor.moveTo(LOST);
+      watch.cursor.moveTo(LOST_POSITION);
       watch.resumesAt = this.#options.replica.state.applied;
       this.#makeDue(watch);
     }

@@ -11,27 +11,23 @@ export type ReadinessWatchOptions = {
 };
 
 export class ReadinessWatch {
-  readonly #clock: Clock;
-  readonly #probe: () => Promise<boolean>;
-  readonly #onEnd: () => void;
+  readonly #options: ReadinessWatchOptions;
   #last: boolean | null = null;
   #isEnded = false;
   #wake = (): void => {};
 
-  constructor({ clock, probe, onEnd }: ReadinessWatchOptions) {
-    this.#onEnd = onEnd;
-    this.#clock = clock;
-    this.#probe = probe;
+  constructor(options: ReadinessWatchOptions) {
+    this.#options = options;
   }
 
   /** Null after `end`. */
   async next(): Promise<boolean | null> {
     while (!this.#isEnded) {
-      const isReady = await this.#probe();
+      const isReady = await this.#options.probe();
       if (this.#isEnded) break;
       if (isReady !== this.#last) return this.#last = isReady;
       const { promise, resolve } = Promise.withResolvers<void>();
-      const timer = this.#clock.after(PROBE_INTERVAL_MS, this.#wake = resolve);
+      const timer = this.#options.clock.after(PROBE_INTERVAL_MS, this.#wake = resolve);
       await promise;
       timer.cancel();
     }
@@ -39,7 +35,7 @@ export class ReadinessWatch {
   }
 
   end(): void {
-    if (!this.#isEnded) this.#onEnd();
+    if (!this.#isEnded) this.#options.onEnd();
     this.#isEnded = true;
     this.#wake();
   }

@@ -13,7 +13,7 @@ import type { Replica } from "../../node/mod.ts";
 import type { Access, Caller } from "../access.ts";
 import type { ServiceError } from "../errors.ts";
 import type { Consistency } from "../types.ts";
-import { LOST, WatchCursor } from "./cursor.ts";
+import { LOST_POSITION, WatchCursor } from "./cursor.ts";
 import { WatchPermissions } from "./permissions.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
@@ -84,7 +84,7 @@ export class Watch {
     this.#cursor = new WatchCursor(
       waker,
       request.prefix,
-      after.revision > now.revision ? LOST : after,
+      after.revision > now.revision ? LOST_POSITION : after,
     );
     this.#lastEventsAtMs = options.clock.now();
     if (request.initial && request.after === undefined) this.#beginInitial();

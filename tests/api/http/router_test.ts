@@ -93,12 +93,12 @@ Deno.test("only routes that change nothing use GET", () => {
 
 Deno.test("every route states the permission that the service checks", async () => {
   const asked = new Set<string>();
-  const refuse = (_caller: Caller, action: Action): ServiceError => {
+  const check = (_caller: Caller, action: Action): ServiceError => {
     asked.add(action);
     return refusal("forbidden", "refused");
   };
-  const readable = (caller: Caller, action: Action) => err(refuse(caller, action));
-  const access: Access = { ...openAccess, refuse, readable };
+  const readable = (caller: Caller, action: Action) => err(check(caller, action));
+  const access: Access = { ...openAccess, check, readable };
   const replica = new FakeReplica();
   const auth = await authOptions(replica);
   const service = new Service({ replica, clock: new VirtualClock(), access, auth });

@@ -9,7 +9,7 @@ import {
 } from "../../../src/cli/connect/login_invitation.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import { type Login, readLogin, writeLogin } from "../../../src/service/auth/login_records.ts";
-import { decodeTokenCheck, encodeTokenCheck } from "../../../src/service/auth/token_text.ts";
+import { decodeTokenVerifier, encodeTokenVerifier } from "../../../src/service/auth/token_text.ts";
 import type { Target } from "../target.ts";
 import { expectSame } from "./check.ts";
 
@@ -19,13 +19,13 @@ export const tokens: Target = {
   name: "tokens",
   smokeCases: 5_000,
   seeds: () => [
-    encodeTokenCheck({ id: "0123456789ab", createdAtMs: 0, roles: [], ...hashed }),
-    encodeTokenCheck({ id: "fedcba987654", createdAtMs: 7, roles: ["a", "b.c"], ...hashed }),
+    encodeTokenVerifier({ id: "0123456789ab", createdAtMs: 0, roles: [], ...hashed }),
+    encodeTokenVerifier({ id: "fedcba987654", createdAtMs: 7, roles: ["a", "b.c"], ...hashed }),
   ],
   run(input) {
-    const decoded = decodeTokenCheck(input);
+    const decoded = decodeTokenVerifier(input);
     if (!decoded.ok) return decoded.error;
-    expectSame(encodeTokenCheck(decoded.value), input, "written again");
+    expectSame(encodeTokenVerifier(decoded.value), input, "written again");
     return `${decoded.value.roles.length} roles`;
   },
 };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { deserialize, serialize } from "node:v8";
 import { U64_TYPE, V8_TYPE } from "../../../src/base/mod.ts";
-import { combine } from "../../../src/kv/commands/binary_numbers.ts";
+import { combineValues } from "../../../src/kv/commands/binary_numbers.ts";
 import { fc } from "../../support/property.ts";
 
 const raw = (hex: string, contentType = V8_TYPE) => ({
@@ -15,7 +15,12 @@ const u64 = (hex: string) => raw(hex.padEnd(16, "0"), U64_TYPE);
 type Typed = ReturnType<typeof raw>;
 
 function result(stored: Typed, operand: Typed, how: "sum" | "min" | "max" = "sum"): string {
-  const combined = combine(stored, { kind: "combine", how, key: Uint8Array.of(1), ...operand });
+  const combined = combineValues(stored, {
+    kind: "combine",
+    how,
+    key: Uint8Array.of(1),
+    ...operand,
+  });
   return combined.ok ? combined.value.value.toHex() : combined.error;
 }
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { compareBytes, EMPTY, type Hash, hex, limits, utf8 } from "../../../src/base/mod.ts";
 import { Items } from "../../../src/kv/items/items.ts";
 import { KeyIndex } from "../../../src/kv/items/key_index.ts";
-import { KeyOrder, slotsDown, slotsUp } from "../../../src/kv/items/key_order.ts";
+import { ascendingSlots, descendingSlots, KeyOrder } from "../../../src/kv/items/key_order.ts";
 import { SORTED_SLOTS_MAX } from "../../../src/kv/items/key_sort.ts";
 import { Slabs } from "../../../src/kv/items/slabs.ts";
 import { NO_SLOT, type Slot, Slots } from "../../../src/kv/items/slots.ts";
@@ -201,10 +201,12 @@ Deno.test("KeyOrder that is frozen stays as it was, and its runs stay long enoug
           order.add(value, compare);
           there.add(value);
         }
-        if (freeze === 0) frozen.push({ slots: slotsUp(order.freeze()), expected: sorted() });
+        if (freeze === 0) {
+          frozen.push({ slots: ascendingSlots(order.freeze()), expected: sorted() });
+        }
       }
-      assert.deepEqual([...slotsUp(order.runs)], sorted());
-      assert.deepEqual([...slotsDown(order.runs)], sorted().reverse());
+      assert.deepEqual([...ascendingSlots(order.runs)], sorted());
+      assert.deepEqual([...descendingSlots(order.runs)], sorted().reverse());
       for (const { slots, expected } of frozen) assert.deepEqual([...slots], expected);
       assert.ok(order.runs.length <= 1 + there.size / 60, `${order.runs.length} runs`);
     }),

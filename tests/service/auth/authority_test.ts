@@ -189,7 +189,7 @@ Deno.test("all but show() needs the permission admin, and a cluster with an auth
   const [replica, clock] = [new FakeReplica(), new VirtualClock()];
   const guarded: typeof openAccess = {
     ...openAccess,
-    refuse: (_, action) => refusal("forbidden", action),
+    check: (_, action) => refusal("forbidden", action),
   };
   const cases = [[guarded, /^forbidden admin$/], [openAccess, /^authorityMissing /]] as const;
   for (const [access, expected] of cases) {

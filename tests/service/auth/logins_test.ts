@@ -49,7 +49,7 @@ async function setUp({ level = 3, required = true, acceptsCertificates = false }
     allowed: async (token: Parameters<typeof callerOf>[0], key: string) => {
       await until("the policy", () => policy.permissions().ok);
       return (["read", "watch", "write", "admin"] as const).filter((action) =>
-        access.refuse(callerOf(token), action, action === "admin" ? undefined : utf8(key)) === null
+        access.check(callerOf(token), action, action === "admin" ? undefined : utf8(key)) === null
       ).join();
     },
   };

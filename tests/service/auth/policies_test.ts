@@ -49,10 +49,10 @@ async function setUp({ required = true, file }: Options = {}) {
     ...new Service({ replica, clock, auth: { hash, random, log, policy, required } }).auth,
     operator: operator.text.reveal(),
     may: (caller: Caller, demand: "read" | "write", key: string) =>
-      access.refuse(caller, demand, utf8(key))?.code ?? "yes",
+      access.check(caller, demand, utf8(key))?.code ?? "yes",
     /** Waits until Casbin is loaded. */
     loaded: async () => {
-      while (access.refuse(ANN, "read", utf8("k"))?.code === "policyLoading") {
+      while (access.check(ANN, "read", utf8("k"))?.code === "policyLoading") {
         await new Promise<void>((resolve) => void policy.changes.listen(resolve));
       }
     },
@@ -72,8 +72,8 @@ Deno.test("GuardedAccess allows everything while there is no policy", async () =
   assert.equal(open.may(nobody, "write", "k"), "yes");
   const { may, access } = await setUp();
   assert.equal(may(ANN, "write", "k"), "yes");
-  assert.equal(access.refuse(ANN, "admin"), null);
-  assert.equal(access.refuseRange(ANN, "write", { start: utf8("a"), end: null }), null);
+  assert.equal(access.check(ANN, "admin"), null);
+  assert.equal(access.checkRange(ANN, "write", { start: utf8("a"), end: null }), null);
   assert.equal(valueOf(access.readable(ANN, "read")).includes, null);
   assert.equal(may(nobody, "read", "k"), "unauthenticated");
   assert.equal(codeOf(access.readable(nobody, "read")), "unauthenticated");
@@ -84,17 +84,17 @@ Deno.test("GuardedAccess refuses what no rule allows, and names the permission",
   assert.equal(may(ANN, "write", "app/x"), "yes");
   assert.equal(may(ANN, "write", "ap"), "forbidden");
   assert.equal(may(ANN, "read", "app/x"), "forbidden");
-  assert.deepEqual(access.refuse(ANN, "write", utf8(`b\n${"x".repeat(99)}`)), {
+  assert.deepEqual(access.check(ANN, "write", utf8(`b\n${"x".repeat(99)}`)), {
     code: "forbidden",
     effect: "none",
     permission: "write",
     detail: `The policy does not give ann the permission "write" for the key ` +
       `"b\\u{a}${"x".repeat(62)}…".`,
   });
-  assert.equal(access.refuse(ANN, "admin")?.permission, "admin");
-  assert.equal(access.refuse({ name: "x", roles: ["ops"] }, "admin"), null);
+  assert.equal(access.check(ANN, "admin")?.permission, "admin");
+  assert.equal(access.check({ name: "x", roles: ["ops"] }, "admin"), null);
   const range = (start: string, end: string) =>
-    access.refuseRange(ANN, "write", { start: utf8(start), end: utf8(end) });
+    access.checkRange(ANN, "write", { start: utf8(start), end: utf8(end) });
   assert.equal(range("app/", "app0"), null);
   assert.equal(range("app/", "app1")?.permission, "write");
   const { includes } = valueOf(access.readable(ANN, "read"));
@@ -107,7 +107,7 @@ Deno.test("GuardedAccess allows everything to the operator of the node, but not 
   const { access, operator, may } = await setUp({ file: "" });
   const caller = valueOf(access.identify({ authorization: `Bearer ${operator}` }));
   assert.equal(may(caller, "write", "k"), "yes");
-  assert.equal(access.refuse(caller, "admin"), null);
+  assert.equal(access.check(caller, "admin"), null);
   assert.equal(valueOf(access.readable(caller, "watch")).includes, null);
   assert.equal(may({ name: "operator", roles: [] }, "write", "k"), "forbidden");
 });

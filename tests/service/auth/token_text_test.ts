@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { limits, Secret } from "../../../src/base/mod.ts";
 import { nativeHash } from "../../../src/platform/mod.ts";
 import {
-  decodeTokenCheck,
-  encodeTokenCheck,
+  decodeTokenVerifier,
+  encodeTokenVerifier,
   isTokenText,
   newTokenId,
   newTokenText,
   saltedHash,
-  type TokenCheck,
   tokenIdOf,
+  type TokenVerifier,
 } from "../../../src/service/auth/token_text.ts";
 import { SeededRandom } from "../../support/seeded_random.ts";
 import { fc } from "../../support/property.ts";
@@ -19,7 +19,7 @@ import { fc } from "../../support/property.ts";
 const hash = nativeHash();
 const random = new SeededRandom(1);
 
-const check: fc.Arbitrary<TokenCheck> = fc.record({
+const check: fc.Arbitrary<TokenVerifier> = fc.record({
   id: fc.stringMatching(/^[0-9a-f]{12}$/),
   createdAtMs: fc.maxSafeNat(),
   roles: fc.array(fc.stringMatching(/^[a-z][a-z0-9._@-]{0,63}$/), {
@@ -29,30 +29,30 @@ const check: fc.Arbitrary<TokenCheck> = fc.record({
   hash: fc.uint8Array({ minLength: 32, maxLength: 32 }),
 }, { noNullPrototype: true });
 
-Deno.test("decodeTokenCheck() reverses encodeTokenCheck(), whose result fits into a record", () => {
+Deno.test("decodeTokenVerifier() reverses encodeTokenVerifier(), whose result fits into a record", () => {
   fc.assert(fc.property(check, (check) => {
-    const bytes = encodeTokenCheck(check);
+    const bytes = encodeTokenVerifier(check);
     assert.ok(bytes.length <= limits.recordBodyBytesMax);
-    assert.deepEqual(decodeTokenCheck(bytes), { ok: true, value: check });
+    assert.deepEqual(decodeTokenVerifier(bytes), { ok: true, value: check });
     const prefix = bytes.subarray(0, bytes.length - 1);
-    assert.equal(decodeTokenCheck(prefix).ok, false);
-    assert.equal(decodeTokenCheck(new Uint8Array([...bytes, 0])).ok, false);
+    assert.equal(decodeTokenVerifier(prefix).ok, false);
+    assert.equal(decodeTokenVerifier(new Uint8Array([...bytes, 0])).ok, false);
   }));
 });
 
-Deno.test("decodeTokenCheck() refuses bytes that encodeTokenCheck() cannot return", () => {
+Deno.test("decodeTokenVerifier() refuses bytes that encodeTokenVerifier() cannot return", () => {
   const sound = { id: "0123456789ab", createdAtMs: 0, roles: ["a"] };
   const hashed = { salt: new Uint8Array(16), hash: new Uint8Array(32) };
-  const wrong: Record<string, TokenCheck> = {
+  const wrong: Record<string, TokenVerifier> = {
     id: { ...sound, ...hashed, id: "nodeoperator" },
     role: { ...sound, ...hashed, roles: ["keva:operator"] },
     "many roles": { ...sound, ...hashed, roles: new Array(17).fill("a") },
     salt: { ...sound, ...hashed, salt: new Uint8Array(15) },
     hash: { ...sound, ...hashed, hash: new Uint8Array(31) },
   };
-  assert.ok(decodeTokenCheck(encodeTokenCheck({ ...sound, ...hashed })).ok);
+  assert.ok(decodeTokenVerifier(encodeTokenVerifier({ ...sound, ...hashed })).ok);
   for (const [what, check] of Object.entries(wrong)) {
-    assert.equal(decodeTokenCheck(encodeTokenCheck(check)).ok, false, what);
+    assert.equal(decodeTokenVerifier(encodeTokenVerifier(check)).ok, false, what);
   }
 });
 

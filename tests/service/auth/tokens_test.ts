@@ -102,11 +102,11 @@ Deno.test("Authentication prefers a token to a certificate, and refuses a wrong 
 Deno.test("Authentication refuses requests without credentials only if they are required", async () => {
   const open = (await setUp({ required: false })).access;
   assert.deepEqual(open.identify({ authorization: null }), { ok: true, value: nobody });
-  assert.equal(open.refuse(nobody), null);
+  assert.equal(open.checkAuthenticated(nobody), null);
   assert.ok(!open.identify(bearer("wrong")).ok);
   const closed = (await setUp()).access;
-  assert.equal(closed.refuse(nobody)?.code, "unauthenticated");
-  assert.equal(closed.refuse(ANN), null);
+  assert.equal(closed.checkAuthenticated(nobody)?.code, "unauthenticated");
+  assert.equal(closed.checkAuthenticated(ANN), null);
 });
 
 Deno.test("Authentication accepts the operator token only on its node, until the process ends", async () => {

@@ -86,8 +86,8 @@ Deno.test("Service.list() leaves out items that the caller may not read, and doe
   const access: Access = {
     ...openAccess,
     guarded: true,
-    refuse: () => refusal("unauthenticated", "planted"),
-    refuseRange: () => refusal("unauthenticated", "planted"),
+    check: () => refusal("unauthenticated", "planted"),
+    checkRange: () => refusal("unauthenticated", "planted"),
     readable: (_caller, demand) => {
       assert.equal(demand, "read");
       const range = (first: number) => ({

@@ -7,8 +7,8 @@ import {
   nobody,
   refusal,
   Service,
+  type StepRequest,
   type TransactRequest,
-  type WantedStep,
 } from "../../../src/service/mod.ts";
 import { openAccess } from "../../../src/service/access.ts";
 import { FakeReplica } from "../../support/fake_replica.ts";
@@ -16,7 +16,7 @@ import { VirtualClock } from "../../support/virtual_clock.ts";
 
 const KEY = utf8("k");
 const VALUE = utf8("1");
-const STEPS: Readonly<Record<string, WantedStep>> = {
+const STEPS: Readonly<Record<string, StepRequest>> = {
   get: { kind: "get", key: KEY },
   put: { kind: "put", key: KEY, value: VALUE, contentType: "" },
   delete: { kind: "delete", key: KEY },
@@ -47,8 +47,8 @@ function access(allowed: readonly string[], asked: string[] = []): Access {
   return {
     ...openAccess,
     guarded: true,
-    refuse: (_caller, demand) => answer(demand),
-    refuseRange: (_caller, demand, { start, end }) => {
+    check: (_caller, demand) => answer(demand),
+    checkRange: (_caller, demand, { start, end }) => {
       const text = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes);
       return answer(`${demand} ${text(start)}-${text(end)}`);
     },
@@ -78,7 +78,7 @@ Deno.test("Service.transact() checks the permission of each step in both branche
 
 Deno.test("Service.transact() names the operation that is not allowed, and does nothing", async () => {
   const { transact, replica } = setUp(access(["write"]));
-  const { put, get } = STEPS as { put: WantedStep; get: WantedStep };
+  const { put, get } = STEPS as { put: StepRequest; get: StepRequest };
   assert.equal(await transact({ steps: [put, get] }), "unauthenticated: then[1]: No read.");
   assert.equal(await transact({ elseSteps: [get] }), "unauthenticated: else[0]: No read.");
   const value = { kind: "value", key: KEY, value: VALUE } as const;
@@ -94,7 +94,7 @@ Deno.test("Service.transact() enforces the limits of single writes and of transa
   const { transact, replica } = setUp();
   const long = new Uint8Array(limits.keyBytesMax + 1).fill(97);
   const large = new Uint8Array(101);
-  const refused = async (step: WantedStep) => (await transact({ steps: [step] })).split(":")[0];
+  const refused = async (step: StepRequest) => (await transact({ steps: [step] })).split(":")[0];
   assert.equal(await refused({ kind: "get", key: EMPTY }), "keyEmpty");
   assert.equal(await refused({ kind: "delete", key: long }), "keyTooLong");
   assert.equal(await refused({ kind: "deleteRange", prefix: long }), "keyTooLong");
@@ -103,7 +103,7 @@ Deno.test("Service.transact() enforces the limits of single writes and of transa
   const put = { kind: "put", key: KEY, value: VALUE } as const;
   assert.equal(await refused({ ...put, value: large, contentType: "" }), "valueTooLarge");
   assert.equal(await refused({ ...put, contentType: "a\nb" }), "contentTypeInvalid");
-  const many = (count: number) => new Array<WantedStep>(count).fill({ kind: "get", key: KEY });
+  const many = (count: number) => new Array<StepRequest>(count).fill({ kind: "get", key: KEY });
   const { operationsPerCommandMax } = limits;
   assert.equal(
     await transact({ steps: many(1), elseSteps: many(operationsPerCommandMax - 1) }),

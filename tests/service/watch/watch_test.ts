@@ -168,8 +168,8 @@ class FakeAccess implements Access {
   }
 
   identify = () => ok(nobody);
-  refuse = () => assert.fail("what is seen is filtered");
-  refuseRange = this.refuse;
+  check = () => assert.fail("what is seen is filtered");
+  checkRange = this.check;
   readable = (_caller: unknown, demand: "read" | "watch") =>
     demand === "read" ? this.read ?? this.visible : this.visible;
 

@@ -13,7 +13,7 @@ import { ok, type Result, sleep } from "../../../src/base/mod.ts";
 import {
   ACTIONS_LEVEL,
   type Command,
-  eachStep,
+  forEachStep,
   type KeyValue,
   type Lease,
 } from "../../../src/kv/mod.ts";
@@ -229,7 +229,7 @@ function isUnique(command: Command): boolean {
   const { action } = command;
   let hasValue = false;
   if (action.kind === "if" || action.kind === "put") {
-    eachStep(action, (one) => hasValue ||= one.kind === "put" && one.value !== null);
+    forEachStep(action, (one) => hasValue ||= one.kind === "put" && one.value !== null);
   }
   return hasValue;
 }

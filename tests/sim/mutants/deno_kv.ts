@@ -11,8 +11,8 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-sum-forgets-value",
     story: "A sum stores its operand.",
     ...of("kv/commands/transaction.ts"),
-    find: "combine(draft.get(step.key), step)",
-    replace: "combine(null, step)",
+    find: "combineValues(draft.get(step.key), step)",
+    replace: "combineValues(null, step)",
   },
   {
     name: "deno-stamp-of-earlier-entry",
@@ -25,7 +25,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     name: "deno-step-at-level-1",
     story: "A new step is written while nodes of the older version take part.",
     ...of("service/service.ts"),
-    find: "const level = levelFor(request);",
+    find: "const level = requiredLevel(request);",
     replace: "const level = 1;",
   },
   {

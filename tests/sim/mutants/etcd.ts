@@ -49,7 +49,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ),
     find: "const query = {",
     replace:
-      "if (cursor.position !== LOST) cursor.skipTo(state.history.pastFloor);\nconst query = {",
+      "if (cursor.position !== LOST_POSITION) cursor.skipTo(state.history.pastFloor);\nconst query = {",
   },
   {
     name: "etcd-event-twice",

@@ -229,7 +229,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "image-shares-slots",
     story: "A write changes an item that a snapshot in progress still refers to.",
     ...of("kv/data.ts"),
-    find: "    this.#views.keep(slot, stored);\n",
+    find: "    this.views.keep(slot, stored);\n",
     replace: "",
   },
   {
@@ -259,8 +259,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "history-older-than-the-snapshot",
     story: "After loading a snapshot, a node reports a complete history.",
     ...of("kv/store.ts"),
-    find: "    this.#history = new History(data.applied);",
-    replace: "    this.#history = new History(0);",
+    find: "    this.history = new History(data.applied);",
+    replace: "    this.history = new History(0);",
   },
   {
     name: "requests-not-in-image",
@@ -287,9 +287,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "expires-by-each-nodes-clock",
     story: "Each node uses its own clock to decide which items have expired.",
-    ...of("kv/data.ts"),
-    find: "this.#expiries.due(this.timeMs, countMax)",
-    replace: "this.#expiries.due(this.timeMs - Math.floor(performance.now() % 100), countMax)",
+    ...of("kv/store.ts"),
+    find: "this.#data.expiries.due(this.timeMs, mutation.countMax)",
+    replace:
+      "this.#data.expiries.due(this.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
   },
   {
     name: "rewritten-item-stays-due",
@@ -340,7 +341,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "backup-without-latest-writes",
     story: "A backup begins without asking the leader for the latest acknowledged write.",
     ...of("service/admin/administration.ts"),
-    find: 'await linearize(replica, deadline()) ?? access.refuse(caller, "admin");',
+    find: 'await linearize(replica, deadline()) ?? access.check(caller, "admin");',
     replace: "null;",
   },
   {
