@@ -13,16 +13,16 @@ import { Volume } from "./volume.ts";
 
 /** The two ways to run the node. Both resolve when it has stopped, and reject if it has failed. */
 export type NodeRunners = {
-  /** Bootstraps a cluster of this node alone, and prepares it. It must be safe to repeat. */
+  /** Bootstraps a cluster with this node as its only member. Must be safe to repeat. */
   found(): Promise<void>;
-  /** Must pass the started node to {@link Autopilot.tend}. */
+  /** Runs the node on its data, and passes it to {@link Autopilot.tend} once it has started. */
   serve(): Promise<void>;
 };
 
 /** The pause between two attempts. It doubles while the replica waits. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 1_000;
-/** Most reasons to wait pass sooner, and are not logged. */
+/** A reason to wait is logged only after this time, because most go away sooner. */
 const GRACE_MS = 3_000;
 const REPEAT_MS = 60_000;
 const PROCESS_BYTES = 8;
@@ -37,7 +37,7 @@ export class Autopilot {
     this.#process = hex(options.ports.random.bytes(PROCESS_BYTES));
   }
 
-  /** Ends when the node was stopped. Rejects like `runs`. */
+  /** Resolves when the node was stopped. Rejects if one of the functions in `runs` rejects. */
   async run(runs: NodeRunners): Promise<Result<void, string>> {
     const { channel, volume } = this.#parts;
     let listener: Listener;
@@ -63,13 +63,13 @@ export class Autopilot {
     }
   }
 
-  /** Looks after the node while it runs. */
+  /** Starts the background checks for `node`, which has just started. */
   tend(node: Node): void {
     node.parts.directory.scrub.keep(this.#parts.volume.file);
     this.#maintenance = new Maintenance(this.#parts.options, this.#parts.channel, node);
   }
 
-  /** Call it before the node is stopped. It takes at most `limits.replicaLeaveMs`. */
+  /** Leaves the cluster before the node is stopped. Takes at most `limits.replicaLeaveMs`. */
   async leave(): Promise<void> {
     await this.#maintenance?.leave();
   }
@@ -125,7 +125,7 @@ export class Autopilot {
           "each its own name",
       );
     }
-    // The cluster may be healthy, so this must not be taken for a reason to recover it.
+    // With a wrong secret the cluster may be healthy, so the message must not suggest a recovery.
     const mismatches = silent.map(({ reason }) => reason).filter(hasOtherKey);
     if (mismatches.length > 0 && !holders.some(({ hasLeader }) => hasLeader)) {
       return err(
@@ -150,7 +150,8 @@ export class Autopilot {
   #report({ wantsHistory }: ReportRequest): Report {
     const { options: { self: name }, volume } = this.#parts;
     const node = this.#maintenance?.node;
-    // The cluster of a founder does not count yet: nobody is in it, and its making may be repeated.
+    // A cluster that is still being founded is not reported as data, because founding may start
+    // over.
     const hasData = node !== undefined || (volume.state.stage === "settled" && volume.hasData);
     return {
       kind: "report",
@@ -164,7 +165,10 @@ export class Autopilot {
   }
 }
 
-/** An objection does not count, or each of two clusters would serve whenever the other has stopped. */
+/**
+ * Whether the node could serve clients if the autopilot did not block it. If the block counted, two
+ * clusters of one name would take turns in serving.
+ */
 function isFit({ parts: { outage: { failure, objection } } }: Node): boolean {
   return failure === null || failure.reason === objection;
 }

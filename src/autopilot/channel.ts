@@ -24,7 +24,7 @@ import { answerCall, call, type PeerConnection, type SelfIdentity } from "../pee
 import { type Answer, decodeMessage, encodeMessage, refusal, type Request } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 
-/** The level of the first autopilots. */
+/** The first level at which autopilots exist. */
 const LEVEL_MIN = 3;
 const LEVELS_OF_CALLS = { min: LEVEL_MIN, max: LEVELS.max };
 const NO_ID = new Uint8Array(16);
@@ -67,7 +67,7 @@ export class Channel {
     });
   }
 
-  /** A refusal and an answer of another kind than `expected` are errors. */
+  /** Sends `request` to another autopilot. Fails on a refusal, or if the answer is not `expected`. */
   async ask<Kind extends Answer["kind"]>(
     address: Address,
     request: Request,
@@ -93,7 +93,7 @@ export class Channel {
 
 function sharedKey(options: AutopilotOptions, secret: string): SharedKey {
   const { ports: { hash }, keys, clusterName, dns } = options;
-  // With the names, clusters that share a secret stay apart if one gets addresses of the other.
+  // The key includes both names, so clusters that share a secret cannot mix, even if DNS does.
   const source = new ByteWriter().text("keva replicas").text(clusterName)
     .text(normalizeHost(dns.host)).text(secret);
   const privateKey = hash.sha256(source.finish());
@@ -112,7 +112,7 @@ async function dial(
   }
 }
 
-/** Greetings carry no names, because a replica must be able to call one with the same name. */
+/** The identity for the handshake. It has no node name, so that namesakes can call each other. */
 function role(id: "caller" | "replica"): SelfIdentity {
   return { id, cluster: NO_ID, directory: NO_ID, boot: 0, levels: LEVELS_OF_CALLS };
 }

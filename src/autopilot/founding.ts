@@ -6,6 +6,9 @@
  *   one promise, and only while it is empty. So there is no second cluster as long as one initial
  *   member has kept its directory, whatever DNS answers.
  * - A2 no cluster is founded while a replica that DNS lists has data, has seen data, or is silent.
+ *
+ * The initial members are fixed by name, because any three empty replicas of five could otherwise
+ * found a cluster while the two with data are cut off.
  */
 
 import { err, hex, listText, type Result } from "../base/mod.ts";
@@ -42,7 +45,7 @@ export async function claimCluster(
   const claim = volume.state.promise || hex(random.bytes(CLAIM_BYTES));
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;
-  // They are asked in order, so that two founders with one name cannot each get a part of the promises.
+  // Members are asked in order, so that two founders of one name cannot split the promises.
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
     const promised = await channel.ask(

@@ -13,11 +13,11 @@ import { type Answer, refusal, type ReplicaApplication } from "./messages.ts";
 import type { AutopilotOptions } from "./options.ts";
 import { factsText, originOf, type Survey } from "./survey.ts";
 
-/** This is less than a call may take, so that the caller gets an answer. */
+/** Shorter than the time limit of a call, so that the caller still gets an answer. */
 const INVITE_TIMEOUT_MS = 5_000;
 const JOIN_TIMEOUT_MS = 10_000;
 
-/** `others` is without this replica. The error says what it waits for. */
+/** Gets an invitation from one of the other replicas and joins. The error says what is missing. */
 export async function joinReplicas(
   parts: AutopilotParts,
   others: Survey,
@@ -29,7 +29,7 @@ export async function joinReplicas(
   // The choice is random, so that one member that cannot help does not block this replica.
   const member = members[random.below(Math.max(1, members.length))];
   if (!member?.registry) return err(withoutLeader(others));
-  // With this replica, a cluster of one voter would begin to take writes beside the other one.
+  // Joining either cluster could give it a second voter, and then both would accept writes.
   const isSplit = members.some(({ registry }) => originOf(registry) !== originOf(member.registry));
   if (isSplit) return err(differentClustersText(members.map(({ name }) => name)));
   const { removal } = volume;

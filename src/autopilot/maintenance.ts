@@ -16,7 +16,7 @@ import type { AutopilotOptions } from "./options.ts";
 import { findAddresses, originOf, type Survey, surveyReplicas } from "./survey.ts";
 
 const CHECK_INTERVAL_MS = 2_000;
-/** A healthy cluster has no other way to notice a second one behind its name. */
+/** How often a healthy replica asks all others, which is its only way to notice a second cluster. */
 const QUIET_INTERVAL_MS = 10_000;
 const LOOKING = "this replica looks for others before it serves";
 const BEGUN = "its removal has begun, and the leader completes it";
@@ -30,7 +30,7 @@ export class Maintenance {
   readonly #options: AutopilotOptions;
   readonly #channel: Channel;
   readonly #timer: Timer;
-  /** Since when members seem to be scaled away, by their data directories. */
+  /** For each member that seems to be scaled away, by data directory: since when it is missing. */
   #goneSince = new Map<string, number>();
   #warnAt = 0;
   #surveyAt = 0;
@@ -102,8 +102,8 @@ export class Maintenance {
   }
 
   /**
-   * Replicas with data join nobody, so only an operator can end this. If two clusters could serve, the
-   * clients of one name would get answers from both, so neither does.
+   * Blocks this node if a second cluster under the same DNS name could serve too, because clients
+   * would get answers from both. Replicas with data never join, so an operator must resolve this.
    */
   #checkOtherClusters({ found }: Survey): void {
     const { self, initialMembers, ports: { clock, log } } = this.#options;
@@ -119,7 +119,7 @@ export class Maintenance {
     log.warn("this replica waits", { reason });
   }
 
-  /** On the leader: the members without a link that scaling down may have ended. */
+  /** On the leader, the unreachable members that may have been scaled away. Otherwise empty. */
   #unlinked(): RegistryEntry[] {
     const { node } = this;
     const { initialMembers } = this.#options;
@@ -150,7 +150,7 @@ export class Maintenance {
     }
   }
 
-  /** Why the member is still there, or null. */
+  /** Removes a member. Returns null on success, or the reason why it is still a member. */
   async #remove(name: NodeId, asOf: number, deadlineAt: number): Promise<string | null> {
     const { node } = this;
     const { initialMembers, ports: { clock } } = this.#options;

@@ -23,7 +23,7 @@ import {
   writeHistory,
 } from "../raft/mod.ts";
 
-/** `memory`: it has no data, but knows that the cluster exists. */
+/** What a replica has on disk. `memory` means no data, but the knowledge that a cluster exists. */
 const HOLDINGS = ["nothing", "memory", "data"] as const;
 
 export type Report = {
@@ -32,21 +32,21 @@ export type Report = {
   /** A random id, so that two replicas with one name differ. */
   readonly process: string;
   readonly holds: typeof HOLDINGS[number];
-  /** Its node runs, and knows a leader. */
+  /** Whether the replica's node runs and knows a leader. */
   readonly hasLeader: boolean;
-  /** The newest registry that its running node knows. */
+  /** The newest member registry that the replica's node knows. Null if the node does not run. */
   readonly registry: MemberRegistry | null;
   readonly history?: History | undefined;
 };
 
-/** The first initial member asks another one for its promise. */
+/** The request of the first initial member that another one supports it as the only founder. */
 export type FoundingClaim = {
   readonly kind: "claim";
   readonly claim: string;
   readonly initialMembers: readonly NodeId[];
 };
 
-/** A replica asks for an invitation. A member with its name is replaced, unless that is newer. */
+/** A replica's request for an invitation. It replaces a member of that name from before `asOf`. */
 export type ReplicaApplication = {
   readonly kind: "apply";
   readonly name: NodeId;
@@ -69,7 +69,7 @@ export function refusal(reason: string): Answer {
   return { kind: "refusal", reason };
 }
 
-/** `level` is the highest that the reader of a request supports. */
+/** For a request, `level` is the highest level that its receiver supports. */
 export function encodeMessage(message: Request | Answer, level = 0): Uint8Array {
   const writer = new ByteWriter().u8(KINDS[message.kind]);
   switch (message.kind) {

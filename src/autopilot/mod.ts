@@ -1,9 +1,11 @@
 /**
  * Layer 3: clusters that form themselves.
  *
- * Duty: does for identical replicas what an operator does for other nodes. It founds the cluster,
- * invites new replicas, replaces those that have lost their data, and removes those that were scaled
- * away. All changes of members are the ordinary ones.
+ * Duty: does for identical replicas (`keva replica`) what an operator does for other nodes, with
+ * the ordinary changes of members. A replica without data asks all others what they have
+ * (survey.ts). If one has a leader, the replica joins with an invitation from it (joining.ts). If
+ * none has data, the first initial member founds a cluster of one (founding.ts), which refuses
+ * clients until it has a second voter. Replicas that were scaled away are removed (maintenance.ts).
  * Invariants: numbered A1… in the files that maintain them.
  * May import: base, raft, storage, peers, members, node.
  */

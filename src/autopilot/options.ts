@@ -17,15 +17,15 @@ export type AutopilotOptions = {
   readonly listen: string;
   /** The name that has the addresses of all replicas, and the port of their autopilots. */
   readonly dns: Address;
-  /** The names are sorted. The first member founds the cluster, if all of them agree. */
+  /** The sorted names of the replicas that found the cluster. The first one asks the others to agree. */
   readonly initialMembers: readonly NodeId[];
   readonly secret: string;
   /** Other replicas may still have this secret during a rotation. It is used only to call them. */
   readonly formerSecret?: string | undefined;
   readonly keys: {
-    /** The key of the node. */
+    /** The public key of this replica's node. */
     readonly own: PublicKeyBytes;
-    /** Both functions take the 32 bytes of a private key. */
+    /** This function and `endpointOf` take the 32 bytes of a private key. */
     readonly publicKeyOf: (secret: Uint8Array) => PublicKeyBytes;
     readonly endpointOf: (secret: Uint8Array) => SecureEndpoint;
   };

@@ -31,7 +31,8 @@ export async function surveyReplicas(
   const all = await findAddresses(network, dns.host);
   if (!all.ok) return all;
   const ask = (hosts: string[]) => askAll(channel, hosts.map((host) => ({ host, port: dns.port })));
-  // Replicas with an address of each family listen on only one. A name does not tell on which.
+  // A replica with an IPv4 and an IPv6 address listens on only one, probably of the same family as
+  // ours.
   const likely = all.value.filter((host) => host.includes(":") === location.host.includes(":"));
   const first = await ask(likely);
   if (first.found.length > 0) return ok(first);
@@ -56,12 +57,12 @@ async function askAll(channel: Channel, addresses: readonly Address[]): Promise<
   return { found: [...found.values()], silent };
 }
 
-/** Several findings as a part of one sentence. */
+/** Joins several findings into a part of one sentence. */
 export function factsText(facts: readonly string[]): string {
   return problemListText(facts).replaceAll("\n", ", ");
 }
 
-/** What tells clusters of one name apart. Null while it is not known. */
+/** The unique identity of the cluster that has this registry. Null while it is not known. */
 export function originOf(registry: MemberRegistry | null): string | null {
   return registry === null || isProvisional(registry) ? null : registry.origin;
 }

@@ -15,15 +15,15 @@ import {
 import type { AutopilotOptions } from "./options.ts";
 
 /**
- * `joining`: data without an identity is the rest of an interrupted join, and is discarded.
- * `founding`: the cluster is being made, and has admitted nobody.
+ * `joining`: data without an identity file is left from an interrupted join, and is discarded.
+ * `founding`: the cluster is being created, and has admitted nobody.
  */
 const STAGES = ["settled", "joining", "founding"] as const;
 
 type VolumeState = {
   readonly stage: typeof STAGES[number];
   readonly hasSeenCluster: boolean;
-  /** The claim of the only founder that this replica supports. */
+  /** The id of the only founding attempt that this replica supports; empty if there is none. */
   readonly promise: string;
 };
 
@@ -49,19 +49,20 @@ export class Volume {
     return this.#state;
   }
 
-  /** Data that cannot be read counts too. */
+  /** Whether the directory has the data of a node, even if that is unreadable. */
   get hasData(): boolean {
     if (checkUnused(this.#place).ok) return false;
-    // The identity is written last, so with it the data is complete, whoever has put it there.
+    // The identity file is written last, so if it exists the data is complete, even if it was
+    // copied here.
     return this.#state.stage !== "joining" || mayHaveIdentity(this.#place);
   }
 
-  /** A node can run on the data, so it must never be discarded. */
+  /** Whether the data belongs to a current member. Such data must never be discarded. */
   get isMember(): boolean {
     return this.hasData && this.removal === null;
   }
 
-  /** The registry that says that the node of this data was removed from a cluster that goes on. */
+  /** The stored notice that this node was removed from a cluster that still exists, or null. */
   get removal(): MemberRegistry | null {
     const read = this.hasData ? readSideFile(this.#place, "members") : undefined;
     const registry = read?.ok && read.value !== undefined ? decodeRegistry(read.value) : undefined;
@@ -69,7 +70,7 @@ export class Volume {
     return isRemoval && !isSuccessionNotice(registry.value) ? registry.value : null;
   }
 
-  /** `state` has the change at once, so that a decision that is made meanwhile sees it. */
+  /** Stores a change. `state` shows it before it is durable, so that concurrent decisions see it. */
   async update(change: Partial<VolumeState>): Promise<Result<void, string>> {
     const bytes = encodeState(this.#state = { ...this.#state, ...change });
     const written = this.#written.then(() => this.#write(bytes));

@@ -1,10 +1,10 @@
-/** The author of an invitation: the record of a token or of a client certificate. Both end together. */
+/** The token or client certificate with which an invitation was made. Revoking it ends the invitation. */
 
 import type { Check, RecordSource, Revision } from "../kv/mod.ts";
 
 export type Author = { readonly name: string; readonly revision: Revision };
 
-/** With its id, the name of the record of a client certificate. No name of a token has a space. */
+/** The record of a client certificate is named by this prefix and its id. Token names have no spaces. */
 export const CERTIFICATE_PREFIX = "certificate ";
 
 /** Undefined if there is no such record, as for the operator token. */
@@ -17,7 +17,7 @@ export function isRevoked(state: RecordSource, { name, revision }: Author): bool
   return authorNamed(state, name)?.revision !== revision;
 }
 
-/** Holds until the author is revoked. */
+/** A transaction check that holds until the author is revoked. */
 export function authorCheck({ name, revision }: Author): Check {
   return { kind: "record", of: kindOf(name), name, revision };
 }

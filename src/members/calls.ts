@@ -39,13 +39,13 @@ export type Introduction = {
   readonly kind: "introduction";
   readonly location: Location;
   readonly registry: MemberRegistry | null;
-  /** A registry counts only if this does not contradict the history of its reader. */
+  /** The receiver ignores `registry` if this log history contradicts its own. */
   readonly history?: History | undefined;
-  /** Only with a history. */
+  /** A receipt is sent only together with a history. */
   readonly receipt?: Receipt | undefined;
 };
 
-/** Made by the node that is called; see `node/members/receipts.ts`. */
+/** Proof that the called node once knew the caller as a member; see `node/members/receipts.ts`. */
 export type Receipt = { readonly number: number; readonly proof: Uint8Array };
 
 /** A new node asks to join. Its name and data directory are in the greeting of the call. */
@@ -57,7 +57,7 @@ export type Application = Pick<RegistryEntry, "location" | "keys" | "version"> &
   readonly quotaBytes?: number | undefined;
 };
 
-/** What a member has already. Only for nodes whose invitation has no name, which may choose again. */
+/** What a new node has in common with a member. Sent only to nodes that choose their own names. */
 export type Conflict = "name" | "address";
 
 export type CallMessage =
@@ -69,7 +69,7 @@ export type CallMessage =
   | { readonly kind: "conflict"; readonly what: Conflict; readonly reason: string };
 
 const KINDS = { introduction: 1, application: 2, admission: 3, refusal: 4, conflict: 5 } as const;
-/** What is in an application must fit into a record. */
+/** The limit makes sure that the content of an application fits into a member's record. */
 const APPLICATION_BYTES_MAX = 1024;
 const PROOF_BYTES = 32;
 

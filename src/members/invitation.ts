@@ -28,7 +28,7 @@ import {
   writeLocation,
 } from "./registry.ts";
 
-/** The name in an invitation for a number of nodes. No node can have it. */
+/** The name in an invitation that admits several nodes. No real node can have this name. */
 export const ANY_NAME = "";
 
 export type Invitation = {
@@ -36,11 +36,11 @@ export type Invitation = {
   /** {@link ANY_NAME} if the new nodes choose their names. */
   readonly name: NodeId;
   readonly epoch: Uint8Array;
-  /** In a cluster with keys it is also a private key, with which the new node may connect. */
+  /** In a cluster with keys, the secret is also the private key with which the new node connects. */
   readonly secret: Uint8Array;
   /** The members to ask. */
   readonly contacts: readonly Pick<RegistryEntry, "location" | "keys">[];
-  /** Of the inviting node, by their names in `keva.toml`. */
+  /** Settings of the inviting node that the new node takes over, by their names in `keva.toml`. */
   readonly settings: Readonly<Record<string, string>>;
 };
 

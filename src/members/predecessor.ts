@@ -1,6 +1,7 @@
 /**
- * The cluster from whose data a restored one was made. Its nodes may return, and form a majority that
- * acknowledges writes. When they call the new cluster at the old addresses, it tells them to stop.
+ * The cluster from whose data a restored one was made. Its nodes may return, and form a majority
+ * that acknowledges writes. The new cluster tells them to stop, but only when they call it, so that
+ * a copy that was restored for tests never reaches the original.
  */
 
 import { limits, type PublicKeyBytes } from "../base/mod.ts";
@@ -8,7 +9,7 @@ import { SettingRecord } from "../kv/mod.ts";
 import { type MemberRegistry, readKeys, writeKeys } from "./registry.ts";
 
 export type Predecessor = {
-  /** Its id in greetings, in hexadecimal. */
+  /** The cluster id that the old cluster uses in handshakes, in hexadecimal. */
   readonly cluster: string;
   readonly origin: string;
   /** The keys of its members, without which their calls would be refused. */

@@ -66,17 +66,17 @@ const INVITATIONS = new RecordTable<StoredInvitation>({
 });
 
 export type StoredInvitation = {
-  /** SHA-256 of its secret, in hexadecimal. */
+  /** SHA-256 of the invitation's secret, in hexadecimal. */
   readonly hash: string;
   readonly name: NodeId;
   /** In steady time, which is cluster time without its corrections; 0 if it was withdrawn. */
   readonly expiresMs: number;
-  /** The public key that belongs to its secret; none in a cluster without keys. */
+  /** The public key that belongs to the invitation's secret; empty in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly usedBy: { readonly directory: string; readonly host: string } | null;
-  /** Only with {@link ANY_NAME}: how many nodes it still admits. `usedBy` stays null. */
+  /** How many more nodes an invitation for {@link ANY_NAME} admits. Its `usedBy` stays null. */
   readonly count?: number;
-  /** If it is revoked, the invitation counts as withdrawn. */
+  /** If the author is revoked, the invitation counts as withdrawn. */
   readonly author?: Author;
 };
 
@@ -95,7 +95,7 @@ export type RegistryChange = {
   readonly invitations?: readonly StoredInvitation[];
 };
 
-/** Null if there is none yet. A restored cluster has the registry of the old one, which does not count. */
+/** The registry that this cluster has written, or null. One from a restored backup does not count. */
 export function storedRegistry(state: RecordSource, cluster: string): StoredRegistry | null {
   const registry = anyRegistry(state);
   return registry?.cluster === cluster ? registry : null;
@@ -157,7 +157,7 @@ export function bootstrapCommand(
   return { checks, mutations: [...deletions, ...mutations] };
 }
 
-/** The name of the invitation for a node that returns after a restore. No secret has this hash. */
+/** The record name of the invitation that readmits a node after a restore. No secret has this hash. */
 export function readmissionHash(hash: Hash, name: NodeId): string {
   return hex(hash.sha256(utf8(`a node returns after a restore, and its name is ${name}`)));
 }
@@ -177,7 +177,7 @@ export function changeCommand(registry: StoredRegistry, change: RegistryChange):
   for (const entry of registry.removed.slice(0, -limits.removedMembersMax)) {
     mutations.push(MEMBERS.delete(recordName(entry)));
   }
-  // The last used one stays, because `membersChangedAt` needs it.
+  // The last used invitation is kept, because `membersChangedAt` needs its revision.
   const lastUsed = registry.invitations.findLast(({ usedBy }) => usedBy !== null);
   for (const { hash } of registry.invitations.slice(0, -limits.invitationsMax)) {
     if (hash !== lastUsed?.hash) mutations.push(INVITATIONS.delete(hash));
@@ -214,7 +214,7 @@ export function membersChangedAt({ invitations, removed }: StoredRegistry): numb
   return Math.max(0, ...changes.map(({ revision }) => revision));
 }
 
-/** A founder that has never run has no data directory. */
+/** Members are stored by data directory, or by name if they are founders that have never run. */
 function recordName({ id, directory }: RegistryEntry): string {
   return directory === "" ? `unbound ${id}` : directory;
 }

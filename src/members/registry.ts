@@ -1,9 +1,9 @@
 /**
- * The member registry: who belongs to the cluster, where each member is, and what it is meant to be.
- * Operators change only the registry. The leader then adapts Raft's membership, one step at a time.
+ * The member registry: who belongs to the cluster, where each member is, and which role it should
+ * have. Operators change only the registry. The leader then adapts Raft's membership step by step.
  *
- * Invariant M1: a registry is committed state. So any node may pass it on, and of two registries with the
- * same origin, the one with the higher revision is newer.
+ * Invariant M1: a registry is committed state. So any node may pass it on, and of two registries
+ * with the same origin, the one with the higher revision is newer.
  */
 
 import {
@@ -21,10 +21,10 @@ const DESIRED_ROLES = ["spare", "voter", "leaving", "removed"] as const;
 
 export type RegistryEntry = Member & {
   readonly desiredRole: typeof DESIRED_ROLES[number];
-  /** It was in `keva.toml` when the cluster was founded. Otherwise it was invited. */
+  /** Whether the member was in `keva.toml` when the cluster was founded, rather than invited later. */
   readonly isFounder: boolean;
   readonly location: Location;
-  /** Two while one replaces the other; none in a cluster without keys. */
+  /** The member's public key. There are two during a rotation, and none in a cluster without keys. */
   readonly keys: readonly PublicKeyBytes[];
   readonly version: string;
 };
@@ -33,7 +33,7 @@ export type MemberRegistry = {
   /** The identity of the cluster; see `origin.ts`. */
   readonly origin: string;
   readonly revision: number;
-  /** Ordered by name, without removed members. Empty: the reader of this registry was removed. */
+  /** The current members, ordered by name. An empty list tells its receiver that it was removed. */
   readonly entries: readonly RegistryEntry[];
 };
 
@@ -48,15 +48,16 @@ export function votersOf({ entries }: MemberRegistry): RegistryEntry[] {
   return entries.filter(({ desiredRole }) => desiredRole !== "spare");
 }
 
-/** Whether the registry has this name with this data directory. A founder that has never run has none. */
+/** Whether the registry has this name with this data directory, or with no directory recorded yet. */
 export function hasMember(registry: MemberRegistry, { id, directory }: Member): boolean {
   const listed = entryOf(registry, id)?.directory;
   return listed === directory || listed === "";
 }
 
 /**
- * Whether a node with the registry `own`, which `newer` does not list, was never a member. It has taken
- * the place of a founder that `own` says has never run, and that has run with another data directory.
+ * Whether node `id` was never a member, although its own registry lists it. That registry has a
+ * founder of this name that has never run, but `newer` shows that it has run with another
+ * directory.
  */
 export function tookPlaceOfLateFounder(
   own: MemberRegistry | null,
@@ -133,7 +134,7 @@ export function readKeys(reader: ByteReader): PublicKeyBytes[] {
   return readShortList(reader, () => reader.raw(KEY_BYTES).slice());
 }
 
-/** A list after its length (u8). */
+/** Reads a one-byte count, and then that many elements. */
 export function readShortList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   return Array.from({ length: reader.u8() }, () => read(reader));
 }

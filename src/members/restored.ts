@@ -14,31 +14,31 @@ export type RestoreConfig = {
   readonly self: NodeId;
   /** The nodes of `keva.toml`. */
   readonly members: readonly { readonly id: NodeId; readonly location?: Location }[];
-  /** The file is one that `keva join` has written. */
+  /** Whether the configuration file was written by `keva join`. */
   readonly isOfJoinedNode?: boolean;
   /** The operator wants exactly these nodes as founders. */
   readonly asConfigured?: boolean;
 };
 
 export type RestoredMembers = {
-  /** All of them are needed for the first election. */
+  /** The nodes that found the restored cluster. All of them are needed for its first election. */
   readonly founders: readonly NodeId[];
-  /** They are added when they start. */
+  /** The nodes that had joined the old cluster. Each is admitted again when it starts. */
   readonly returning: readonly NodeId[];
-  /** Members of the old cluster that are neither, if the new one has some of its nodes. */
+  /** Members of the old cluster that neither found nor return. Empty if no founder is an old member. */
   readonly leftOut: readonly NodeId[];
 };
 
 /**
- * The new cluster has no revision that the old one had, so that watches and conditions from before
- * are never mistaken. The old cluster would need 230 days with 50,000 writes per second for as many.
+ * A restore skips this many revisions, so that a watch or condition from the old cluster never
+ * matches a new one. At 50,000 writes per second, the old cluster would need 230 days to use them.
  */
 export const REVISIONS_SKIPPED = 1e12;
 
 /** The origin of the registry with which a returning node looks for the founders. */
 const UNKNOWN_ORIGIN = "";
 
-/** `old`: the member registry in the backup. */
+/** Decides who founds a restored cluster and who joins later. `old` is the registry in the backup. */
 export function restoredMembers(
   old: MemberRegistry | null,
   configured: RestoreConfig,
@@ -64,7 +64,8 @@ function foundersOf(
   const founders = old.filter(({ isFounder }) => isFounder);
   const own = old.find(({ id }) => id === self);
   if (members.length > 1 || own?.isFounder) {
-    // The file of the founders still lists those that were replaced, but these have their own now.
+    // The founders' configuration still lists founders that were replaced. Their successors join
+    // later.
     const hasJoined = (id: NodeId) => old.some((one) => one.id === id && !one.isFounder);
     return ok(founders.some(isInPlace) ? listed.filter((id) => !hasJoined(id)) : listed);
   }

@@ -11,7 +11,7 @@ import { listText } from "../base/mod.ts";
 import { isVoter, majority, type Member, type Membership, type NodeId } from "../raft/mod.ts";
 import { entryOf, hasMember, type MemberRegistry, type RegistryEntry } from "./registry.ts";
 
-/** What the leader knows. Registry and membership are committed. */
+/** What the leader knows about the members. `registry` and `membership` are committed. */
 export type LeaderView = {
   readonly registry: MemberRegistry;
   readonly membership: Membership;
@@ -36,7 +36,7 @@ export function matchesRegistry(registry: MemberRegistry, membership: Membership
     );
 }
 
-/** Null if nothing is left to do, or nothing can be done now. */
+/** The next step that brings Raft's membership closer to the registry. Null if none is possible now. */
 export function nextMembershipStep(
   { registry, membership, leader, ready, finishing }: LeaderView,
 ): MembershipStep | null {
@@ -59,7 +59,7 @@ export function nextMembershipStep(
     }
     const fewer = without(voters, entry);
     if (!hasMajority(fewer)) continue;
-    // As a learner it still gets the log, which it needs to answer its open requests.
+    // A demoted voter stays a learner, because it needs the log to answer its open requests.
     if (entry.id !== leader) return change(fewer, [...learners, entry]);
     const to = fewer.filter((one) => ready.has(one.id) && desiredRoleOf(one) === "voter");
     if (to.length > 0) return { kind: "handOver", to: to.map(({ id }) => id) };
@@ -68,8 +68,8 @@ export function nextMembershipStep(
 }
 
 /**
- * Null if the learners are right. Old ones go before new ones come: if both had the same name, a
- * message for the old node could reach the new one.
+ * The corrected list of learners, or null if it is right. Old learners are removed before new ones
+ * are added, because a message for an old node could otherwise reach a new one of the same name.
  */
 function nextLearners(
   registry: MemberRegistry,

@@ -53,12 +53,10 @@ export class Applier {
   #lastUnstored: Position = LOG_START;
   #restoring: SnapshotRef | null = null;
   #loading = false;
-  /**
-   * Payload bytes and entries applied since the last snapshot. They decide when to take the next.
-   */
+  /** Payload bytes and entries applied since the last snapshot. They decide when to take the next. */
   #bytesSince = 0;
   #entriesSince = 0;
-  /** What is left of `replayBytes`. */
+  /** The bytes of `replayBytes` that are not applied yet. */
   #replayBytes: number;
 
   constructor(options: ApplierOptions, kv: KvState) {
@@ -76,7 +74,7 @@ export class Applier {
     return this.#kv.applied;
   }
 
-  /** The applied index after the snapshot that is being loaded. */
+  /** The index that will be applied once the snapshot that is being loaded, if any, is in place. */
   get reaches(): Index {
     return Math.max(this.applied, this.#restoring?.position.index ?? 0);
   }
@@ -137,7 +135,10 @@ export class Applier {
     this.#lastUnstored = { index, term };
   }
 
-  /** Whether a leader has other entries than those that were taken without the log, where Raft checks. */
+  /**
+   * Whether a leader's entries conflict with those that were applied but not stored, which Raft
+   * never saw.
+   */
   contradicts({ previous, entries }: Append): boolean {
     const last = this.#lastUnstored;
     const differs = ({ index, term }: Position) =>
@@ -188,7 +189,8 @@ export class Applier {
     this.#loading = true;
     while (this.#restoring !== null) {
       const ref: SnapshotRef = this.#restoring;
-      // Two states are in memory meanwhile. The history would be lost with the old one anyway.
+      // Two states are in memory during the load, so the old one's history of changes is freed
+      // first.
       const historyBytes = this.#kv.history.sizeBytes;
       this.#kv.clearHistory();
       hooks.onDropped(historyBytes);

@@ -16,7 +16,7 @@ export class ClusterLevel implements Levels {
   readonly max: number;
   #min: number;
 
-  /** `entries`: in the log, but not yet in `state`. */
+  /** `entries` are those in the log that `state` does not include yet. */
   constructor(max: number, state: KvState, entries: readonly Entry[]) {
     this.max = max;
     this.#min = state.level;

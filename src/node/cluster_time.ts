@@ -26,16 +26,16 @@ export type ClockStatus = Pick<
   "clusterTimeMs" | "timeCorrectionMs" | "wallTimeMs" | "clockSet"
 >;
 
-/** How often a follower asks. Within this time, two machines differ by less than a millisecond. */
+/** How often a follower asks the leader for the time. Clocks drift less than 1 ms in this interval. */
 const ASK_INTERVAL_MS = 10_000;
 const ASK_RETRY_MS = 500;
 /** How long a node that needs the clocks of others waits for them. */
 export const CLOCKS_WAIT_MS = 2_000;
 /** How often the clock of this machine is checked. */
 const LOOK_INTERVAL_MS = 1_000;
-/** Clocks that differ by less agree, and a smaller change of a clock is not reported. */
+/** Clocks that differ by less than this count as equal. Smaller changes of a clock are not reported. */
 export const CLOCK_SKEW_MS = 2_000;
-/** A smaller jump is not worth an entry in the log. */
+/** Smaller jumps of cluster time are not recorded in the log. */
 const JUMP_MS_MIN = 60_000;
 
 export class ClusterTime {
@@ -45,7 +45,7 @@ export class ClusterTime {
   #aheadMs: number | null = null;
   /** Wall time minus monotonic time of this machine, at the last check. */
   #wallAheadMs: number;
-  /** The same for the clocks of other nodes; null for an older version, which does not report it. */
+  /** Wall time of other nodes minus our monotonic time. Null for old versions, which do not report it. */
   readonly #othersAheadMs = new Map<NodeId, number | null>();
   /** Since when this node leads without knowing the time. */
   #waitingSince: number | null = null;
@@ -78,20 +78,20 @@ export class ClusterTime {
     };
   }
 
-  /** The jump that this node has made as leader, until it or another change of the setting is stored. */
+  /** The jump of cluster time that this node has made as leader, while it is not yet recorded. */
   get jump(): TimeJump | null {
     if (this.#jump === null) return null;
     const revision = this.#context.state().record("setting", "time")?.revision ?? 0;
     return revision > this.#jump.revision ? null : this.#jump;
   }
 
-  /** What a leader must append before other commands, so that they are applied with the jump known. */
+  /** The command that records the jump. The leader appends it before any other command. */
   get firstCommand(): Write | null {
     const { jump } = this;
     return jump && recordTimeJumpCommand(this.#context.state(), jump);
   }
 
-  /** A command has been applied after `firstCommand`, so that needs no further attempt. */
+  /** Called when a command after `firstCommand` was applied, which shows that the jump is recorded. */
   forgetJump(): void {
     this.#jump = null;
   }
@@ -101,7 +101,7 @@ export class ClusterTime {
     return this.#aheadMs !== null;
   }
 
-  /** Cluster time, which must be known. */
+  /** The present cluster time. Must be called only if `isKnown` is true. */
   nowMs(): number {
     return this.steadyNowMs() + this.#context.state().timeSetting.correctionMs;
   }
@@ -114,7 +114,7 @@ export class ClusterTime {
     return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));
   }
 
-  /** Cluster time on any node. Until it is known, what this node would choose as leader. */
+  /** Cluster time, or while that is unknown, the time that this node would choose as leader. */
   get estimateMs(): number {
     if (this.#aheadMs !== null) return this.nowMs();
     const { timeMs } = this.#context.state();
@@ -153,9 +153,7 @@ export class ClusterTime {
     return this.isKnown;
   }
 
-  /**
-   * `member` can be asked now. After a restart of all nodes, each needs the clocks of the others.
-   */
+  /** Asks a member that has connected for its clock, which is needed after a restart of all nodes. */
   connected(member: NodeId): void {
     if (this.#aheadMs === null) void this.#ask(member);
   }
@@ -181,8 +179,8 @@ export class ClusterTime {
     const { applied: revision, timeMs: fromMs, level, timeSetting } = state();
     const clocks = this.#clocksAheadMs;
     const clocksMs = Math.floor(this.#monotonicMs() + medianOf(clocks));
-    // Cluster time may have been set back to wrong clocks. So as much of the gap does not count as time
-    // that has passed. A correction makes up for it, and moves the expiry times along.
+    // Cluster time may once have been set back to match wrong clocks. That much of the gap is not
+    // counted as elapsed time. A later correction adds it, and moves the expiry times along.
     const gapMs = clocksMs - fromMs;
     const withheldMs = gapMs < CLOCK_SKEW_MS ? 0 : Math.min(gapMs, timeSetting.setBackMs);
     const toMs = clocksMs - withheldMs;
@@ -225,7 +223,7 @@ export class ClusterTime {
   }
 }
 
-/** The median of `times` if as many as a majority of `voters` are close to it, or else null. */
+/** The median of `times` if a majority of the voters has reported a time close to it, or else null. */
 export function majorityTimeMs(times: readonly number[], voters: number): number | null {
   const median = medianOf(times);
   const close = times.filter((ms) => Math.abs(ms - median) < CLOCK_SKEW_MS);

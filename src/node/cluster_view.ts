@@ -1,6 +1,4 @@
-/**
- * Asks members for their status over the links between nodes, with a time limit.
- */
+/** Asks members for their status over the links between nodes, with a time limit. */
 
 import {
   fromUtf8,
@@ -21,7 +19,7 @@ type Question = { readonly to: NodeId; readonly timer: Timer; answer(status?: No
 
 /** How long an answer may take, unless the election timeout is shorter. */
 const ANSWER_MS_MAX = 500;
-/** The pause between two questions about a disk. It doubles, because most syncs are quick. */
+/** The pause between two status requests while a sync is awaited. It doubles, as most syncs are quick. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 100;
 /** By then, a disk has either answered or counts as stalled. */
@@ -107,7 +105,7 @@ export function checkReadiness(
   commit: Index,
   leader?: ReportedMember,
 ): string | null {
-  // First, because whatever else is wrong with it, the operator is about to stop it.
+  // This is checked first, because a drained node is about to be stopped, however healthy it is.
   if (status?.drained === true) return "is drained";
   const followed = status?.leader ? { id: status.leader } : undefined;
   const problem = healthProblemOf({ id: status?.id ?? "", status }, leader ?? followed);

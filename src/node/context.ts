@@ -15,7 +15,7 @@ import type { ClusterLevel } from "./cluster_level.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Failure } from "./types.ts";
 
-/** What the parts ask of the loop in loop.ts. */
+/** The functions of the loop (loop.ts) that the parts of a node may call. */
 export type LoopControl = {
   /** Calls `act`, which changes Raft, and schedules a turn. */
   readonly input: (act: () => void) => void;

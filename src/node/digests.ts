@@ -36,7 +36,7 @@ type Dispute = {
   readonly index: Index;
   readonly since: number;
   isReported: boolean;
-  /** It stays set when the leader changes, so that clients do not see the two states in turns. */
+  /** This stays set when the leader changes, so that clients do not see the two states alternate. */
   differsFromLeader: boolean;
 };
 
@@ -45,7 +45,7 @@ export class Digests {
   readonly #place: { readonly disk: Disk; readonly path: string };
   /** The digests of all nodes, for the latest indexes. */
   readonly #known = new Map<Index, Map<NodeId, string>>();
-  /** The last time since the start that the state was found to be wrong. */
+  /** The latest case, since the start, in which the state of this node was found to be wrong. */
   #wrong: { readonly index: Index; readonly at: number; isReplaced: boolean } | null = null;
   #times = 0;
   /** The last index at which a majority had the same digest. */
@@ -72,7 +72,7 @@ export class Digests {
     return this.#wrong?.isReplaced === false ? this.#wrong.index : null;
   }
 
-  /** The last time that the state was wrong; null: never since the start. */
+  /** The latest case in which the state was wrong, or null if there was none since the start. */
   get wrongData(): Divergence | null {
     if (this.#wrong === null) return null;
     const { at, ...wrong } = this.#wrong;
@@ -138,7 +138,7 @@ export class Digests {
     if (this.divergedAt !== null) this.#requestState();
   }
 
-  /** The log starts at another snapshot now. */
+  /** Called when the log starts at a new snapshot. Removes the marker file if that has the right state. */
   snapshotStored(): void {
     const { wal } = this.#context.directory;
     if (

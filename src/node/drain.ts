@@ -22,7 +22,7 @@ type Other = {
 };
 
 const RETRY_MS = 100;
-/** The part of the time that is not spent on waiting for the other nodes. */
+/** The share of a drain's time limit that is reserved for finishing open requests. */
 const FINISHING_SHARE = 0.3;
 
 export class Drain {
@@ -30,7 +30,7 @@ export class Drain {
   #isDrained = false;
   #isDeciding = false;
   #running: Promise<Result<readonly NodeId[], string>> | null = null;
-  /** The other voters, as they were when this node asked last. */
+  /** The other voters and their statuses at the last check. */
   #others: readonly Other[] = [];
 
   constructor(context: Context) {
@@ -43,16 +43,16 @@ export class Drain {
   }
 
   /**
-   * Whether other nodes must count this one as missing. True already while it decides: of two nodes
-   * that are drained at the same time, at least one notices the other.
+   * Whether other nodes must not count on this one. This is already true while it checks the
+   * others, so that of two nodes that are drained at the same time, at least one notices the other.
    */
   get isLeaving(): boolean {
     return this.#isDrained || this.#isDeciding;
   }
 
   /**
-   * Waits until `deadlineAt` for the other nodes. Returns those that have all data, or the reason why
-   * this node must not be stopped; then it is as before.
+   * Drains this node, and returns the other nodes that have all data. If there are too few of them
+   * until `deadlineAt`, returns the reason and leaves the node as it was.
    */
   async begin(deadlineAt: number): Promise<Result<readonly NodeId[], string>> {
     // A drain in progress may not cover the writes up to this call, so its success is checked again.
@@ -131,7 +131,7 @@ export class Drain {
     return nodes.some((one) => nodes.filter((other) => !isLinkBroken(one, other)).length >= needed);
   }
 
-  /** What each other voter lacks of the entries up to `commit`, or of the ability to store more. */
+  /** Asks the other voters whether they have applied the entries up to `commit`, and can store more. */
   async #look(commit: Index, deadlineAt: number): Promise<Other[]> {
     const { raft, self, cluster } = this.#context;
     const ids = raft.membership.voters.map(({ id }) => id).filter((id) => id !== self);

@@ -1,6 +1,7 @@
 /**
  * Removes expired items and leases. Only the leader does this. It appends a command, and when that is
- * applied, every node removes what has expired in cluster time.
+ * applied, every node removes what has expired in cluster time. Leases are named in the command,
+ * because only the leader knows which ones it spares (lease_grace.ts).
  *
  * Each command removes a limited number of items, and the next one is sent after its outcome. So
  * when many items expire at once, clients can write in between. A command from an outdated leader
@@ -43,7 +44,8 @@ export class Expirer {
     this.#busy = true;
     do {
       const deadlineAt = clock.now() + limits.requestTimeoutMs;
-      // The majority may just have become unreachable, and with it the way of the renewals.
+      // Leases end only if a majority confirms this leader, because renewals may be unable to reach
+      // it.
       const endsLeases = this.#dueLeases().length > 0;
       if (endsLeases && !((await linearize(deadlineAt)).ok && this.#review())) break;
       const due = this.#due(endsLeases);

@@ -35,15 +35,15 @@ type Context = NodeContext & {
   readonly registry: { readonly self: Member; readonly applied: StoredRegistry | null };
 };
 
-/** A node without a link calls more often than this while it runs. */
+/** A peer counts as running for this long after its last call. Running nodes call more often. */
 const PRESENT_MS = 15_000;
-/** A node that is no member cannot be removed, so the report about it ends by itself. */
+/** A report about a non-member is dropped after this time, as no removal would ever clear it. */
 const STRANGER_MS = 3_600_000;
-/** How long a node waits before it stops, so that the others hear why, and all reports are in. */
+/** A node that must halt waits this long, so that it can exchange histories with all others first. */
 const GRACE_MS = 3_000;
 const RUNBOOK = '"Nodes have different histories" in docs/runbooks.md';
 
-/** Why a node serves no clients. `isFinal`: it stops for good. */
+/** Why this node serves no clients. With `isFinal`, it halts and refuses to start again. */
 type Verdict = { readonly reason: string; readonly isFinal: boolean };
 
 type Report = {
@@ -57,9 +57,9 @@ type Report = {
 
 export class Forks {
   readonly #context: Context;
-  /** The reports are kept by data directory, because a node of another cluster may have the name of a member. */
+  /** The histories of other nodes by data directory, because a stranger may have the name of a member. */
   readonly #reports = new Map<string, Report>();
-  /** The peers that have got what `#announced` describes. */
+  /** The peers that have received this node's history since `#announced` last changed. */
   readonly #told = new Set<NodeId>();
   #announced: { starts: readonly TermStart[]; committed: number } = { starts: [], committed: 0 };
   #commitAtTick = 0;
@@ -88,7 +88,10 @@ export class Forks {
     return this.#mayIdentify ? this.#context.node.ports.random.bytes(TERM_ID_BYTES) : EMPTY;
   }
 
-  /** An id needs level 4, which a new cluster gets anyway if its nodes support it. */
+  /**
+   * Whether terms may get ids. That needs level 4, which a new cluster gets if all its nodes
+   * support it.
+   */
   get #mayIdentify(): boolean {
     const { raft, self, links, state, level: { max: levelMax } } = this.#context;
     const { termStarts, membership } = raft;
@@ -105,7 +108,7 @@ export class Forks {
     return this.#verdict?.reason ?? null;
   }
 
-  /** What keeps this node from electing a leader with the nodes that it hears, or null. */
+  /** Describes the fork if this node has no leader and hears nodes of another history. Otherwise null. */
   get problem(): string | null {
     const present = this.#rivals.filter((one) => this.#isPresent(one));
     if (present.length === 0 || this.#context.raft.leader !== null) return null;
@@ -163,7 +166,8 @@ export class Forks {
     const { raft, self } = this.#context;
     const { id, directory } = history.from;
     if (id === self) return false;
-    // The node of that name has been replaced, if the new one has a link.
+    // A new report replaces that of the same directory and, if its sender has a link, those of
+    // namesakes.
     for (const [key, { history: { from } }] of this.#reports) {
       if (key === directory || (from.id === id && this.#isLinked(history.from))) {
         this.#reports.delete(key);
@@ -248,7 +252,7 @@ export class Forks {
       if (report.contradicts) rivals.push(report);
       if (was || !report.contradicts) continue;
       log.error("a node has another history", { node: history.from.id, from: fork.index });
-      // Its copy of this history may be too old to show the contradiction.
+      // The peer gets our history again, because its copy may be too old to show the contradiction.
       this.connected(history.from.id);
     }
     this.#rivals = rivals;
@@ -274,7 +278,7 @@ export class Forks {
       const reason = `${this.#finding(rivals)}, and no majority is left for its own`;
       return { reason, isFinal: true };
     }
-    // With different members, each side can have a majority. Then the restored one gives way.
+    // With different members, each side can have a majority. Then the side that was restored stops.
     const serving = rivals.filter(({ history: theirs }) => {
       if (theirs.origin !== own.origin || !canBothServe(own, theirs)) return false;
       const opponents = [own, ...present.map(({ history }) => history)].filter((one) =>

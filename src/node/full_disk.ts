@@ -28,7 +28,7 @@ export class FullDisk {
   #retryAt = 0;
   /** Size of a snapshot that did not fit. */
   #snapshotBytes = 0;
-  /** The term of this leader if no entry of it could be committed yet, and since when. */
+  /** As leader: the term in which no entry could be committed yet, and since when that is so. */
   #stuck: { readonly term: Term; readonly since: number } | null = null;
   /** The applied index that this node has reported last. */
   #reported: Index | null = null;
@@ -62,9 +62,7 @@ export class FullDisk {
     this.#report();
   }
 
-  /**
-   * Asks the leader for committed entries at every tick, and looks for free space once a second.
-   */
+  /** Asks the leader for committed entries at every tick, and looks for free space once a second. */
   tick(): void {
     if (this.#context.raft.role === "leader" && this.refusal !== null) this.#handOver();
     if (!this.#isFull) return;
@@ -75,9 +73,7 @@ export class FullDisk {
     directory.wal.retry(Math.max(this.#snapshotBytes, raft.unwrittenBytes));
   }
 
-  /**
-   * Asks for more entries at once if the last ones were applied, or if a read waits for `wanted`.
-   */
+  /** Asks for more entries at once if the last ones were applied, or if a read waits for `wanted`. */
   applied(wanted: Index): void {
     const { reaches: applied } = this.#context.applier;
     if (this.#isFull && (applied !== this.#reported || wanted > applied)) this.#report();
@@ -88,7 +84,7 @@ export class FullDisk {
     const { diskFull, applied, lastIndex } = decodeStatus(bytes) ?? {};
     if (diskFull !== true || !Number.isSafeInteger(applied)) return void this.#others.delete(from);
     this.#others.set(from, { at: this.#context.clock.now(), applied: applied as Index });
-    // It asks at every tick, so on a slow link copies of the same entries would pile up.
+    // The node reports at every tick, so on a busy link copies of the same entries would pile up.
     if (!this.#context.links.isBusy(from)) this.#context.raft.sendCommitted(from, applied as Index);
     if (Number.isSafeInteger(lastIndex)) this.#context.raft.endsAt(from, lastIndex as Index);
   }

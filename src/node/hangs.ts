@@ -2,7 +2,7 @@
 
 import { type Clock, limits } from "../base/mod.ts";
 
-/** The time in which a node reads what has queued up in its sockets. */
+/** The time that a node needs after a hang to read the requests that have queued up in its sockets. */
 const BACKLOG_MS = 1_000;
 
 export class HangDetector {

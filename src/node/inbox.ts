@@ -133,7 +133,7 @@ export class Inbox {
   }
 }
 
-/** What nodes of different histories still tell each other, so that both can report the fork. */
+/** Whether the message is accepted even from a node with another history, so both can report the fork. */
 function isForRivals(message: PeerMessage): boolean {
   if (message.kind === "statusReply") {
     return message.id !== KEY_REPORT_ID && message.id !== UNREQUESTED_STATUS_ID;

@@ -23,19 +23,22 @@ export type LeaseGraceContext = NodeContext & {
   readonly fullDisk: FullDisk;
 };
 
-/** The leases that had expired at `dueMs` have had `servedMs` of a working cluster since then. */
+/** The leases that had expired at `dueMs` have used `servedMs` of their grace; `storedMs` is recorded. */
 type Served = { readonly dueMs: number; servedMs: number; storedMs: number };
 
 const RECORD = { of: "setting", name: "grace" } as const;
 const STORE_INTERVAL_MS = 1_000;
 
-/** All times are steady times. */
+/** All times in this class are steady times, which corrections of cluster time do not change. */
 export class LeaseGrace {
   readonly #context: LeaseGraceContext;
   #term = 0;
   #tickedMs = 0;
   #interruptedMs = 0;
-  /** The last applied entry and its time, and an entry whose way through the log is being timed. */
+  /**
+   * The last applied entry with its time, and an entry for which the delay until it is applied is
+   * measured.
+   */
   #applied = { index: 0, atMs: 0 };
   #timed = { index: 0, atMs: 0 };
   #served: Served | null = null;
@@ -69,7 +72,7 @@ export class LeaseGrace {
     else if (!this.#isServed(first)) this.#served = { dueMs: nowMs, servedMs: 0, storedMs: 0 };
   }
 
-  /** Whether `lease`, which has expired, stays for now. */
+  /** Whether the expired `lease` is still within its grace period. */
   spares(lease: Lease): boolean {
     const servedMs = this.#isServed(lease) ? this.#served?.servedMs ?? 0 : 0;
     const graceMs = Math.min(limits.leaseGraceMs, lease.ttlMs / 2);

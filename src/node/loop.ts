@@ -91,7 +91,7 @@ export class Loop implements LoopControl {
 
   // --- Turns -------------------------------------------------------------------------------------
 
-  /** Runs `act`, which gives Raft something new, and makes sure that a turn follows. */
+  /** Runs `act`, which passes input to Raft, and schedules a turn. */
   input(act: () => void): void {
     if (this.#stopped) return;
     act();
@@ -139,7 +139,10 @@ export class Loop implements LoopControl {
     parts.collector.reviewRole();
   }
 
-  /** Turns that follow each other directly would delay the messages of an election. */
+  /**
+   * Without a leader, the next turn first yields, so that it does not delay the messages of an
+   * election.
+   */
   #applyMoreSoon(): void {
     if (this.parts.raft.leader !== null) return this.schedule();
     void this.#options.ports.clock.yield().then(() => this.schedule());
@@ -164,8 +167,8 @@ export class Loop implements LoopControl {
     this.input(() => parts.forks.tick());
     if (this.#stopped) return; // it was removed, or its history cannot go on
     parts.digests.tick();
-    // If no other node could lead before, one may be able to now.
-    // A fork or a second cluster concerns the followers too, so they would only hand it back.
+    // A leader that serves no clients keeps trying to hand over. It does not after a fork or with a
+    // second cluster, because the followers have the same problem and would hand leadership back.
     const isShared = parts.forks.verdict !== null || parts.outage.objection !== null;
     const isUnfit = parts.outage.failure !== null && !members.isJoining &&
       !isShared && raft.role === "leader";
@@ -202,9 +205,7 @@ export class Loop implements LoopControl {
 
   // --- Shutdown ----------------------------------------------------------------------------------
 
-  /**
-   * Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node.
-   */
+  /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */
   async stop(timeoutMs: number): Promise<void> {
     const { backups, raft } = this.parts;
     if (this.#stopping) return;
@@ -260,7 +261,7 @@ export class Loop implements LoopControl {
     this.haltForGood(`${finding}; ${remedies[damage]}`);
   }
 
-  /** Writes the reason to disk, so that a restart by a service manager is refused. */
+  /** Halts and writes the reason to disk, because a service manager restarts the node within seconds. */
   haltForGood(reason: string): void {
     if (this.#stopped) return;
     const { ports: { disk, log }, directory: path } = this.#options;

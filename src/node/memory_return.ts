@@ -1,6 +1,6 @@
 /**
- * Decides when memory goes back to the system: after many items were deleted or replaced by a snapshot,
- * and when little of it is left.
+ * Decides when the process gives memory back to the system: after the items have shrunk by a
+ * quarter or were replaced by a snapshot, and when the process is near its memory limit.
  */
 
 import type { Clock, Process } from "../base/mod.ts";

@@ -50,13 +50,13 @@ type Context = NodeContext & {
 
 /** Recent percentiles cover the last one to two periods of this length. */
 const PERIOD_MS = 60_000;
-/** The median of fewer syncs says little about a disk. */
+/** With fewer syncs than this, the status reports no median of their duration. */
 const SYNCS_MIN = 5;
 /** The outages that an operator has caused. Every other one is a problem of the node. */
 const PLANNED = [failures.drained(null), failures.leaving(null), failures.joining(null, null)];
 
 export class NodeMetricsCollector {
-  /** Set by what serves the clients, which starts later. */
+  /** Reports on the clients. The HTTP server sets it, because that starts after the node. */
   clients: (() => ClientsStatus) | undefined;
   readonly #context: Context;
   readonly #resources: Resources;
@@ -86,9 +86,7 @@ export class NodeMetricsCollector {
     this.#recentSyncMs = new RecentHistogram(context.directory.wal.meters.syncMs);
   }
 
-  /**
-   * Called by the node's timer. Its delay is the delay of everything that waits for the event loop.
-   */
+  /** Called by the node's timer. Its delay is the delay of everything that waits for the event loop. */
   ticked(nowMs: number): void {
     const { tickMs } = this.#context;
     this.#loopDelayMs.observe(Math.max(0, nowMs - this.#tickDueAt));
@@ -101,7 +99,7 @@ export class NodeMetricsCollector {
     this.#recentSyncMs.startPeriod();
   }
 
-  /** An AppendEntries message with this many entries is sent. */
+  /** Records the number of entries in an AppendEntries message that is being sent. */
   appended(entryCount: number): void {
     if (entryCount > 0) this.#appendEntries.observe(entryCount);
   }
@@ -131,8 +129,8 @@ export class NodeMetricsCollector {
   }
 
   /**
-   * The status for somebody who relies on this node. An idle node would not notice that its disk hangs,
-   * so the question starts a probe.
+   * The status for a caller that must know whether the disk works. An idle node would not notice a
+   * hanging disk, so this starts a test sync if there was no sync recently.
    */
   probedStatus(): NodeStatus {
     const { wal } = this.#context.directory;
@@ -143,7 +141,7 @@ export class NodeMetricsCollector {
     return { ...status, syncedAgoMs: Math.floor(syncedAgoMs) };
   }
 
-  /** What only operators need. The node itself decides nothing by it. */
+  /** The fields of the status that only operators need. */
   #details(): Partial<NodeStatus> {
     const { node, links, members, applier, outage } = this.#context;
     const location = ownLocation(node);
@@ -284,7 +282,10 @@ type Measured = Pick<
 /** How long a measurement of the resources is kept. */
 const KEPT_MS = 5_000;
 
-/** What a node uses of its machine. Every open web page asks for it, so it is measured rarely. */
+/**
+ * Measures the node's use of memory, files and disk. Results are cached, as each open web page asks
+ * for them.
+ */
 class Resources {
   readonly #node: NodeOptions;
   #measured: Measured = {};
@@ -295,7 +296,7 @@ class Resources {
     this.#node = node;
   }
 
-  /** The last known figure if the disk does not tell. */
+  /** The free space of the disk, or the last known value if it cannot be read. */
   get diskFreeBytes(): number {
     const { directory, ports: { disk } } = this.#node;
     return this.#freeBytes = unlessDiskFails(() => disk.freeBytes(directory)) ?? this.#freeBytes;
@@ -317,7 +318,7 @@ class Resources {
   }
 }
 
-/** Storage reports what is wrong with a disk, and a status is wanted most of all then. */
+/** Ignores disk errors, because storage reports them and the status must still be available. */
 function unlessDiskFails<T>(measure: () => T): T | undefined {
   try {
     return measure();

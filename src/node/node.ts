@@ -124,7 +124,7 @@ export class Node implements Replica {
     return err(failures.diskFull(reason, raft.leader));
   }
 
-  /** The state of this node in the Raft protocol. Cheap. */
+  /** The state of this node in the Raft protocol. It is cheap to read. */
   get consensus(): RaftStatus {
     return this.parts.raft.status;
   }
@@ -160,7 +160,7 @@ export class Node implements Replica {
     return this.parts.registry.newest;
   }
 
-  /** Takes `registry` if it is a newer one of this cluster. It must come from a trusted source. */
+  /** Adopts `registry` if it is newer than this node's. It must come from a trusted source. */
   learnRegistry(registry: MemberRegistry): void {
     if (this.registry !== null) this.parts.registry.learn(registry);
   }

@@ -1,6 +1,4 @@
-/**
- * The options of a node.
- */
+/** The options of a node. */
 
 import {
   type Address,
@@ -34,13 +32,13 @@ export type Ports = {
 
 export type NodeMember = { readonly id: NodeId; readonly location: Location };
 
-/** A host that begins with an underscore is the name of SRV records. */
+/** A name under which members may be found. A host that begins with an underscore names SRV records. */
 export type Seed = { readonly host: string; readonly port?: number };
 
 export type MemorySettings = {
   /** Memory for the latest changes. Absent: the defaults in `base/limits.ts`. */
   readonly historyBytes?: number | undefined;
-  /** What the process may use. Absent: what the system says. */
+  /** The memory that the process may use. Absent: the limit that the system reports. */
   readonly memoryBytes?: number | undefined;
   /** How much data this node accepts. Absent: it follows from the memory. */
   readonly quotaBytes?: number | undefined;
@@ -57,7 +55,7 @@ export type NodeOptions = {
   readonly clusterName: string;
   /** All nodes of the configuration, including this one. They are the voters of a new cluster. */
   readonly members: readonly NodeMember[];
-  /** False: the node does not start without data. */
+  /** If false, the node refuses to start without data, instead of founding a cluster. */
   readonly mayFound?: boolean | undefined;
   /** How many of `members` must run to found a new cluster. Absent: all. */
   readonly bootstrap?: "all" | "majority" | undefined;
@@ -67,13 +65,13 @@ export type NodeOptions = {
   readonly seeds?: readonly Seed[] | undefined;
   /** A spare replaces a voter that is silent for so long. Absent: never. */
   readonly replaceAfterMs?: number | undefined;
-  /** Passed on to invited nodes. */
+  /** The settings that invitations pass on to new nodes. */
   readonly sharedSettings?: Readonly<Record<string, string>>;
   /** The key of this node, and the keys of the other nodes. Absent: links are not authenticated. */
   readonly keys?: {
     readonly endpoint: SecureEndpoint;
     readonly own: PublicKeyBytes;
-    /** The private key that is in use, in any form of text. */
+    /** Returns the private key that is in use, as text. Receipts are derived from it. */
     readonly privateKey: () => string;
     readonly authorised: KeysByNode;
     /** In these two functions, `secret` is the 32 bytes of a private key. */
@@ -98,7 +96,7 @@ export type NodeOptions = {
   readonly onHalt: (reason: string, permanence?: HaltPermanence) => void;
 };
 
-/** `isPermanent`: starting the node again cannot help until an operator has acted. */
+/** `isPermanent` means that restarting the node cannot help until an operator has acted. */
 export type HaltPermanence = { readonly isPermanent?: boolean };
 
 export function ownLocation({ self, members }: NodeOptions): Location {
@@ -107,7 +105,7 @@ export function ownLocation({ self, members }: NodeOptions): Location {
   return member.location;
 }
 
-/** Nodes with the same cluster name belong together. */
+/** The id that nodes compare in handshakes. It is a hash of the cluster's name. */
 export function clusterId(hash: Hash, name: string): Uint8Array {
   return hash.sha256(utf8(name)).slice(0, 16);
 }

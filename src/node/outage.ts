@@ -59,14 +59,17 @@ export class Outage {
     this.review();
   }
 
-  /** Only clients are refused for this: the node must be able to admit the second voter. */
+  /**
+   * The failure for clients while a second voter is awaited. The node can still write, to admit
+   * that voter.
+   */
   get lackOfVoters(): Failure | null {
     const { node, raft: { membership, leader } } = this.#context;
     if (!node.needsTwoVoters || membership.voters.length !== 1) return null;
     return failures.joining(leader, "the cluster has one voter, and waits for a second one");
   }
 
-  /** Called when one of the reasons may have changed. */
+  /** Notifies the listeners. Called whenever a reason for an outage may have appeared or gone. */
   review(): void {
     const { failure } = this;
     if (failure?.code === "dataWrong") {

@@ -125,7 +125,8 @@ export class Parts implements NodeContext {
         read: (from, terms, purpose) => {
           const read = directory.wal.read(from, terms, purpose);
           if (read.ok) return read;
-          // A follower can get a snapshot instead. Without an entry to apply, Raft halts.
+          // If the entry was to be sent, a snapshot replaces it. If it was to be applied, Raft
+          // halts.
           if (purpose === "send") {
             this.snapshots.replaceLog(from, read.error);
             this.scrubber.suspectLog();

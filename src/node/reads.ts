@@ -62,7 +62,7 @@ export class Reads {
     }
   }
 
-  /** `problem` says why this node knows no leader, or is null. */
+  /** Fails the reads whose deadline has passed. `problem` says why there is no leader, if that is known. */
   expire(nowMs: number, leader: NodeId | null, problem: string | null): void {
     const failure = leader === null
       ? failures.noLeader(null, problem)

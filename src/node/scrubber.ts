@@ -15,11 +15,11 @@ type Rest = { readonly share: number; readonly msMin: number };
 
 const BETWEEN_PASSES: Rest = { share: 4, msMin: 10_000 };
 const BETWEEN_PIECES: Rest = { share: 10, msMin: 8 };
-/** For files that a repair or a follower waits for. */
+/** The shorter rest for files that a repair or a follower is waiting for. */
 const BETWEEN_URGENT_PIECES: Rest = { share: 1, msMin: 0 };
-/** So that a pass also ends on a busy machine. */
+/** Rests are limited, so that a pass over all files also ends on a busy machine. */
 const PIECE_REST_MS_MAX = 100;
-/** How often the place of the directory is checked, and repairs take their next step. */
+/** How often the node checks that its directory is still in place, and continues repairs. */
 const REVIEW_MS = 500;
 
 export class Scrubber {
@@ -60,7 +60,7 @@ export class Scrubber {
     if (clock.now() >= this.#passAt) this.#run("pass", () => this.#pass());
   }
 
-  /** A snapshot could not be sent, or its receiver has found it damaged. */
+  /** Checks the snapshots at once, because one could not be sent or its receiver found it damaged. */
   suspectSnapshot(): void {
     const { scrub } = this.#context.directory;
     this.#run(
@@ -69,12 +69,12 @@ export class Scrubber {
     );
   }
 
-  /** An entry could not be read. */
+  /** Starts a pass over all files as soon as possible, because a log entry could not be read. */
   suspectLog(): void {
     this.#passAt = 0;
   }
 
-  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  /** Ends all checks and repairs, so that the lock of the directory can be released. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const wake of this.#sleepers) wake();

@@ -19,12 +19,12 @@ import type { Failure } from "./types.ts";
 
 type Context = NodeContext & { readonly time: ClusterTime; readonly cluster: ClusterView };
 
-/** How often the leader compares the clocks while it may have to correct, and while it seems so. */
+/** How often the leader compares the clocks while a correction is possible, and while one is likely. */
 const REVIEW_MS = 5_000;
 const SUSPECT_REVIEW_MS = 500;
 /**
- * A start after a stop that seems so long may have wrong clocks. So what it finds expired stays for the
- * time that a machine usually needs to synchronise its clock.
+ * If a start finds that so much time has passed, the clocks may be wrong. Items that seem expired
+ * are then kept for `HOLD_MS`, in which a machine usually synchronises its clock.
  */
 const LONG_STOP_MS = 600_000;
 const HOLD_MS = 20_000;
@@ -37,7 +37,7 @@ const BUSY = "Another change of cluster time is under way; try again.";
 export class TimeCorrection {
   readonly #context: Context;
   #isBusy = false;
-  /** The corrections that are under way. Between their steps, cluster time is still wrong. */
+  /** The number of corrections that are under way. Between their steps, cluster time is still wrong. */
   #correcting = 0;
   #reviewed = { term: 0, at: -Infinity };
 
@@ -70,8 +70,8 @@ export class TimeCorrection {
   }
 
   /**
-   * Sets cluster time to the clocks, unless they are close to it, and returns by how much. This node must
-   * be up to date. With `isUnasked`, it goes only as far as the leader may by itself.
+   * Sets cluster time to the clocks, unless they are close to it, and returns by how much. This
+   * node must be up to date. With `isUnasked`, it makes only the corrections that need no operator.
    */
   async correct(deadlineAt: number, isUnasked = false): Promise<Result<number, string | Failure>> {
     const { clock, log, time, state, execute } = this.#context;
@@ -130,7 +130,7 @@ export class TimeCorrection {
     return furtherMs < CLOCK_SKEW_MS ? offMs : offMs - furtherMs;
   }
 
-  /** Whether this machine's clock says that the end of a jump has not come yet. */
+  /** Whether cluster time has jumped to a time that is still in the future by this machine's clock. */
   get #isSuspect(): boolean {
     const { clock, state } = this.#context;
     return state().timeSetting.jumps.some(({ toMs }) => clock.wallTime() + CLOCK_SKEW_MS < toMs);
@@ -142,7 +142,7 @@ export class TimeCorrection {
     this.#isBusy = false;
   }
 
-  /** Any command that this leader appends takes the jump into the log. */
+  /** Records the jump by an empty command, before which the leader appends `ClusterTime.firstCommand`. */
   async #noteJump(deadlineAt: number): Promise<void> {
     const { time, execute } = this.#context;
     if ((await execute({ checks: [], mutations: [] }, deadlineAt)).ok) time.forgetJump();

@@ -28,13 +28,13 @@ import type {
 /** The state at one moment as a snapshot file. */
 export type Backup = {
   readonly cluster: string;
-  /** Made from the name and the epoch, so clusters may share it. In hexadecimal. */
+  /** The cluster id in hexadecimal. It is made from the name and the epoch, so clusters may share it. */
   readonly clusterId: string;
-  /** The identity of the cluster, which no other has. During bootstrap, `clusterId`. */
+  /** The unique identity of the cluster. During the bootstrap it equals `clusterId`. */
   readonly origin: string;
-  /** The last write that it contains. */
+  /** The revision of the last write that the backup contains. */
   readonly revision: number;
-  /** The bytes of the file, in order. They are made as they are read, and valid until the next. */
+  /** The bytes of the file, in order. Each piece is made on demand, and is valid until the next is read. */
   readonly frames: Iterator<Uint8Array, void>;
   /** Wait for this before each frame, so that the clients of the node are not delayed. */
   pause(): Promise<void>;
@@ -78,7 +78,7 @@ export interface Replica {
   readonly id: NodeId;
   /** This node was invited, and is none of the founders. */
   readonly hasJoined: boolean;
-  /** The identity of its cluster. Null while that is being founded. */
+  /** The unique identity of the cluster. Null while the cluster is being founded. */
   readonly origin: string | null;
   /** The process did not run until a moment ago, so requests that arrive now may be old. */
   readonly hasHung: boolean;
@@ -96,7 +96,7 @@ export interface Replica {
   linearize(deadlineAt: number): Promise<Result<void, Failure>>;
   /** The replicated state after the last applied entry. */
   readonly state: KvState;
-  /** The leader that this node knows, and its own term. */
+  /** The leader that this node knows, or null. */
   readonly leader: NodeId | null;
   readonly term: number;
   /** Whether this node leads, or has links with the leader in both directions. */
@@ -110,7 +110,7 @@ export interface Replica {
   correctTime(deadlineAt: number): Promise<Result<number, string | Failure>>;
   /** The highest level that each member supports; null while it cannot be reached. */
   levels(): ReadonlyMap<NodeId, number | null>;
-  /** Raises the level of the cluster, which all its members must support. */
+  /** Raises the level of the cluster. All members must support the new level. */
   raiseLevel(level: number, deadlineAt: number): Promise<Result<Outcome, Failure>>;
   /** Why this node serves no clients although it runs, or null. */
   readonly outage: Failure | null;
@@ -123,7 +123,7 @@ export interface Replica {
   drain(deadlineAt: number): Promise<Result<readonly NodeId[], string>>;
   /** Returns this node to service. */
   endDrain(): Promise<void>;
-  /** The present state. Fails while it is ahead of this node's log, as on a full disk. */
+  /** Begins a backup of the present state. Fails while that is ahead of the log, as on a full disk. */
   backup(): Result<Backup, Failure>;
   /** Notifies its listeners once per turn in which entries were applied. */
   readonly advances: ChangeNotifier;
@@ -139,12 +139,12 @@ export interface Replica {
   linkKeys(): LinkKeys;
   /** The members, as far as this node knows them. */
   memberList(): MemberList;
-  /** Notifies its listeners when that list may have changed. */
+  /** Notifies its listeners when the result of `memberList` may have changed. */
   readonly memberChanges: ChangeNotifier;
   readonly memberOperations: MemberOperations;
-  /** The status of this node. Cheap. */
+  /** The status of this node. It is cheap to compute. */
   status(): NodeStatus;
-  /** The same when it is known whether the disk answers, which takes up to `limits.diskStallMs`. */
+  /** The status after a test of whether the disk answers, which takes up to `limits.diskStallMs`. */
   checkedStatus(): Promise<NodeStatus>;
   /** The counters and measurements of this node since its start. */
   metrics(): NodeMetrics;
@@ -159,7 +159,7 @@ export type MemberChangeOptions = {
   readonly deadlineAt: number;
   /** Members and invitations that are newer than this revision are left alone. */
   readonly asOf: number;
-  /** The name of the record of the caller's token or certificate. An invitation ends with it. */
+  /** The record name of the caller's token or certificate. Revoking that ends the caller's invitations. */
   readonly author: string | null;
 };
 
@@ -189,14 +189,14 @@ export type MemberError = Omit<Failure, "code"> & {
     | "outdated"
     | "upgradeIncomplete"
     | "recordsFull";
-  /** For a new node that may choose again. */
+  /** Set if a new node could be admitted with another name or address. */
   readonly conflict?: "name" | "address";
 };
 
 export type NewInvitation = {
   readonly name: NodeId;
   readonly invitation: Secret;
-  /** In cluster time. */
+  /** When the invitation expires, in cluster time. */
   readonly expiresMs: number;
 };
 
@@ -210,9 +210,9 @@ export type NodeMetrics = {
   readonly status: NodeStatus;
   /** Time of the start, by the clock of the machine. */
   readonly startedAtMs: number;
-  /** How often that clock has been changed since. */
+  /** How often the clock of the machine has been set since the start. */
   readonly clockTimesSet: number;
-  /** How often its data was wrong since. */
+  /** How often the node's data has differed from the majority's since the start. */
   readonly timesDiverged: number;
   readonly members: {
     readonly listed: readonly ListedMember[];
@@ -220,15 +220,15 @@ export type NodeMetrics = {
   };
   readonly raft: {
     readonly leaderChanges: number;
-    /** Elections of this node. */
+    /** The number of elections that this node has started. */
     readonly elections: number;
     /** Messages ignored because they were stale, misdirected or malformed. */
     readonly ignored: number;
-    /** Confirmations, as leader, that it still leads. */
+    /** How often this node, as leader, has confirmed for reads that it still leads. */
     readonly readRounds: number;
     /** On the leader: the last index up to which each follower's synced log equals its own. */
     readonly matched: ReadonlyMap<NodeId, number>;
-    /** Number of entries in each message that has any. */
+    /** The number of entries in each AppendEntries message that is not empty. */
     readonly appendEntries: Distribution;
   };
   readonly wal: WalStatus & { readonly syncMs: Distribution; readonly frameEntries: Distribution };

@@ -46,7 +46,7 @@ export class AuthorityFiles {
     this.#log = log;
   }
 
-  /** A damaged copy is ignored, because the state has it too. Somebody else's `ca.pem` is refused. */
+  /** Reads the stored authority. Ignores a damaged copy, but fails if `ca.pem` is of another authority. */
   read(): Result<Stored<ClusterTrust> | undefined, string> {
     if (this.#isPemForeign()) {
       return err(
@@ -59,7 +59,7 @@ export class AuthorityFiles {
     return ok(copy?.ok ? copy.value : undefined);
   }
 
-  /** Does nothing while a write is under way, and logs failures. Call it regularly. */
+  /** Writes `trust` to the files unless they have it, and logs failures. Call it regularly. */
   keep(trust: Stored<ClusterTrust>): void {
     if (trust === this.#written || this.#writing !== undefined) return;
     this.#writing = this.#write(trust).then((problem) => {
@@ -77,7 +77,7 @@ export class AuthorityFiles {
     await this.#writing;
   }
 
-  /** Returns why it has failed, or null. */
+  /** Writes both files. Returns the reason of a failure, or null. */
   async #write(trust: Stored<ClusterTrust>): Promise<string | null> {
     const copied = await this.file.store(encodeTrust(trust));
     if (!copied.ok) return describeStorageError(copied.error);
@@ -98,7 +98,7 @@ export class AuthorityFiles {
       blocks.value.some(({ bytes }) => !namesClusterAuthority(bytes));
   }
 
-  /** Empty if it cannot be read. */
+  /** The text of `ca.pem`, or an empty string if the file cannot be read. */
   #readPem(): string {
     try {
       return latin1Text(this.#place.disk.read(this.#pemPath, PEM_BYTES_MAX));

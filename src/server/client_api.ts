@@ -67,7 +67,8 @@ export async function openClientApi(
   const { config, ports, log } = options;
   const operator = await operatorToken(config, ports);
   if (!operator.ok) return operator;
-  // Otherwise clients would meet the tokens and rules of the last snapshot.
+  // The log is applied first, or clients would be checked by the outdated tokens and rules of the
+  // snapshot.
   if (isAuthenticated(config)) await backend.node.replayed;
   const policy = await policyOf(options, backend.node);
   if (!policy.ok) return policy;

@@ -45,7 +45,10 @@ export type ClusterTlsOptions = {
   readonly lifetimeMs: number;
   readonly replica: Replica;
   readonly log: Log;
-  /** If these have a certificate, clients get it instead of one from the authority. */
+  /**
+   * Credentials from files. If they include a certificate, it is used instead of one from the
+   * authority.
+   */
   readonly files: TlsFiles;
 };
 
@@ -63,7 +66,7 @@ type OwnCertificate = Pick<TlsCredentials, "certificate" | "privateKey"> & {
 
 /** The wall clock may jump, so it is checked regularly. A timer for the renewal could be late. */
 const CHECK_INTERVAL_MS = 1_000;
-/** A new cluster raises its level within this time. */
+/** A new cluster has raised its level within this time, so a low level is reported only afterwards. */
 const LEVEL_WAIT_MS = 5_000;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
@@ -71,7 +74,7 @@ export class ClusterTls implements AuthorityInUse {
   readonly #options: ClusterTlsOptions;
   readonly #store: AuthorityFiles;
   #files: TlsFiles;
-  /** Its revision is -1 while the authority is the node's own. */
+  /** The authority in use. Its revision is -1 while it is the node's temporary one. */
   #trust: Stored<ClusterTrust>;
   #own: OwnCertificate | undefined;
   #port: TlsPort | undefined;
@@ -126,7 +129,10 @@ export class ClusterTls implements AuthorityInUse {
     return hasCertificate(this.#files) || this.certificates !== null;
   }
 
-  /** From now on it keeps `port` up to date. Undefined: the node has no port for clients. */
+  /**
+   * Starts to keep the certificate of `port` up to date. `port` is undefined if the node serves no
+   * HTTP.
+   */
   start(port: TlsPort | undefined): void {
     const { replica, ports: { clock } } = this.#options;
     this.#port = port;
@@ -179,7 +185,7 @@ export class ClusterTls implements AuthorityInUse {
     return this.#trust.revision >= 0;
   }
 
-  /** Any node may do it, because the leader of a cluster that adopts it may lack the setting. */
+  /** Creates the cluster's authority. Any node does this, because the leader may not have the setting. */
   async #create(): Promise<void> {
     const { ports, replica, log } = this.#options;
     this.#isCreating = true;
@@ -223,7 +229,8 @@ export class ClusterTls implements AuthorityInUse {
   get #hosts(): string[] {
     const { config, replica } = this.#options;
     const { self } = config;
-    // Such a node is reached at the address that `keva member move` has recorded.
+    // A node with a wildcard address is reached at the address that `keva member move` has
+    // recorded.
     const listed = isWildcard(self.address)
       ? replica.memberList().members.find(({ id }) => id === self.identity)?.clientAddress
       : undefined;

@@ -16,7 +16,7 @@ import { MemoryNetwork } from "../memory/mod.ts";
 import { realPorts } from "../platform/mod.ts";
 
 export type OpenOptions = {
-  /** For the data of the node. Created if it does not exist. */
+  /** The data directory of the node. It is created if it does not exist. */
   readonly directory: string;
   /** Absent: nothing is logged. */
   readonly log?: Log;
@@ -33,13 +33,13 @@ type Alone = {
 type OneOfMany = {
   /** The text of `keva.toml`. */
   readonly config: string;
-  /** The `identity` of this node's `[[node]]` in it. */
+  /** The `identity` of this node's `[[node]]` table in `config`. */
   readonly identity: string;
   /** Serve HTTP at its `user_port`. Absent: true. */
   readonly http?: boolean;
 };
 
-/** For a cluster of one. Its ports only exist in memory, unless `port` is set. */
+/** The node of a single-node cluster. Its ports exist only in memory, unless the option `port` is set. */
 const ALONE = { identity: "keva", address: "127.0.0.1", peerPort: 1, userPort: 2 };
 
 /** Throws an Error if the options are not valid. */
@@ -93,7 +93,7 @@ function orThrow<T>(result: Result<T, Problem | Problem[]>): T {
   throw new Error([result.error].flat().map(problemText).join("\n"));
 }
 
-/** Discards everything. */
+/** A log that discards all messages. */
 export const silentLog: Log = {
   debug: () => {},
   info: () => {},

@@ -23,18 +23,13 @@ import { type Node, type NodeMember, type StartError, startNode } from "../node/
 import { groupKeysByNode, KeyRing } from "../service/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 
-/**
- * Always allowed, however low the limit on open files is, so that an operator can find the problem.
- */
+/** This many clients are allowed however few files may be opened, so an operator can find the problem. */
 const CONNECTIONS_MIN = 8;
-/**
- * After this time, `stop` answers pending requests with an error, which says whether a write may
- * happen.
- */
+/** After this time, `stop` fails pending requests with an error that says whether a write may happen. */
 const STOP_TIMEOUT_MS = 3_000;
-/** Longer, so that these answers are still sent. */
+/** The HTTP server waits longer than `STOP_TIMEOUT_MS`, so that those errors are still sent. */
 const DRAIN_TIMEOUT_MS = 4_000;
-/** For a node that has halted, and only refuses requests. */
+/** How long a halted node keeps its connections, in order to refuse the requests on them. */
 const REFUSING_TIMEOUT_MS = 2_000;
 
 type Parts = {
@@ -46,9 +41,9 @@ type Parts = {
 };
 
 export class KevaNode {
-  /** For clients, if the node serves HTTP. */
+  /** The address for clients, if the node serves HTTP. */
   readonly userAddress: Address;
-  /** For the other nodes. */
+  /** The address for the other nodes. */
   readonly peerAddress: Address;
   /** Resolves with the reason if the node has to stop by itself, for example after a disk error. */
   readonly done: Promise<string>;
@@ -113,7 +108,8 @@ export class KevaNode {
       replaceAfterMs: config.cluster.replaceAfterMs,
       sharedSettings: {
         ...config.sharedSettings,
-        // Also for a configuration that a program has made: no member may serve strangers.
+        // This is set even if a program made the configuration, so that no new member serves
+        // strangers.
         ...isAuthenticated(config) && { "access.clients": "authenticated" },
         wait_time: String(config.self.electionTimeoutMs / 1000),
       },

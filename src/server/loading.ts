@@ -1,6 +1,7 @@
 /**
- * What a node shows while it loads much data: its progress in the log, and a port for probes. A
- * quick start shows neither, because programs may take an open port for a node that has started.
+ * Logs the progress of a long start, and opens the port for clients so that health probes get
+ * answers. A quick start does neither, because programs may take an open port to mean that the node
+ * is ready.
  */
 
 import type { HttpServer } from "../api/mod.ts";
@@ -8,7 +9,7 @@ import type { Clock, Log, Result, Timer } from "../base/mod.ts";
 import type { Node } from "../node/mod.ts";
 import type { LoadStep } from "../storage/mod.ts";
 
-/** With less data, a start is slow only because the machine is busy. */
+/** Progress is shown only from this much data on. With less, only a busy machine makes a start slow. */
 const LARGE_BYTES = 32 * 1024 * 1024;
 const INTERVAL_MS = 2_000;
 /** Requests on their way get this time to be refused, so that their clients know that they had no effect. */
@@ -45,7 +46,7 @@ export class LoadProgress {
     this.#timer ??= this.#options.clock.every(INTERVAL_MS, () => this.#show());
   }
 
-  /** Call it when the files are read. Reports until `node` has applied what its log knows to be committed. */
+  /** Called when the files are read. Reports the progress until `node` has applied its committed log. */
   follow(node: Pick<Node, "status" | "replayed">): void {
     if (this.#timer === undefined) return;
     const { applied, commit } = node.status();
@@ -55,7 +56,7 @@ export class LoadProgress {
     void node.replayed.then(() => this.#timer?.cancel());
   }
 
-  /** Resolves when the port is closed. It is not opened again. */
+  /** Closes the port for probes, so that the real server can listen on it. */
   async freePort(): Promise<void> {
     const opening = this.#port;
     this.#port = this.#openPort = undefined;
@@ -63,7 +64,7 @@ export class LoadProgress {
     if (port?.ok) await port.value.drain(DRAIN_TIMEOUT_MS);
   }
 
-  /** Call it when the start has failed. */
+  /** Ends the reports and closes the port after a failed start. */
   abort(): Promise<void> {
     this.#timer?.cancel();
     return this.freePort();
@@ -73,7 +74,7 @@ export class LoadProgress {
     const { log } = this.#options;
     log.info("loading", { step: this.#step, percent: Math.floor(100 * this.#share()) });
     this.#port ??= this.#openPort?.().then((port) => {
-      // If the cause lasts, the start fails with it.
+      // This is only a warning, because the start fails later if the port is still unavailable.
       if (!port.ok) log.warn("probes get no answer while the node loads", { reason: port.error });
       return port;
     });

@@ -12,17 +12,17 @@ export type KevaNodeOptions = {
   readonly ports: Omit<Ports, "log"> & {
     readonly secureNetwork: SecureNetwork;
     readonly tlsNetwork: TlsNetwork;
-    /** Absent: that of this runtime. */
+    /** Signs certificates. Absent: the signer of this runtime. */
     readonly certificateSigner?: CertificateSigner;
   };
   readonly log: Log;
   /** Absent: nodes do not prove who they are. */
   readonly keys?: NodeKeys | undefined;
-  /** The content of the files that `config.tls` names. */
+  /** The certificates and keys from the files that `config.tls` names. */
   readonly tls?: NodeTls | undefined;
-  /** How to reach stores for backups. Absent: with the variables of this process. */
+  /** How to reach stores for backups. Absent: as the environment variables of this process say. */
   readonly outside?: S3Environment;
-  /** False: only this program reaches the node, by `KevaNode.client()`. */
+  /** If false, the node opens no port for clients, and is used only through `KevaNode.client()`. */
   readonly http?: boolean;
   /** For `keva replica`. `tend` gets the inner node, whose type is no part of the library. */
   readonly autopilot?: { readonly needsTwoVoters?: boolean; tend(node: object): void } | undefined;

@@ -12,20 +12,18 @@ import type {
 } from "../base/mod.ts";
 import { thresholds } from "../diagnosis/mod.ts";
 
-/** With the authority of the cluster, a node needs none of the files. */
+/** The credentials from files. All are optional, because the cluster's authority can replace them. */
 export type TlsFiles = Partial<TlsCredentials>;
 
 export function hasCertificate(files: TlsFiles): files is TlsCredentials {
   return files.certificate !== undefined && files.privateKey !== undefined;
 }
 
-/**
- * The server certificate and a function that reads it again. Both only return valid credentials.
- */
+/** The server certificate and a function that reads it again. Both only return valid credentials. */
 export type NodeTls = {
   readonly credentials: TlsFiles;
   readonly source: () => Result<TlsFiles, string>;
-  /** Called before `source`, so that it need not wait for a disk. */
+  /** Copies the files into memory before `source` is called, so that `source` never waits for a disk. */
   readonly refresh?: RefreshFiles;
 };
 
@@ -35,7 +33,7 @@ export type ServerCertificateOptions = {
   readonly tls: NodeTls;
   readonly hosts: CertificateUse["hosts"];
   readonly counters: TlsCounters;
-  /** It uses `tls.credentials` at first. */
+  /** Gets the credentials after each change. It starts with `tls.credentials`. */
   readonly listener: { use(credentials: TlsFiles): void };
 };
 
@@ -70,7 +68,10 @@ export class ServerCertificate {
     await this.#report(read.value);
   }
 
-  /** A certificate with faults is used all the same, because some clients may accept it. */
+  /**
+   * Logs the expiry and faults of the certificate. It is used anyway, because some clients may
+   * accept it.
+   */
   async #report(credentials: TlsFiles): Promise<void> {
     if (!hasCertificate(credentials)) return;
     const { log, hosts, counters, ports: { clock, tlsNetwork } } = this.#options;

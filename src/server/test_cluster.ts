@@ -16,7 +16,7 @@ export type TestClusterOptions = {
 const SETTINGS = "insecure = true\n[storage]\nsegment_bytes = 1048576\nsnapshot_bytes = 4194304\n";
 const PEER_PORT = 1;
 const USER_PORT = 2;
-/** How often `leader` checks for one. */
+/** How often `leader()` checks whether a leader was elected. */
 const LOOK_INTERVAL_MS = 5;
 
 /** Starts `count` nodes, named `n1` and so on. Resolves when it accepts writes and a node may fail. */
@@ -31,7 +31,7 @@ export async function createTestCluster(
 }
 
 export class TestCluster {
-  /** Includes stopped nodes. */
+  /** The names of all nodes, including stopped ones. */
   readonly names: readonly string[];
   readonly #ports = realPorts();
   readonly #network = new MemoryNetwork(this.#ports.clock);
@@ -53,7 +53,7 @@ export class TestCluster {
     this.#log = log;
   }
 
-  /** The node must be running. */
+  /** Returns the node with this name. Throws if it is not running. */
   node(name: string): KevaNode {
     const node = this.#running.get(name);
     if (node === undefined) throw new Error(`${name} does not run`);

@@ -31,9 +31,9 @@ type Context = MakerContext & {
   readonly collector: { status(): NodeStatus };
 };
 
-/** How often a node looks at the status of others. */
+/** How often the leader checks whether a backup is due, and a follower whether it was chosen. */
 const LOOK_INTERVAL_MS = 5_000;
-/** A chosen node that has not begun by then is not chosen again at first. */
+/** If the chosen node has not begun the backup within this time, the attempt counts as failed. */
 const BEGIN_MS_MAX = 30_000;
 /** The pause after a failure. It doubles up to the interval of the schedule. */
 const RETRY_MS_MIN = 30_000;
@@ -48,7 +48,7 @@ type Job = NonNullable<BackupStatus["job"]>;
 export class Backups {
   readonly #context: Context;
   readonly #plan: BackupPlan;
-  /** The id that follows from the name of the cluster. */
+  /** The cluster id, which is derived from the name, so other clusters may have it too. */
   readonly #clusterId: string;
   readonly #keeper: BackupKeeper;
   readonly #maker: BackupMaker;
@@ -59,14 +59,14 @@ export class Backups {
   #isLooking = false;
   #lookAt = 0;
   #isSearched = false;
-  /** The last backup as known from other nodes or from the place of the backups. The record may be newer. */
+  /** The last backup as reported by other nodes or found in the store. The stored record may be newer. */
   #learned: LastBackup | undefined;
   /** As the chosen node: the present or last backup. */
   #job: Job | undefined;
   /** As leader: who was chosen for the backup that is due. */
   #task: Task | undefined;
   #taskCount = 0;
-  /** As leader: nodes that failed since the last backup, and why the last one did. */
+  /** As leader: the nodes whose attempts have failed since the last backup. */
   readonly #failed = new Set<NodeId>();
   #failures = 0;
   #problem: string | undefined;
@@ -151,7 +151,10 @@ export class Backups {
     }
   }
 
-  /** Version 0.1.0 takes the backups that it finds for its own if the cluster has the same name. */
+  /**
+   * Whether the backup is of this cluster. Version 0.1.0 also reports those of clusters with the
+   * same name.
+   */
   #isOwn({ by, path }: LastBackup): boolean {
     return by !== "" || (this.#context.origin() !== null && this.#keeper.hasOwnName(path));
   }
@@ -172,7 +175,10 @@ export class Backups {
     return clusterTimeMs ?? wallTimeMs;
   }
 
-  /** One start with clocks that are ahead would otherwise make all earlier backups too old to keep. */
+  /**
+   * How much of the time since `atMs` may come from wrong clocks. It does not count towards a
+   * backup's age.
+   */
   #doubtfulSince(atMs: number): number {
     const { timeSetting } = this.#context.state();
     const jumps = timeSetting.jumps.filter(({ toMs }) => toMs > atMs);
@@ -220,7 +226,7 @@ export class Backups {
     else this.#context.log.warn("backups not found", { reason: newest.error });
   }
 
-  /** Prefers followers, then the node that made the last one, so that its directory has them all. */
+  /** Prefers followers, then the node that made the last backup, so that its directory has them all. */
   #choose(nodes: readonly NodeStatus[]): NodeId {
     const { self, raft } = this.#context;
     const able = nodes.filter((status) =>
@@ -250,7 +256,7 @@ export class Backups {
       this.#failed.clear();
       this.#failures = 0;
       this.#problem = undefined;
-      // Whatever happens to clocks meanwhile, the next one is not due at once.
+      // Even if cluster time jumps, the next backup does not start at once.
       this.#retryAt = this.#context.clock.now() + this.#plan.everyMs / 2;
       return void this.#record();
     }
@@ -260,7 +266,7 @@ export class Backups {
     this.#retryAt = this.#context.clock.now() + pauseMs;
   }
 
-  /** Stores what this leader has learned, if the cluster can. */
+  /** Writes the last known backup into the replicated state, if the cluster's level allows it. */
   async #record(): Promise<void> {
     const { state, execute } = this.#context;
     const last = this.#learned;

@@ -11,7 +11,7 @@ import type { LastBackup } from "../../wire/mod.ts";
 const RECORD = { of: "setting", name: "backup" } as const;
 export const SETTINGS_LEVEL = 2;
 
-/** A restored cluster has the record of the old one, whose id differs. */
+/** The last backup that this cluster has recorded. A record from before a restore has another id. */
 export function recordedBackup(state: KvState, clusterId: string): LastBackup | undefined {
   const record = state.record(RECORD.of, RECORD.name);
   const text = record && fromUtf8(record.body);
@@ -24,7 +24,7 @@ export function recordBackupCommand(last: LastBackup, clusterId: string): Write 
   return { checks: [], mutations: [{ kind: "setRecord", ...RECORD, body }] };
 }
 
-/** Undefined if another version has sent something else. */
+/** Validates JSON from another node, which may run another version. Undefined if it is not valid. */
 export function readLastBackup(given: unknown): LastBackup | undefined {
   const { atMs, revision, path, by } = (given ?? {}) as Partial<LastBackup>;
   const isValid = Number.isSafeInteger(atMs) && Number.isSafeInteger(revision) &&
@@ -32,7 +32,7 @@ export function readLastBackup(given: unknown): LastBackup | undefined {
   return isValid ? { atMs, revision, path, by } as LastBackup : undefined;
 }
 
-/** Clocks can be set back, but revisions only increase. */
+/** Compares by revision first, because clocks can be set back. */
 export function isNewer(last: LastBackup, other: LastBackup | undefined): boolean {
   if (other === undefined) return true;
   return last.revision > other.revision ||

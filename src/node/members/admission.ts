@@ -25,7 +25,7 @@ import type { Member, NodeId } from "../../raft/mod.ts";
 /** Machines of the same size report slightly different amounts of memory. */
 const SIZE_TOLERANCE = 0.95;
 
-/** The version stays empty until the node has all data and records it. */
+/** The registry change that adds the caller. Its version stays empty until the node has all data. */
 export function admissionChange(
   { id, directory, host }: ReceivedCall,
   invitation: StoredInvitation,
@@ -59,7 +59,7 @@ export function checkNewMember(
   { id: name, directory }: Member,
 ): string | null {
   if (!isNodeName(name)) return `the name of a node must be ${NODE_NAME_RULE}`;
-  // The new entry would overwrite that of the owner.
+  // Entries are stored by data directory, so the new entry would overwrite the existing one.
   const known = [...registry.entries, ...registry.removed].find((one) =>
     one.directory === directory
   );
@@ -82,7 +82,7 @@ export function checkQuota(
     `${bytesText(usedBytes)}; give it more memory or a higher storage.quota_bytes, and try again`;
 }
 
-/** A member that is leaving passes its name and address on to its successor. */
+/** Finds a member that has the new node's name or address. A leaving member's successor may reuse both. */
 export function conflictOf(
   registry: StoredRegistry,
   name: NodeId,

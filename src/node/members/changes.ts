@@ -4,6 +4,9 @@
  *
  * Invariant M6: a request changes no member or invitation that is newer than what its caller knew. So
  * it does no harm if it arrives late, or twice.
+ *
+ * The leader then adapts Raft's membership (reconciler.ts), and each node its links
+ * (local_registry.ts).
  */
 
 import {
@@ -75,7 +78,7 @@ import type { Discovery } from "./discovery.ts";
 import type { MemberParts } from "./parts.ts";
 import { checkReachable } from "./probe.ts";
 
-/** Null: nothing is left to change. */
+/** The change to make in the registry, null if none is needed, or why the request is refused. */
 type Plan = Result<RegistryChange | null, MemberError>;
 
 const POLL_MS = 20;
@@ -156,7 +159,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** A member records its version when it has all data. */
+  /** Whether the member has replaced another one and is still catching up, which an empty version shows. */
   #isNewSuccessor(
     { removed }: StoredRegistry,
     { id, directory, version, desiredRole }: RegistryEntry,
@@ -177,7 +180,7 @@ export class MemberChanges implements MemberOperations {
 
   async move(name: NodeId, to: Location, deadlineAt: number): MemberAnswer<void> {
     const { node, registry } = this.#parts;
-    // The call comes first, because the cluster may have no majority until it has found this member.
+    // The member is called first, because the cluster may have no majority until it is found again.
     const found = name === node.self
       ? { ...registry.self, location: ownLocation(node) }
       : await this.#discovery.visit([name], peerAddressOf(to));
@@ -241,7 +244,8 @@ export class MemberChanges implements MemberOperations {
       const own = { hash: usedHash, name: id, expiresMs: 0, keys: [], usedBy: null };
       const { entries, invitations } = admissionChange(caller, own, { location, keys, isSpare });
       const rest = { ...invitation, count: (invitation.count ?? 1) - 1 };
-      // An open invitation with this name would admit a second member with it.
+      // Open invitations for this name are withdrawn, because they would admit a second member of
+      // that name.
       return ok({ entries, invitations: [...invitations, rest, ...this.#withdrawn(registry, id)] });
     });
   }
@@ -270,7 +274,7 @@ export class MemberChanges implements MemberOperations {
     });
   }
 
-  /** Stores an invitation together with the entries of `plan`. Earlier ones for the name end. */
+  /** Stores an invitation together with the changes of `plan`, and withdraws earlier ones for the name. */
   async #invite(
     name: NodeId,
     { deadlineAt, asOf, author, count }: MemberChangeOptions & { readonly count?: number },
@@ -312,7 +316,7 @@ export class MemberChanges implements MemberOperations {
     return ok({ name, invitation: new Secret(text), expiresMs });
   }
 
-  /** Asks the leader too, because only the link to this node may be down. */
+  /** Whether the member runs. The leader is asked too, because only its link to this node may be down. */
   async #isUp(name: NodeId): Promise<boolean> {
     const { ask, raft: { leader } } = this.#parts;
     const [own, leaders] = await Promise.all([
@@ -322,7 +326,10 @@ export class MemberChanges implements MemberOperations {
     return own !== undefined || leaders?.linked?.includes(name) === true;
   }
 
-  /** This node comes first, because it has the invitation already. Members that are up follow. */
+  /**
+   * The members that a new node should ask: first this node, which has the invitation, then those
+   * that are up.
+   */
   #contacts({ entries }: MemberRegistry): RegistryEntry[] {
     const { node, links } = this.#parts;
     const rank = ({ id }: RegistryEntry) => id === node.self ? 0 : links.isUp(id) ? 1 : 2;
@@ -362,7 +369,7 @@ export class MemberChanges implements MemberOperations {
       problems,
     });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
-    // The node could join again with what is left of the invitation that has admitted it.
+    // The invitation that admitted the node is withdrawn, or the node could use it to join again.
     const invitations = this.#withdrawn(registry, ANY_NAME).filter(({ hash }) => {
       const used = admissionHash(node.ports.hash, hash, entry.directory);
       return registry.invitations.some((one) => one.hash === used);
@@ -370,7 +377,7 @@ export class MemberChanges implements MemberOperations {
     return ok({ entries: [{ ...entry, desiredRole: "leaving" }], invitations });
   }
 
-  /** The leader does the rest, also if this takes longer than the request may. */
+  /** Waits for the leader to complete the removal. The leader continues even after the deadline. */
   async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removal> {
     const { registry, raft } = this.#parts;
     const isComplete = await this.#until(

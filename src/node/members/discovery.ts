@@ -1,7 +1,8 @@
 /**
  * Finds members to which there is no link. This node calls them, and its seeds, and both sides tell
- * each other where they are and which member registry they know. So a node that was away learns of new
- * members, of new addresses, and of its own removal. Nobody becomes a member in this way.
+ * each other where they are and which member registry they know. So a node that was away learns of
+ * new members, of new addresses, and of its own removal. The log cannot do this, because it arrives
+ * over links. Nobody becomes a member in this way.
  */
 
 import {
@@ -50,7 +51,7 @@ export class Discovery {
   /** The addresses that are being called. */
   readonly #busy = new Set<string>();
   #pauseMs = PAUSE_MS_MIN;
-  /** The first search comes before the first election, because the cluster may have a successor. */
+  /** The first search starts at once, so that a node learns of a restore of its cluster before it votes. */
   #searchAt = 0;
   #refusalCount = 0;
   /** Why the last member that answered has not admitted this node again after a restore. */
@@ -72,7 +73,8 @@ export class Discovery {
   tick(): void {
     const { node, registry, links, raft, level } = this.#parts;
     const now = node.ports.clock.now();
-    // A node that begins to refuse this one may be of another cluster, which has something to say.
+    // A new refusal starts a search at once, because the refusing node may belong to a second
+    // cluster.
     const wasRefusedBy = this.#refusalCount;
     this.#refusalCount = links.refusals.size;
     if (now < this.#searchAt && this.#refusalCount <= wasRefusedBy) return;
@@ -133,7 +135,8 @@ export class Discovery {
       if (theirs !== null && hasMember(theirs, caller)) otherCluster.examine(caller, theirs);
       return introduce(null);
     }
-    // A copy from below level 4 has no ids of terms, so only the registry may show the contradiction.
+    // Data from below level 4 has no term ids, so only the registry can show that it is an old
+    // copy.
     if (isForgotten && theirs !== null) foreignRegistry.examine(theirs);
     const removal = this.#removalOf(caller, theirs);
     if (removal !== null) return introduce(removal);
@@ -162,13 +165,13 @@ export class Discovery {
     return { kind: "introduction", location: ownLocation(node), registry, history };
   }
 
-  /** The registry of another history says nothing about this one, whatever its revision is. */
+  /** Whether the other node's history contradicts ours. Its registry must then be ignored. */
   #contradicts({ id, directory }: Member, { history }: Introduction): boolean {
     return history !== undefined &&
       this.#parts.forks.received({ ...history, from: { id, directory } });
   }
 
-  /** The empty registry for a caller that was removed. It is not told who the members are now. */
+  /** If the caller was removed, returns the empty registry that tells it so without naming the members. */
   #removalOf(caller: Member, theirs: MemberRegistry | null): MemberRegistry | null {
     const { newest, applied } = this.#parts.registry;
     if (newest === null || hasMember(newest, caller)) return null;
@@ -185,7 +188,8 @@ export class Discovery {
     if (this.#busy.has(name)) return;
     this.#busy.add(name);
     if (await this.visit(peers, address) === undefined) {
-      // The member may be in a second cluster, and can notice that only from a call that it accepts.
+      // The member may now be in a second cluster, which it notices only from a call with that
+      // cluster's id.
       const { links, isStopped } = this.#parts;
       for (const cluster of this.#checks.otherCluster.idsToTry(peers)) {
         if (!isStopped()) await this.#call({ peers, address, self: { ...links.self, cluster } });

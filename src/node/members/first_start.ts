@@ -1,4 +1,10 @@
-/** Decides whether a new cluster may start without some of its nodes, and says what it waits for. */
+/**
+ * Decides whether a new cluster may start without some of its nodes, and says what it waits for.
+ *
+ * An empty disk may be new, or may have lost its data, and two such disks of three could found a
+ * second cluster. So by default all voters are needed until the log has recorded their data
+ * directories. From then on, every majority has a member that refuses an emptied disk.
+ */
 
 import { listText } from "../../base/mod.ts";
 import {
@@ -10,7 +16,7 @@ import {
 } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
 
-/** Nodes that are started together found the cluster together, and one with data can object. */
+/** A majority waits this long for the other nodes, so that a node with data has time to object. */
 const WAIT_MS = 2_000;
 
 export class FirstStart {
@@ -66,12 +72,15 @@ export class FirstStart {
     return node.bootstrap === "majority" && level.max >= HISTORY_LEVEL && !this.#isRestored;
   }
 
-  /** A missing node of a restored cluster may still run in the old one. */
+  /**
+   * A restored cluster always needs all founders, because a missing one may still run in the old
+   * cluster.
+   */
   get #isRestored(): boolean {
     return this.#parts.epoch.some((byte) => byte !== 0);
   }
 
-  /** Nodes below level 4 would take a cluster with a voter that has never run for one that still bootstraps. */
+  /** The members below level 4. They would never see the bootstrap as finished while a voter is missing. */
   get #olderNodes(): NodeId[] {
     const { raft, links } = this.#parts;
     return memberIds(raft.membership).filter((id) =>

@@ -15,7 +15,10 @@ import type { MemberParts } from "./parts.ts";
 /** The keys of each founder, in hexadecimal. */
 type KeyReport = Readonly<Record<NodeId, readonly string[]>>;
 
-/** A report is sent as a status reply with this id. No request has it, so version 0.1.0 ignores it. */
+/**
+ * Key reports are sent as status replies with this id. No request has it, so version 0.1.0 ignores
+ * them.
+ */
 export const KEY_REPORT_ID = Number.MAX_SAFE_INTEGER;
 
 const CHECK_INTERVAL_MS = 500;
@@ -95,7 +98,10 @@ export class FounderKeys {
     return { granted, revoked };
   }
 
-  /** A key that this leader still accepts stays, because its owner would put it back at once. */
+  /**
+   * Deletes revoked keys from the registry, except those that this leader accepts: they would be
+   * put back.
+   */
   async #store({ revoked }: KeyVerdicts): Promise<void> {
     const { node: { self, ports: { clock, log } }, registry, raft, execute } = this.#parts;
     const { applied, authorised } = registry;

@@ -52,7 +52,7 @@ export class LocalRegistry {
   readonly cluster: string;
   /** Called when peers, addresses or keys may have changed. */
   onChange = (): void => {};
-  /** The registry in the backup, if this process has begun as a restored founder without its own. */
+  /** The old cluster's registry, if this node was restored and had no registry of its own at the start. */
   readonly inherited: StoredRegistry | null;
   readonly file: SideFile;
   readonly #node: NodeOptions;
@@ -97,7 +97,7 @@ export class LocalRegistry {
     return this.#predecessor;
   }
 
-  /** The cluster of this node was replaced by one that was made from its data. */
+  /** Whether this node's cluster was replaced by one that was restored from its data. */
   get isSucceeded(): boolean {
     return this.#removal !== null && isSuccessionNotice(this.#removal);
   }
@@ -161,7 +161,7 @@ export class LocalRegistry {
     this.onChange(); // the guests may have changed
   }
 
-  /** Returns from `registry`, which is of another history, to the applied one. */
+  /** Drops `registry`, which belongs to another history, and goes back to the applied registry. */
   reject(registry: MemberRegistry): void {
     this.#rejectedRevision = registry.revision;
     this.#newest = this.#applied;
@@ -170,7 +170,8 @@ export class LocalRegistry {
 
   /** Takes `registry` if it is newer (M1), and returns whether it was. */
   learn(registry: MemberRegistry): boolean {
-    // A provisional registry is only its owner's guess, and a founder that took it would wait for itself.
+    // A provisional registry is only the guess of a restored node. A founder that took it would
+    // never found.
     return !isProvisional(registry) && registry.revision !== this.#rejectedRevision &&
       this.#take(registry);
   }
@@ -199,7 +200,7 @@ export class LocalRegistry {
     return true;
   }
 
-  /** `member` is at `address`, which the registry may not know yet. */
+  /** Records that a call has found `member` at `address`, which may not be in the registry yet. */
   found(member: Member, address: Address): void {
     if (this.#newest === null || !hasMember(this.#newest, member)) return;
     const before = this.#found.get(member.directory);
@@ -218,7 +219,7 @@ export class LocalRegistry {
     this.onChange();
   }
 
-  /** The address in the configuration is only a seed, so it comes last. */
+  /** The addresses to dial for each peer. The configured one may be outdated, so it comes last. */
   get peers(): PeerAddresses {
     const others = this.entries.filter(({ id }) => id !== this.self.id);
     return new Map(others.map(({ id, directory, location }) => {
@@ -252,7 +253,10 @@ export class LocalRegistry {
     }));
   }
 
-  /** Whether only the registry decides about this key: its owner has joined, or is the only founder. */
+  /**
+   * Whether `key` stays valid although it is in no file, because its owner has joined or is the
+   * only founder.
+   */
   keepsTrusting(id: NodeId, key: PublicKeyBytes): boolean {
     const entry = entryOf(this.#newest, id);
     const current = entry?.keys.at(-1);
@@ -263,8 +267,8 @@ export class LocalRegistry {
   }
 
   /**
-   * The keys of invited nodes, and of removed ones and those of the predecessor, which call to find
-   * out what has happened.
+   * The keys of non-members that may call this node: invited nodes, and also removed nodes and
+   * those of the predecessor cluster, which must learn that they have to stop.
    */
   get guests(): PublicKeyBytes[] {
     const { invitations = [], removed = [] } = this.#applied ?? {};
@@ -316,7 +320,7 @@ export class LocalRegistry {
     );
   }
 
-  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  /** Waits for the last write of the file, so that the lock of the directory can be released. */
   async close(): Promise<void> {
     this.#storeAt = Infinity;
     await this.#storing;

@@ -41,7 +41,7 @@ const REPEAT_MS = 60_000;
 /** A removed node runs on for a moment, so that its clients can ask it for the other members. */
 const LINGER_MS = 2_000;
 
-/** What a follower or voter says. All other messages come from a leader or a candidate. */
+/** The kinds of messages that are sent to a leader or candidate. All others are sent by one. */
 const ANSWERS: ReadonlySet<Message["kind"]> = new Set(
   ["voteReply", "accepted", "rejected", "heartbeatResponse", "readRequest"],
 );
@@ -67,7 +67,7 @@ export class Members {
   #version = 0;
   /** Peers whose names stand for other data directories in Raft's membership. */
   #reusedNames: ReadonlySet<NodeId> = new Set();
-  /** Another cluster has a member with the name of this node, and is the one that goes on. */
+  /** Whether this node has founded a second cluster while the original one still runs. */
   #isInSecondCluster = false;
   #isJoining = false;
   #isLeaving = false;
@@ -127,7 +127,7 @@ export class Members {
     return this.#listed.map(({ id }) => id);
   }
 
-  /** This node does not have the data of its cluster, and so lacks tokens, policy and items. */
+  /** Whether this node still lacks the data of its cluster, including tokens and policy. */
   get isJoining(): boolean {
     return this.#isJoining || this.#isInSecondCluster;
   }
@@ -170,7 +170,8 @@ export class Members {
    * removed member. The new node may then lead this one, but must neither vote for it nor follow it.
    */
   confusesMembers({ kind, from, to }: Message): boolean {
-    // A node that gives way must not vote, or other founders of the second cluster would go on serving.
+    // A node of a second cluster must not vote, or the other founders of that cluster would go on
+    // serving.
     if (this.#isInSecondCluster) return true;
     this.#followMembership();
     return this.#reusedNames.size > 0 && this.#reusedNames.has(ANSWERS.has(kind) ? from : to);
@@ -254,7 +255,7 @@ export class Members {
     this.#authorise();
     links.setPeers(registry.peers);
     registry.store();
-    // It halts at once, because with its vote the other old nodes may have a majority.
+    // The node halts at once, because with its vote the other old nodes may have a majority.
     if (registry.isSucceeded) return halt(registry.removal as string, { isPermanent: true });
     this.#discovery.hurry();
     this.#compareAt = node.ports.clock.now() + GRACE_MS;
@@ -265,7 +266,7 @@ export class Members {
     links.authorise(registry.authorised, [...registry.guests, ...this.receipts.guests]);
   }
 
-  /** The marker file keeps this node from serving when the other cluster does not call for a while. */
+  /** Stops serving in favour of the original cluster. A marker file keeps it so after a restart. */
   #giveWay(): void {
     if (this.#isInSecondCluster) return;
     const { ports: { disk }, directory: path, self } = this.#parts.node;
@@ -289,7 +290,8 @@ export class Members {
         !isVoter(membership, node.self));
     const before = this.#listed;
     this.#listed = registry.entries.map((entry) => listedMember(entry, membership));
-    // A new node applies changes that happened before it was invited.
+    // While a new node catches up, it reports no events, because they happened before it was
+    // invited.
     const events = wasJoining && this.#isJoining ? [] : memberEvents(before, this.#listed);
     for (const { kind, id } of events) {
       this.eventCounts.set(kind, (this.eventCounts.get(kind) ?? 0) + 1);
@@ -298,7 +300,7 @@ export class Members {
     this.changes.notify(++this.#version);
   }
 
-  /** Repeats its message, but rarely enough not to hide other messages. */
+  /** Logs why this node cannot take part, at most once a minute. */
   #logProblem(): void {
     const { clock, log } = this.#parts.node.ports;
     if (clock.now() < this.#logAt) return;
@@ -313,7 +315,10 @@ export class Members {
     });
   }
 
-  /** Waits until the registry is at rest, because nodes that have moved still correct their entries. */
+  /**
+   * Warns of an outdated configuration. It runs with a delay, as moved nodes first correct their
+   * entries.
+   */
   #logContradictions(): void {
     const { node: { ports: { clock, log }, members, mayFound }, registry } = this.#parts;
     if (clock.now() < this.#compareAt) return;

@@ -23,7 +23,10 @@ const CALLS_MS = 12_000;
 export class OtherCluster {
   readonly #parts: MemberParts;
   readonly #onGiveWay: () => void;
-  /** A node is new for some seconds after a restore, and for its whole first run if it began empty. */
+  /**
+   * Until this time the node counts as new: for seconds after a restore, or its whole run if it
+   * began empty.
+   */
   readonly #newUntil: number;
   /** When nodes of another cluster have last called, by their data directories. */
   readonly #calledAt = new Map<string, number>();
@@ -56,8 +59,8 @@ export class OtherCluster {
   }
 
   /**
-   * Examines the registry of a caller with this cluster's id. The founders of a cluster that has grown may
-   * still be alone in their configuration, so with empty disks they bootstrap without the others.
+   * Stops this node if the caller's registry shows that it has founded a second cluster. That
+   * happens when a founder, alone in its configuration, loses its disk after the cluster has grown.
    */
   examine(caller: Member, theirs: MemberRegistry): void {
     const { node: { ports: { clock } }, registry, raft } = this.#parts;
@@ -66,7 +69,7 @@ export class OtherCluster {
       hasMember(theirs, registry.self)
     ) return;
     if (entryOf(theirs, registry.self.id) === undefined) return;
-    // A single node may be left over from a restore that was given up in favour of this node's data.
+    // The caller may be left over from an abandoned restore, so then only a majority is believed.
     const mayBeLeftOver = clock.now() > this.#newUntil && theirs.revision > REVISIONS_SKIPPED;
     if (mayBeLeftOver && !this.#hasMajorityCalled(caller, theirs)) return;
     const isAlone = memberIds(raft.membership).length === 1;
@@ -98,8 +101,9 @@ export class OtherCluster {
   }
 
   /**
-   * Whether the old cluster has a majority with voters that joined after the backup, which this node
-   * could not ask at its start. If they call at once, they were running before it.
+   * Whether the old cluster has a majority with voters that joined after the backup, so that this
+   * node could not ask them at its start. Only calls soon after the start show that it was running
+   * before.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
     const { node: { ports: { clock } }, registry: { inherited } } = this.#parts;

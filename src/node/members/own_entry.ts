@@ -20,7 +20,7 @@ const OLD_KEY_MS = 15_000;
 
 export class OwnEntry {
   readonly #parts: MemberParts;
-  /** The newest one last. */
+  /** The keys that the entry should have, with the newest one last. */
   #keys: readonly PublicKeyBytes[];
   #oldKeyUntil = Infinity;
   #updateAt = 0;
@@ -64,7 +64,7 @@ export class OwnEntry {
       .then(() => this.#updateAt = clock.now() + RETRY_MS);
   }
 
-  /** Null if the entry is right. */
+  /** This node's entry as it should be, or null if the registry already has that. */
   #corrected(): RegistryEntry | null {
     const { node, registry } = this.#parts;
     const entry = entryOf(registry.newest, node.self);

@@ -7,26 +7,26 @@ import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
 
 const MIB = 2 ** 20;
-/** What the runtime, the log in memory, and buffers take. */
+/** The memory that the runtime, the log and the buffers need without any items. */
 const BASE_BYTES = 128 * MIB;
 /** Items need space between them, and are held twice while a received snapshot is loaded. */
 const MEMORY_PER_BYTE = 2.3;
-/** A small node rarely fills its buffers, and must be able to store something. */
+/** At least this share of the memory is for items, so that a small node can store something. */
 const MEMORY_SHARE_MIN = 0.2;
 /** Without a setting, the history takes at most half of the memory beyond `spareBytes`. */
 const HISTORY = { spareBytes: 384 * MIB, bytesMin: 16 * MIB };
-/** Less than this is part of `BASE_BYTES`. Small steps would add many entries to the log. */
+/** Other state lowers the quota in steps of this size, because each change of the quota is a log entry. */
 const UNCOUNTED_STEP_BYTES = 16 * MIB;
 /** Each buffer of items takes up to 4 % of its size on V8's heap, which ends at 4 GiB on any machine. */
 const QUOTA_BYTES_MAX = 64 * 1024 * MIB;
-/** With less data, and less than half of its quota, a node adds no entry to the log for it. */
+/** A node records its quota only once the data exceeds this size or half of that quota. */
 const ANNOUNCED_FROM_BYTES = 16 * MIB;
 const RETRY_MS = 100;
 const MEASURE_MS = 10_000;
 
 /**
- * Undefined if neither a setting nor the system tells it. The measure of the quota is the same in all
- * versions, so other parts of the state (`KvState.uncountedBytes`) lower the quota instead.
+ * How much data this node can hold. Undefined if its memory is not known. All versions must count
+ * data alike, so newer parts of the state (`KvState.uncountedBytes`) lower the quota instead.
  */
 export function ownQuotaBytes(
   settings: MemorySettings,
@@ -39,7 +39,7 @@ export function ownQuotaBytes(
   const freeBytes = memoryBytes - BASE_BYTES -
     (settings.historyBytes ?? limits.extendedHistoryBytes);
   const roomBytes = Math.max(freeBytes / MEMORY_PER_BYTE, memoryBytes * MEMORY_SHARE_MIN);
-  // Nobody can delete remembered requests, so they must not take all room from the items.
+  // Users cannot delete remembered requests, so these take at most half of the room for items.
   const takenBytes = uncountedBytes - uncountedBytes % UNCOUNTED_STEP_BYTES;
   const bytes = Math.max(roomBytes - takenBytes, roomBytes / 2);
   return Math.min(Math.ceil(bytes / MIB) * MIB, QUOTA_BYTES_MAX);
@@ -87,7 +87,10 @@ export class OwnQuota {
     });
   }
 
-  /** The limit of the control group can be changed while the node runs. */
+  /**
+   * Recomputes the quota now and then, because a container's memory limit can change while the node
+   * runs.
+   */
   #measure(): void {
     const { node: { storage, ports: { clock, process } }, state } = this.#parts;
     if (clock.now() < this.#measureAt) return;

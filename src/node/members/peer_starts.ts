@@ -1,6 +1,6 @@
 /**
- * The last start of each peer, in the file `peers`. With it, this node recognises an older copy of a
- * peer's data directory also after its own restart, and also if it is the only node that could.
+ * The last start of each peer that this node has seen, stored in the file `peers`. It lets this
+ * node recognise an older copy of a peer's data directory, even after its own restart.
  */
 
 import { bytesEqual, ByteWriter, decode, limits } from "../../base/mod.ts";
@@ -29,7 +29,7 @@ export class PeerStarts implements PeerStartStore {
     return this.#starts.get(peer);
   }
 
-  /** A failure to store it is ignored: the node then only knows less after its next start. */
+  /** Records a peer's start. A failed write is ignored: the node only knows less after its next start. */
   set(peer: NodeId, start: PeerStart): void {
     const last = this.#starts.get(peer);
     const isKnown = last?.boot === start.boot && last.process === start.process &&
@@ -46,7 +46,7 @@ export class PeerStarts implements PeerStartStore {
     });
   }
 
-  /** Nothing is written afterwards, so that the lock of the directory can be released. */
+  /** Waits for the last write of the file, so that the lock of the directory can be released. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#storing;

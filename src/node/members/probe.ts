@@ -6,7 +6,7 @@
 import { type Address, hex, limits, type Listener, NetworkError } from "../../base/mod.ts";
 import type { Ports } from "../options.ts";
 
-/** Rejects with {@link NetworkError} if it cannot listen. */
+/** Answers each connection with the directory id. Rejects with {@link NetworkError} if it cannot listen. */
 export function answerProbes(
   { network }: Pick<Ports, "network">,
   address: Address,

@@ -40,7 +40,7 @@ type StoredReceipt = {
   readonly directory: string;
   readonly receipt: Receipt;
   readonly callerSecret: Uint8Array;
-  /** Tells for which members, and with which private key, the receipt was made. */
+  /** A hash that changes with the members and the private key, and so shows when a new receipt is due. */
   readonly stamp: Uint8Array;
 };
 
@@ -80,7 +80,7 @@ export class Receipts {
       receipt.number > (this.#stored(directory)?.receipt.number ?? 0);
   }
 
-  /** Whether this node has made `receipt` in another data directory, with which `theirs` lists it. */
+  /** Whether this node made `receipt` on a data directory that it has lost, and that `theirs` still has. */
   isOfLostDirectory(receipt: Receipt | undefined, theirs: MemberRegistry): boolean {
     const { self } = this.#parts.registry;
     const directory = entryOf(theirs, self.id)?.directory ?? self.directory;

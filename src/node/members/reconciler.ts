@@ -39,7 +39,7 @@ import type { MemberParts } from "./parts.ts";
 
 /** The pause after a command has failed. */
 const RETRY_MS = 1_000;
-/** The first registry takes only so many keys of a founder, which is more than it can have in use. */
+/** The first registry keeps at most this many keys of a founder, which is more than can be in use. */
 const FOUNDER_KEYS_MAX = 8;
 
 export class Reconciler {
@@ -47,11 +47,11 @@ export class Reconciler {
   #isBusy = false;
   #retryAt = 0;
   /**
-   * A member has all data if it has this index. Under load it is always behind the commit index, so
-   * this is a commit index from less than an election timeout ago.
+   * The index that a member must have to count as up to date. Under load every member is behind the
+   * commit index, so this is a commit index from less than an election timeout ago.
    */
   #target: { readonly index: Index; readonly until: number } = { index: 0, until: 0 };
-  /** Since when voters have no link, and since when leaving members are no voters. */
+  /** For each voter without a link, since when that is so. */
   readonly #silentSince = new Map<NodeId, number>();
   readonly #finishingSince = new Map<string, number>();
 
@@ -84,7 +84,7 @@ export class Reconciler {
     return null;
   }
 
-  /** A new leader that has not applied its first entry would undo changes that it has not seen. */
+  /** Whether this leader has applied all earlier changes. Otherwise it could undo some of them. */
   get #isCurrent(): boolean {
     const { raft, state } = this.#parts;
     return raft.role === "leader" && raft.termAt(state().applied) === raft.status.term &&
@@ -127,7 +127,10 @@ export class Reconciler {
     });
   }
 
-  /** A node counts only when it follows, because it may have the data of another cluster. */
+  /**
+   * Adds the member's data directory once it follows this leader, which shows that it has no other
+   * data.
+   */
   #bound(member: Member): Member {
     const { registry: { self }, links, raft } = this.#parts;
     if (member.directory !== "") return member;
@@ -161,7 +164,8 @@ export class Reconciler {
     const { hash } = node.ports;
     const entries = configured.flatMap((entry) => {
       const member = memberOf(raft.membership, entry.id);
-      // Nodes that join need its key, which the files of a single founder may lack.
+      // Nodes that join need the leader's key, which the key files of a single founder may not
+      // list.
       const own = entry.id === node.self && node.keys ? [node.keys.own] : [];
       const keys = entry.keys.length === 0 ? own : entry.keys.slice(-FOUNDER_KEYS_MAX);
       const version = member?.directory === "" ? "" : node.version;
@@ -214,7 +218,7 @@ export class Reconciler {
       (status.bookRevision ?? 0) >= registry.revision;
   }
 
-  /** The requests of a leaving member end by their timeouts, so the leader does not wait longer than those. */
+  /** Whether a leaving member still answers requests. The leader waits for at most one request timeout. */
   #isFinishing({ id, directory, desiredRole }: RegistryEntry, status: NodeStatus): boolean {
     if (desiredRole !== "leaving" || isVoter(this.#parts.raft.membership, id)) return false;
     const since = this.#finishingSince.get(directory) ?? this.#now;

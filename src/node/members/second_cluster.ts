@@ -24,8 +24,8 @@ import type { Identity } from "../../storage/mod.ts";
 import { type NodeOptions, ownLocation } from "../options.ts";
 
 /**
- * Why a node without data must not found a cluster; null if it may. A node with others in its
- * configuration needs them for that, but nobody stops one that is alone.
+ * Returns why a node without data must not found a cluster, or null if it may. The check matters
+ * for a node that is alone in its configuration, because no other node would object.
  */
 export function checkBootstrap({ self, members, keys, mayFound }: NodeOptions): string | null {
   if (mayFound === false) return "there is no data, and cluster.may_found is false";
@@ -63,7 +63,7 @@ export async function checkSuccession(
     `${doubt}; ${twoClustersRemedy(node.self)}`;
 }
 
-/** For a node that has made, or would make, a cluster beside the one that it was a member of. */
+/** The advice for a node that has founded, or would found, a second cluster beside its old one. */
 export function twoClustersRemedy(self: NodeId): string {
   return `to repair ${self}, move its data aside, run "keva member replace ${
     shellWord(self)
@@ -91,7 +91,7 @@ async function callOldMember(
     });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
-    // If this node has lost its key, the member proves its own and then hangs up.
+    // A member that does not know this node's key proves its own key and then hangs up.
     return dialed.key !== null && !answer.error.isRefused ? "silent" : "gone";
   } catch (error) {
     if (error instanceof NetworkError) return "gone";

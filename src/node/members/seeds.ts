@@ -21,7 +21,7 @@ type Visit = (peers: readonly NodeId[], address: Address) => Promise<boolean>;
 type SeedState = {
   readonly seed: Seed;
   isBusy: boolean;
-  /** When to try it although no member is missing. */
+  /** When to try the seed even if no member is missing. */
   checkAt: number;
   failingSince: number | null;
   problem: string | null;
@@ -41,8 +41,8 @@ const CHECK_INTERVAL_MS = 60_000;
 const QUIET_MS = 600_000;
 
 /**
- * Looks for missing members at the seeds of a running node, and reports seeds that fail. Each is also
- * tried after the start, so that a wrong one is noticed before it is needed.
+ * Looks for missing members at the seeds of a running node, and reports seeds that fail. Each seed
+ * is also tried after the start, so that a wrong one is noticed before it is needed.
  */
 export class Seeds {
   readonly #parts: MemberParts;
@@ -72,7 +72,10 @@ export class Seeds {
     }
   }
 
-  /** Returns the problem of the seed, or null. A seed for this node alone has none. */
+  /**
+   * Calls the addresses behind a seed. Returns a problem if it has other addresses, but no member
+   * answers.
+   */
   async #follow(seed: Seed, missing: readonly NodeId[]): Promise<string | null> {
     const { registry: { peers }, links, node } = this.#parts;
     const own = peerAddressOf(ownLocation(node));
@@ -84,7 +87,7 @@ export class Seeds {
       this.#withResolved(linked.flatMap(([, addresses]) => addresses.slice(0, 1))),
     ]);
     const others = found.value.filter((address) => !contains(ownAddresses, address));
-    // With keys, a call succeeds only at the nodes that are expected. The last ones are tried first.
+    // With keys, a call succeeds only at an expected node. The list is tried from its end.
     const expected = [...linked.map(([id]) => id), ...missing];
     const answers = await Promise.all(
       others.map(async (address) =>

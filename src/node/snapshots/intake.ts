@@ -49,7 +49,7 @@ export class SnapshotIntake {
     const { fullDisk, applier } = this.#context;
     const isOfUse = !applier.isRestoring && applier.needs(index);
     if (index <= commit && !(applier.isDiverged && isOfUse)) {
-      // Not needed. Raft tells the leader this node's position.
+      // This node has these entries already. Raft's answer tells the leader where its log ends.
       this.#ack(from, chunk, { done: true, offset: chunk.sizeBytes });
       return this.#deliver(from, chunk);
     }
@@ -57,7 +57,7 @@ export class SnapshotIntake {
     const transfer = this.#transferFor(from, chunk);
     if (transfer === null || transfer.finishing) return;
     const { receiver } = transfer;
-    // The part that a crash has left of an earlier transfer can end in the middle of a chunk.
+    // A partial file that a crash has left can end in the middle of a chunk.
     const knownBytes = receiver.offset - chunk.offset;
     if (knownBytes >= 0 && knownBytes < chunk.bytes.length) {
       const written = receiver.write(receiver.offset, chunk.bytes.subarray(knownBytes));
@@ -110,8 +110,8 @@ export class SnapshotIntake {
   }
 
   /**
-   * Gives Raft the stored snapshot. Raft ignores it if this node's log is as new, but it may replace a
-   * wrong state. Then the log must start at it, too.
+   * Passes the stored snapshot to Raft, which ignores it if the log is as new. If the snapshot
+   * replaces a wrong state, it is loaded anyway, and the log is made to start at it.
    */
   #deliver(from: NodeId, { term, snapshot }: SnapshotChunk): void {
     const { self, raft, applier, input } = this.#context;

@@ -1,4 +1,4 @@
-/** Pauses in long work, which so uses at most a quarter of the time of the node and its disk. */
+/** Inserts pauses into long background work, so that it takes at most a quarter of the node's time. */
 
 import { type Clock, sleep } from "../../base/mod.ts";
 
@@ -15,7 +15,7 @@ export class Pacer {
     this.#startedAt = clock.now();
   }
 
-  /** Called after each step. */
+  /** Sleeps in proportion to the time of the step that has just ended. */
   async pause(): Promise<void> {
     await rest(this.#clock, this.#clock.now() - this.#startedAt);
     this.restart();
@@ -29,7 +29,7 @@ export class Pacer {
 
 /** A node counts as busy for so long after a write. */
 const BUSY_MS = 100;
-/** The longest work of a node that is not busy before it looks for requests. */
+/** An idle node works at most this long before it lets waiting requests run. */
 const TURN_MS = 2;
 
 /**

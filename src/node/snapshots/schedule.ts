@@ -2,9 +2,9 @@
 
 /** If the state exceeds this multiple of `snapshotBytes`, snapshots are taken less often. */
 const STATE_TO_LOG_MAX = 4;
-/** Later voters let their logs grow longer, by up to this share of the data. */
+/** Voters take snapshots at different log sizes, which differ by up to this share of the data. */
 const STAGGER_SHARE = 1 / 4;
-/** The next snapshot, and a longer log before and after it, need this multiple of the data. */
+/** The log may grow as large as the data only if the free space is this multiple of the data. */
 const FREE_TO_DATA_MIN = 3;
 
 export type LogGrowth = {
@@ -14,7 +14,7 @@ export type LogGrowth = {
     readonly sizeBytes: number;
     readonly unusedBytes: number;
   };
-  /** What was applied since the last snapshot. */
+  /** The bytes and entries that were applied since the last snapshot. */
   readonly log: { readonly bytes: number; readonly entries: number };
   /** The position of this node among the voters, from 0 to below 1. */
   readonly phase: number;

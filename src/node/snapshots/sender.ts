@@ -18,7 +18,7 @@ type Transfer = {
   sent: number;
   heardAt: number;
   readonly isPaced: boolean;
-  /** Runs between two chunks of a paced transfer. */
+  /** The timer between two chunks of a transfer whose rate is limited. */
   pause: Timer | null;
 };
 
@@ -27,9 +27,9 @@ export type SnapshotSenderOptions = {
   readonly log: Log;
   readonly store: SnapshotStore;
   readonly send: (to: NodeId, chunk: SnapshotChunk) => boolean;
-  /** The follower did not get the snapshot. Raft must find out again what it needs. */
+  /** Called when the follower did not get the snapshot. Raft must find out again what it needs. */
   readonly onFailure: (to: NodeId) => void;
-  /** The file may be damaged. */
+  /** Called when the snapshot file may be damaged. */
   readonly onSuspect: () => void;
   readonly isVoter: (id: NodeId) => boolean;
   /** A transfer fails if nothing is acknowledged for this long. */
@@ -56,13 +56,11 @@ export class SnapshotSender {
     this.#options = options;
   }
 
-  /**
-   * Starts sending the snapshot of `install`. An earlier transfer to the same node is cancelled.
-   */
+  /** Starts sending the snapshot of `install`. An earlier transfer to the same node is cancelled. */
   start(install: Install): void {
     const { to, snapshot } = install;
     this.cancel(to);
-    // A new snapshot is on its way, and Raft asks again.
+    // A damaged snapshot is being replaced, and Raft will ask again for the new one.
     if (this.#options.store.isDamaged(snapshot.position)) return this.#options.onFailure(to);
     const reader = this.#options.store.open(snapshot.position);
     if (!reader.ok) {
@@ -131,7 +129,10 @@ export class SnapshotSender {
     for (const to of [...this.#transfers.keys()]) this.cancel(to);
   }
 
-  /** A follower in `reading` is not late, because its chunk is still arriving. */
+  /**
+   * Fails transfers that have timed out. Followers in `reading` are still receiving a chunk, and
+   * get more time.
+   */
   tick(reading: readonly NodeId[]): void {
     const { clock, timeoutMs } = this.#options;
     for (const [to, transfer] of this.#transfers) {

@@ -49,7 +49,7 @@ export class Snapshots {
   #newest: Index;
   /** Size of the newest snapshot that the log refers to. */
   #bytes: number;
-  /** Size of the log between it and the next one. */
+  /** The size of the log between the newest snapshot and the one that is being taken. */
   #logBytes = 0;
   #earlyAt = -Infinity;
   #free = { at: -Infinity, bytes: 0 };
@@ -158,7 +158,7 @@ export class Snapshots {
     return !applier.isRestoring && !applier.isDiverged && raft.status.applied === applier.applied;
   }
 
-  /** A snapshot that is sent to a client; null while the state has no place in the log. */
+  /** Streams the present state as a backup. Null while it is wrong, being replaced, or ahead of the log. */
   backup(): Omit<Backup, "origin"> | null {
     if (!this.#hasPlace()) return null;
     const { applier, clock, directory, node, raft } = this.#context;
@@ -175,7 +175,10 @@ export class Snapshots {
     };
   }
 
-  /** A snapshot with everything that is applied now. Its reader must be closed. */
+  /**
+   * Opens a snapshot that includes everything applied so far, and takes one if needed. The caller
+   * closes it.
+   */
   async upToDate(): Promise<Result<SnapshotReader, string>> {
     const { applier, directory: { snapshots }, clock, isStopped } = this.#context;
     const { applied } = applier;
@@ -201,9 +204,7 @@ export class Snapshots {
     return keptBytes > KEPT_TO_STATE_MAX * neededBytes + KEPT_PART_MIN * snapshotBytes;
   }
 
-  /**
-   * The reference to the snapshot at `index` is durable. Deletes what is older than the one before it.
-   */
+  /** Called when the log's reference to the snapshot at `index` is durable. Deletes older files. */
   async referenceStored(index: Index): Promise<void> {
     assert(index >= this.#newest, "snapshots are marked in order");
     const previous = this.#newest;
@@ -242,9 +243,7 @@ export class Snapshots {
     }
   }
 
-  /**
-   * Starts a transfer only if there is a link, because a transfer fails only after a long timeout.
-   */
+  /** Starts a transfer only if there is a link, because a transfer fails only after a long timeout. */
   send(install: Install): void {
     const { links, raft, input } = this.#context;
     if (links.isUp(install.to)) this.#sender.start(install);
@@ -282,7 +281,7 @@ export class Snapshots {
     this.#sender.cancel(peer);
   }
 
-  /** `reading`: the peers that are reading a long message of this node. */
+  /** `reading` lists the peers that are still receiving a long message from this node. */
   tick(reading: readonly NodeId[]): void {
     this.#takeEarly();
     this.#sender.tick(reading);

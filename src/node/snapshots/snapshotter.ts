@@ -16,13 +16,14 @@ import type { SnapshotMetrics } from "../types.ts";
 import { Pacer } from "./pace.ts";
 
 /**
- * Snapshot data keeps a copy of each item that is overwritten before it is written. So the more clients
- * overwrite, the faster it must be written. Copies of this share of the written bytes are normal.
+ * While a snapshot is written, overwritten items are kept in memory for it. Copies up to this share
+ * of the written bytes are normal. With more, the snapshot is written faster, at the cost of
+ * clients.
  */
 const KEPT_SHARE = 1 / 32;
-/** With this much beyond that share, the snapshot skips its pauses. */
+/** When the copies exceed their normal share by this much, the snapshot skips its pauses. */
 const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
-/** With this much, it also writes several MiB at a time, while clients wait. */
+/** When the copies exceed their normal share by this much, it writes several MiB at a time. */
 const URGENT_FROM_BYTES = 32 * 1024 * 1024;
 
 export class Snapshotter {

@@ -15,7 +15,7 @@ import {
   termStartOf,
 } from "../../raft/mod.ts";
 
-/** What is kept of a log, which may be too large to keep several. */
+/** A summary of a log, because several whole logs may not fit into memory. */
 export type LogOutline = {
   readonly term: Term;
   readonly commit: Index;
@@ -80,7 +80,7 @@ export function onlyFirstChangedMembers(one: LogOutline, other: LogOutline, inde
   return !has && one.registryRevision > other.registryRevision;
 }
 
-/** Below level 4, terms have no ids, so the first difference that is still visible must do. */
+/** Finds a fork by comparing entries. This is needed below level 4, where terms have no ids. */
 function forkOfEntries(one: LogOutline, other: LogOutline): Fork {
   const index = Math.min(firstDifference(one, other), firstDifference(other, one));
   const from = ({ termEnds }: LogOutline) =>

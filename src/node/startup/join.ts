@@ -1,6 +1,7 @@
 /**
- * A new node asks the cluster to admit it, and makes its data directory. Afterwards it starts like any
- * other node, and the leader sends it the data.
+ * A new node asks the cluster to admit it, and makes its data directory. Afterwards it starts like
+ * any other node, and the leader sends it the data. It asks on the port for nodes, with the keys in
+ * its invitation, so it needs neither a token nor a certificate authority.
  */
 
 import {
@@ -54,18 +55,18 @@ import { resolveSeed, SEED_WARNING, seedText } from "../members/seeds.ts";
 
 export type JoinOptions = {
   readonly ports: Ports;
-  /** With the name that this node has chosen, if it came without one. */
+  /** If the invitation came without a name, the caller has filled in the name of this node. */
   readonly invitation: Invitation;
   readonly directory: string;
   readonly location: Location;
   /** Where to listen, if that differs from `location`. */
   readonly listen?: Address;
-  /** Asked in addition to the members that the invitation names. */
+  /** Further places to ask, besides the members that the invitation names. */
   readonly seeds?: readonly Seed[];
   readonly version: string;
   readonly isSpare: boolean;
   readonly storage?: MemorySettings | undefined;
-  /** This node's key, and the network for the key in the invitation. Absent without keys. */
+  /** This node's public key, and the endpoint that dials with the invitation's key. Absent without keys. */
   readonly keys?: { readonly own: PublicKeyBytes; readonly invited: SecureEndpoint };
   readonly timeoutMs: number;
 };
@@ -82,7 +83,7 @@ type Contact = {
 };
 
 type Search = Pick<JoinOptions, "ports" | "invitation" | "seeds" | "timeoutMs"> & {
-  /** For seeds without a port. */
+  /** Its port is used for seeds that name none. */
   readonly location: Pick<Location, "peerPort">;
 };
 
@@ -151,7 +152,8 @@ async function askAll(
     for (const contact of await contactsOf(options, unresolved)) {
       const answer = await ask(options, self, contact);
       if (answer.ok) return answer;
-      // A member has decided. Other final answers come from strangers at a former address.
+      // A member's final refusal ends the search. A refused handshake may come from a stranger at
+      // its old address.
       if (answer.error.isFinal && answer.error.isSent) return err({ ...answer.error, isSent });
       isSent ||= answer.error.isSent;
       const seed = contact.seed === undefined ? "" : `seed ${seedText(contact.seed)}: `;
@@ -230,7 +232,7 @@ async function ask(
   const answer = await call({ ports, self }, dialed.value, request);
   if (!answer.ok) {
     const { reason, isRefused } = answer.error;
-    // Such a member does not read the application.
+    // A member with the same name refuses the handshake, and so never reads the application.
     if (isRefused && isSameNameRefusal(reason)) {
       return err({ reason: nameTakenText(self.id), isFinal: true, isSent: true, conflict: "name" });
     }

@@ -4,6 +4,7 @@
  *
  * The most advanced log is the one that the other nodes would have elected (§5.4.1): the highest
  * last term, then the highest last index. All of its entries count, as they do for a new leader.
+ * It has every acknowledged write if every majority includes one of the directories.
  * Terms mean nothing between logs that contradict each other. There a side that has changed its
  * members goes first, because the other one comes from a copy that knows nothing of them.
  */
@@ -38,40 +39,40 @@ export type RecoveryOptions = {
   readonly ports: Pick<Ports, "clock" | "disk" | "hash">;
   /** The data directories that are left. */
   readonly paths: readonly string[];
-  /** Damaged directories are read as far as they are valid. Otherwise they are refused. */
+  /** If true, damaged directories are read as far as they are valid. Otherwise they are refused. */
   readonly maySalvage?: boolean | undefined;
 };
 
 export type RecoveredState = {
   readonly state: KvState;
-  /** The head that a backup of this state has. */
+  /** The header for a backup file of this state. */
   readonly head: BackupReader["head"];
   /** Set only if the state was made from the valid parts of a damaged snapshot. */
   readonly itemsLost?: number;
-  /** That snapshot has lost the settings, and probably the tokens and the policy with them. */
+  /** True if the damaged snapshot has lost the settings, and so probably the tokens and the policy too. */
   readonly areRecordsLost?: boolean;
 };
 
 export type FoundNode = {
   readonly path: string;
   readonly id: NodeId;
-  /** The end of its log. */
+  /** The last entry of the node's log. */
   readonly last: Position;
   /** The node has stopped for good. It may lack writes that it has acknowledged, or have another history. */
   readonly isHalted: boolean;
-  /** Its snapshot may have wrong data. */
+  /** The node's state differed from the majority's, so its snapshot may have wrong data. */
   readonly isDiverged: boolean;
   /** Another node has seen a later start of this directory. */
   readonly isOldCopy: boolean;
   /** Set only if the directory is damaged. `last` is then the end of the valid part. */
   readonly damage?: {
     readonly fault: string;
-    /** The last index of which there is a trace. */
+    /** The highest index that the damaged files show to have existed. */
     readonly knownThrough: number;
     /** There may have been further entries. */
     readonly isEndLost: boolean;
   };
-  /** For one of these reasons it may lack what it has acknowledged. */
+  /** The directory is halted, diverged, an old copy or damaged, so it may lack acknowledged writes. */
   readonly isDoubtful: boolean;
 };
 
@@ -79,13 +80,13 @@ export type FoundNode = {
 export type ForkedDirectory = {
   readonly node: FoundNode;
   readonly other: FoundNode;
-  /** Its entries from here on are its own. */
+  /** The first index at which the two logs differ. */
   readonly index: number;
   readonly commit: number;
 };
 
 export type Recovery = {
-  /** The one whose data is used comes first, then the others by how advanced they are. */
+  /** The directories that were read. The one whose data is used comes first, then the longer logs. */
   readonly found: readonly [FoundNode, ...FoundNode[]];
   readonly rivals: readonly ForkedDirectory[];
   /** One sentence for each damaged directory of which nothing can be used. */
@@ -107,7 +108,7 @@ export type Recovery = {
   isNamed(name: string): boolean;
   /** `pause` is called often, so that it can end a long recovery with an exception. */
   load(pause: () => Promise<void>): Promise<Result<RecoveredState, StartError>>;
-  /** Nodes can start on the directories again. */
+  /** Releases the locks of the directories, so that nodes can start on them again. */
   close(): void;
 };
 
@@ -129,7 +130,7 @@ export function openRecovery(options: RecoveryOptions): Result<Recovery, StartEr
   return openWithout(options, []);
 }
 
-/** `passedOver`: the paths whose data is not to be used. */
+/** Like `openRecovery`, but does not choose the data of the directories in `passedOver`. */
 function openWithout(
   options: RecoveryOptions,
   passedOver: readonly string[],
@@ -144,7 +145,7 @@ function openWithout(
   };
   const seen = paths.flatMap((path) => decodeStarts(readSideFile({ ...ports, path }, "peers")))
     .map(([, start]) => start);
-  // No other logs are kept, because each may be large.
+  // Only the logs of the best candidates stay in memory, because each log may be large.
   let [best, bestTrusted]: (Candidate | undefined)[] = [];
   for (const path of new Set(paths)) {
     const one = openStoppedDirectory({ ...ports, path }, maySalvage);
@@ -169,10 +170,12 @@ function openWithout(
   if (best === undefined) return refuse(`${unusable.join("; ")}; restore a backup`);
   if (best.node.last.index === 0) return refuse(`${paths.join(" and ")} has no data`);
   const trusted = opened.filter(({ node }) => !node.isDoubtful);
-  // A majority without doubts has every acknowledged write, so a doubtful log could only add wrong ones.
+  // A majority of trusted logs has every acknowledged write, so a doubtful log could only add wrong
+  // ones.
   const hasMajority = ({ directory }: Candidate) =>
     2 * missingIn(trusted, directory).length < latestMembership(directory).voters.length;
-  // That does not hold for old copies, which show by lacking entries that another log has committed.
+  // Trusted logs may still be old copies. That shows if they lack entries that another log has
+  // committed.
   const logOf = ({ node }: Candidate) => (opened.find((one) => one.node === node) as Opened).log;
   const isBehind = (one: Candidate, other: Candidate) =>
     logOf(other).commit > one.node.last.index &&
@@ -232,14 +235,14 @@ function rivalsIn(opened: readonly Opened[], used: FoundNode): ForkedDirectory[]
       return index === undefined ? [] : [{ node, other: other.node, index, commit: log.commit }];
     })
   );
-  // The log in use may end before two others part.
+  // The chosen log may be too short to contradict either of two logs that contradict each other.
   const direct = all.filter(({ other }) => other === used);
   return direct.length > 0 ? direct : all;
 }
 
 type Candidate = { readonly node: FoundNode; readonly directory: StoppedDirectory };
 
-/** An older state with all its items is better than a newer one with holes. */
+/** Whether `one` is the better source. A whole older state is better than a newer one with lost items. */
 function isBetter(one: Candidate, other: Candidate | undefined): boolean {
   if (other === undefined) return true;
   const [isWhole, isOtherWhole] = [one, other].map(({ node, directory }) =>
@@ -257,7 +260,7 @@ function missingIn(opened: readonly Opened[], directory: StoppedDirectory): Node
   ).map(({ id }) => id);
 }
 
-/** `seen`: the starts of data directories that the other nodes know of. */
+/** Summarises a directory. `seen` has the starts of data directories that the nodes have recorded. */
 function describe(
   directory: StoppedDirectory,
   { place, seen }: { place: Parameters<typeof readSideFile>[0]; seen: readonly PeerStart[] },
@@ -338,7 +341,7 @@ async function load(
   return ok({ ...start.value, head: { cluster, ref, level: state.level } });
 }
 
-/** The state of the snapshot. */
+/** Loads the snapshot from which the log starts, or what is valid of it. */
 async function loadStart(
   { snapshots, recovered: { snapshot }, salvage }: StoppedDirectory,
   options: LoadOptions,

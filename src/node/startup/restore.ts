@@ -46,15 +46,15 @@ export type RestoreOptions = RestoreConfig & {
 export type RestoredNode = RestoredMembers & {
   /** The number of items. */
   readonly size: number;
-  /** The new cluster continues after it. */
+  /** The revision after which the new cluster continues. */
   readonly revision: number;
 };
 
-/** Clients send revisions with up to 15 digits. */
+/** The highest revision that a restore may start from, because clients send at most 15 digits. */
 const REVISION_MAX = 1e15 - REVISIONS_SKIPPED;
 const ID_BYTES = 16;
 
-/** The backup is checked while it is copied. */
+/** Writes the data directory from `backup`, which is verified while it is copied. */
 export async function restoreNode(
   options: RestoreOptions,
   backup: RestorableBackup,

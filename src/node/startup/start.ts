@@ -1,6 +1,4 @@
-/**
- * Starts a node: opens and recovers its data directory, loads its snapshot and starts its links.
- */
+/** Starts a node: opens and recovers its data directory, loads its snapshot and starts its links. */
 
 import {
   EMPTY,
@@ -154,7 +152,8 @@ async function initialState(
     ? await checkSuccession(options, { old, identity: directory.identity, founders })
     : null;
   if (reason === null) return ok({ kv: kv.value, level, registry });
-  // Otherwise a later start, while the old cluster is down for a moment, would replace it.
+  // The marker file refuses later starts too, which could succeed while the old cluster is briefly
+  // down.
   await writeMarkerFile({ disk: options.ports.disk, path: options.directory }, "halted", reason);
   return err({ reason, isPermanent: true });
 }
@@ -172,7 +171,8 @@ function membershipMismatch(
       }"`;
   }
   const recovered = latestMembership(directory);
-  // Then there is a registry in the log or on other nodes, and only its file is missing.
+  // Changed members mean that a registry exists in the log or on other nodes, and only its file is
+  // missing.
   if (hasChangesInLog(directory)) return null;
   const known = [...recovered.voters, ...recovered.learners].map(({ id }) => id).sort();
   // After a restore, founders that had been replaced are admitted later.

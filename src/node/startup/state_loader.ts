@@ -8,7 +8,7 @@ import { loadSnapshot } from "../applier.ts";
 import { levelOfEntry } from "../cluster_level.ts";
 import type { NodeOptions } from "../options.ts";
 
-/** Only probes and signals wait meanwhile. A pause after each block would cost more than its items. */
+/** Loading yields after this time. It can be long, because only health probes and signals wait. */
 const TURN_MS = 50;
 
 export class StateLoader implements RecoveryLoader {

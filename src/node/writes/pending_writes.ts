@@ -27,7 +27,7 @@ type ForwardedFrame = { readonly to: NodeId; readonly submissions: readonly Subm
  */
 const FORWARD_BYTES_MAX = limits.peerFrameBytesMax - limits.commandBytesMax - 1024 * 1024;
 
-/** The frame numbers of each start, and the starts until they repeat. Neither is ever used up. */
+/** Each start of a node gets its own range of frame numbers. Neither limit is reached in practice. */
 const FRAMES_PER_BOOT = 2 ** 36;
 const BOOTS = 2 ** 17;
 
@@ -58,14 +58,14 @@ export class PendingWrites {
     return this.#waiting.length + this.#forwardedCount;
   }
 
-  /** Returns false if there are too many. */
+  /** Queues a write. Returns false if too many are waiting. */
   push(submission: Submission): boolean {
     const full = this.count >= limits.forwardsMax ||
       this.#forwardedBytes + this.#waiting.weight >= limits.forwardBytesMax;
     return !full && this.#waiting.push(submission);
   }
 
-  /** Puts a write back that a node did not accept because it does not lead. */
+  /** Queues a write again after a node has refused it because that node is not the leader. */
   putBack(submission: Submission, leader: NodeId | null): void {
     if (!this.#waiting.push(submission)) submission.settle(err(failures.noLeader(leader)));
   }
@@ -94,9 +94,7 @@ export class PendingWrites {
     }
   }
 
-  /**
-   * Settles the writes of frame `id`. Returns false if `from` has refused some: it does not lead.
-   */
+  /** Settles the writes of frame `id`. Returns false if `from` has refused some: it does not lead. */
   replied(from: NodeId, id: number, replies: readonly Uint8Array[]): boolean {
     const frame = this.#forwarded.get(id);
     if (frame?.to !== from || frame.submissions.length !== replies.length) return true;

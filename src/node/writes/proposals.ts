@@ -34,7 +34,7 @@ export class Proposals {
     return this.#proposals.size < limits.proposalsMax && this.#bytes < limits.proposalBytesMax;
   }
 
-  /** `submissions` were appended from position `first` on. */
+  /** Records `submissions`, which were appended to the log from position `first` on. */
   add(first: Position, submissions: readonly Submission[]): void {
     this.#total += submissions.length;
     let index = first.index;
@@ -50,7 +50,7 @@ export class Proposals {
   applied(entry: Entry, outcome: Outcome | null, leader: NodeId | null): void {
     if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
-      // Otherwise they wait until their deadline, if no entry ever follows at their indexes.
+      // Later proposals of older terms can never commit, so they need not wait for their deadlines.
       this.#failWhere(
         (at, { term }) => at > entry.index && term < entry.term,
         failures.overwritten(leader),

@@ -33,7 +33,8 @@ const CODES: readonly FailureCode[] = [
 ];
 
 /**
- * The replies are views of one buffer, because a buffer for each would be larger than its content.
+ * Encodes the replies as views of one buffer, because a buffer for each would cost more than its
+ * content.
  */
 export function encodeReplies(replies: readonly Reply[]): Uint8Array[] {
   const writer = new ByteWriter(pooledBytes(32 * replies.length));

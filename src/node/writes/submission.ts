@@ -1,6 +1,4 @@
-/**
- * A command that waits for its outcome, and the failures that are possible.
- */
+/** A command that waits for its outcome, and the failures that are possible. */
 
 import type { Index, NodeId } from "../../raft/mod.ts";
 import type { Reply } from "./reply.ts";
@@ -9,9 +7,9 @@ import type { Failure } from "../types.ts";
 export type Submission = {
   /** The encoded command. The leader writes its time into it before appending it. */
   readonly command: Uint8Array;
-  /** The largest possible size of its outcome. Absent: it is small. */
+  /** The largest possible size of the command's outcome. Absent if the outcome is small. */
   readonly outcomeBytesMax?: number;
-  /** In milliseconds of the node's monotonic clock. */
+  /** When the write times out, in milliseconds of the node's monotonic clock. */
   readonly deadlineAt: number;
   /** Called once with the outcome, or with "notLeader" if nothing was done with the command. */
   readonly settle: (reply: Reply) => void;

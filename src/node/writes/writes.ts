@@ -105,7 +105,8 @@ export class Writes {
         links.send(from, { kind: "forwardReply", id, replies });
       },
     });
-    // The sender may count as a voter by an entry that this leader has lost in a power failure.
+    // The sender may think that it is the second voter, by an entry that this leader has lost in a
+    // crash.
     if (outage.lackOfVoters !== null) submissions.forEach(({ settle }) => settle("notLeader"));
     else if (submissions.length > 0) this.#propose(submissions);
   }
@@ -145,7 +146,10 @@ export class Writes {
     this.#pending.close(this.#leader);
   }
 
-  /** Whether writes should still wait. Limited, so that clients need not wait for a slow disk. */
+  /**
+   * Whether to hold writes back until this node's sync ends. The wait is limited, as the disk may
+   * be slow.
+   */
   #isGathering(): boolean {
     const now = this.#context.clock.now();
     this.#gatheringSince ??= now;

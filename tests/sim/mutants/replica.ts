@@ -46,7 +46,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/proposals.ts"),
     find: `    if (entry.term > this.#appliedTerm) {
       this.#appliedTerm = entry.term;
-      // Otherwise they wait until their deadline, if no entry ever follows at their indexes.
+      // Later proposals of older terms can never commit, so they need not wait for their deadlines.
       this.#failWhere(
         (at, { term }) => at > entry.index && term < entry.term,
         failures.overwritten(leader),
