@@ -89,8 +89,11 @@ export class Scrubber {
   async #pass(): Promise<void> {
     const { clock, directory } = this.#context;
     const startedAt = clock.now();
+    this.#passAt = Infinity;
     await this.#record(directory.scrub.all(this.#pauses(BETWEEN_PIECES)));
-    this.#passAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
+    // `suspectLog` may have asked for another pass, about a file that this one had already read.
+    const nextAt = clock.now() + restMs(BETWEEN_PASSES, clock.now() - startedAt);
+    this.#passAt = Math.min(this.#passAt, nextAt);
   }
 
   async #record(findings: AsyncIterable<FileDamage>): Promise<void> {

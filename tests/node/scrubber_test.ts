@@ -221,3 +221,22 @@ for (const isRunning of [true, false]) {
     assert.match(told, /belongs to another history/);
   });
 }
+
+Deno.test("a suspicion about the log during a pass starts another pass at once", async () => {
+  const cluster = await withData(1);
+  const { scrubber, directory: { scrub } } = cluster.node("n1").parts;
+  const disk = cluster.disk("n1");
+  const all = scrub.all.bind(scrub);
+  let hasHarmed = false;
+  scrub.all = async function* (pause) {
+    yield* all(pause);
+    if (hasHarmed) return;
+    hasHarmed = true;
+    flip(disk, files(disk, "wal").at(-1)!);
+    scrubber.suspectLog();
+  };
+  await cluster.clock.until(() => hasHarmed);
+  // The next regular pass would begin after ten seconds.
+  await cluster.clock.advance(3_000);
+  assert.equal(cluster.node("n1").status().damage?.found, 1);
+});

@@ -17,7 +17,8 @@ type Transfer = {
   readonly receiver: SnapshotReceiver;
   /** The snapshot is received only for the state machine, because there is no space to store it. */
   readonly inMemory: boolean;
-  finishing: boolean;
+  /** Set while the complete file is verified and moved into place. */
+  finishing?: Promise<void>;
 };
 
 export type IntakeContext = NodeContext & {
@@ -63,13 +64,21 @@ export class SnapshotIntake {
       const written = receiver.write(receiver.offset, chunk.bytes.subarray(knownBytes));
       if (!written.ok) return this.#failed(from, chunk, written.error);
     }
-    if (receiver.offset === chunk.sizeBytes) void this.#finish(from, chunk, transfer);
-    else this.#ack(from, chunk, { done: false, offset: receiver.offset });
+    const { offset } = receiver;
+    if (offset === chunk.sizeBytes) transfer.finishing = this.#finish(from, chunk, transfer);
+    else this.#ack(from, chunk, { done: false, offset });
+  }
+
+  /** Waits for a file that is being moved into place, so that the lock of the directory can be released. */
+  async close(): Promise<void> {
+    this.#suspend();
+    await this.#transfer?.finishing;
   }
 
   /** Keeps the received part. A new transfer of the same snapshot continues from there. */
-  suspend(): void {
-    if (this.#transfer && !this.#transfer.finishing) this.#transfer.receiver.suspend();
+  #suspend(): void {
+    if (this.#transfer?.finishing) return;
+    this.#transfer?.receiver.suspend();
     this.#transfer = null;
   }
 
@@ -77,7 +86,7 @@ export class SnapshotIntake {
     const current = this.#transfer;
     if (current?.from === from && current.attempt === chunk.attempt) return current;
     if (current?.finishing) return null; // its file is being verified; the sender will try again
-    this.suspend();
+    this.#suspend();
     const { directory: { snapshots: store }, fullDisk } = this.#context;
     const { snapshot, sizeBytes, attempt } = chunk;
     const inMemory = fullDisk.isFull;
@@ -88,14 +97,14 @@ export class SnapshotIntake {
       this.#failed(from, chunk, receiver.error);
       return null;
     }
-    this.#transfer = { from, attempt, receiver: receiver.value, inMemory, finishing: false };
+    this.#transfer = { from, attempt, receiver: receiver.value, inMemory };
     return this.#transfer;
   }
 
   async #finish(from: NodeId, chunk: SnapshotChunk, transfer: Transfer): Promise<void> {
-    transfer.finishing = true;
     const finished = await transfer.receiver.finish();
-    if (this.#transfer === transfer) this.#transfer = null;
+    this.#transfer = null;
+    if (this.#context.isStopped()) return;
     if (!finished.ok) return this.#failed(from, chunk, finished.error);
     // A reference to this snapshot will be appended to the log, so older versions must be excluded first.
     if (this.#context.level.raise(finished.value.level)) this.#context.onLevelRaised();
@@ -129,7 +138,7 @@ export class SnapshotIntake {
   }
 
   #refuse(from: NodeId, chunk: SnapshotChunk, reason: string): void {
-    this.suspend();
+    this.#suspend();
     this.#context.log.warn("snapshot not received", { from, reason });
     this.#ack(from, chunk, { done: false, offset: 0, refused: reason });
   }

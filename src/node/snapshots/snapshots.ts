@@ -214,8 +214,8 @@ export class Snapshots {
     this.#bytes = snapshotBytes(this.#context.directory);
     this.#logBytes = 0;
     const isWaste = this.#isMostlyWaste(freedBytes, this.#bytes) && await this.#isReadable(index);
-    const bound = isWaste ? index : previous;
-    const retired = await this.#context.directory.retire(bound);
+    if (this.#context.isStopped()) return; // another process may have the directory by now
+    const retired = await this.#context.directory.retire(isWaste ? index : previous);
     if (!retired.ok) this.#context.halt(describeStorageError(retired.error));
   }
 
@@ -287,10 +287,9 @@ export class Snapshots {
     this.#sender.tick(reading);
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#sender.cancelAll();
-    this.#intake.suspend();
-    return this.#snapshotter.close();
+    await Promise.all([this.#intake.close(), this.#snapshotter.close()]);
   }
 
   /** Returns whether the snapshot is durable. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { SimCluster } from "../../support/sim_cluster.ts";
+import { withLimits } from "../../support/with_limits.ts";
 
 async function started() {
   const cluster = await SimCluster.started({ nodes: 1 });
@@ -29,5 +30,53 @@ Deno.test("A backup that waits for a snapshot takes none after the node has stop
     ok: false,
     error: "the node has stopped",
   });
+  assert.deepEqual(files(), before);
+});
+
+Deno.test("A node that stops waits for the snapshot that it has received", () =>
+  withLimits({ logTailEntries: 1 }, async () => {
+    const cluster = await SimCluster.started({ nodes: 3, snapshotEntries: 10 });
+    const leader = await cluster.leader();
+    const late = cluster.ids.find((id) => id !== leader) as string;
+    cluster.crash(late);
+    for (let at = 0; at < 50; at++) assert.ok((await cluster.put(leader, `key${at}`, "x")).ok);
+    await cluster.clock.advance(1_000);
+    await cluster.start(late);
+    const node = cluster.node(late);
+    const store = node.parts.directory.snapshots;
+    const receive = store.receive.bind(store);
+    let isFinishing = false;
+    store.receive = (...args) => {
+      const receiver = receive(...args);
+      assert.ok(receiver.ok);
+      const finish = receiver.value.finish.bind(receiver.value);
+      receiver.value.finish = async () => {
+        isFinishing = true;
+        await new Promise<void>((resolve) => cluster.clock.after(1_000, resolve));
+        return await finish();
+      };
+      return receiver;
+    };
+    await cluster.clock.until(() => isFinishing);
+    await cluster.wait(node.stop(0));
+    const files = cluster.disk(late).list("data/snapshots");
+    await cluster.clock.advance(2_000);
+    assert.deepEqual(cluster.disk(late).list("data/snapshots"), files);
+  }));
+
+Deno.test("A node that has stopped deletes no old snapshots", async () => {
+  const { cluster, snapshots, files } = await started();
+  for (const key of ["a", "b"]) {
+    await cluster.put("n1", key, "x");
+    const opened = await cluster.wait(snapshots.upToDate());
+    assert.ok(opened.ok);
+    opened.value.close();
+    await cluster.clock.advance(1_000);
+  }
+  const node = cluster.node("n1");
+  await cluster.wait(node.stop(0));
+  const before = files();
+  assert.equal(before.length, 2);
+  await cluster.wait(snapshots.referenceStored(node.consensus.snapshot.index));
   assert.deepEqual(files(), before);
 });
