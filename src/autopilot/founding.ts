@@ -45,14 +45,11 @@ export async function claimCluster(
   const claim = volume.state.promise || hex(random.bytes(CLAIM_BYTES));
   const stored = await volume.update({ promise: claim });
   if (!stored.ok) return stored;
+  const request = { kind: "claim", claim, initialMembers } as const;
   // Members are asked in order, so that two founders of one name cannot split the promises.
   for (const name of others) {
     const { address } = survey.found.find((one) => one.name === name) as FoundReplica;
-    const promised = await channel.ask(
-      address,
-      { kind: "claim", claim, initialMembers },
-      "promise",
-    );
+    const promised = await channel.ask(address, request, "promise");
     if (!promised.ok) return promised;
   }
   return await volume.update({ stage: "founding" });
@@ -67,13 +64,11 @@ function checkSurvey(
     name !== self && !found.some((one) => one.name === name)
   );
   if (missing.length === 0 && silent.length === 0) return null;
-  const facts = [
+  const facts = factsText([
     ...missing.length > 0 ? [`${listText(missing)} cannot be found at ${dns.host}`] : [],
     ...silent.map(({ reason }) => reason),
-  ];
-  return `a new cluster needs all replicas, because they may have data, but ${
-    factsText(facts)
-  }; ${RECOVERY_HINT}`;
+  ]);
+  return `a new cluster needs all replicas, because they may have data, but ${facts}; ${RECOVERY_HINT}`;
 }
 
 export async function answerClaim(
@@ -90,10 +85,8 @@ export async function answerClaim(
   if (volume.hasData || hasSeenCluster) return refusal(EXISTED);
   if (promise !== "" && promise !== claim) {
     return refusal(
-      `${self} has agreed to the cluster of another ${
-        theirs[0]
-      }, which may have data: start that ` +
-        "one; only for a new, empty cluster, empty the volumes of all replicas at once",
+      `${self} has agreed to the cluster of another ${theirs[0]}, which may have data: start ` +
+        "that one; only for a new, empty cluster, empty the volumes of all replicas at once",
     );
   }
   const stored = await volume.update({ promise: claim });

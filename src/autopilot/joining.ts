@@ -50,9 +50,8 @@ export async function joinReplicas(
 }
 
 export function differentClustersText(names: readonly string[]): string {
-  return `the volumes of ${
-    listText([...names].sort())
-  } are not all of one cluster, as after a recovery; ` +
+  const list = listText(names.toSorted());
+  return `the volumes of ${list} are not all of one cluster, as after a recovery; ` +
     "decide which data counts, and move the other data aside";
 }
 
@@ -61,9 +60,8 @@ function withoutLeader({ found, silent }: Survey): string {
   const state = names.length === 0
     ? "no replica with data answers"
     : `the cluster has no quorum, and data is left on ${listText(names)}`;
-  return `${
-    factsText([state, ...silent.map(({ reason }) => reason)])
-  }: start the others; ${RECOVERY_HINT}`;
+  const facts = factsText([state, ...silent.map(({ reason }) => reason)]);
+  return `${facts}: start the others; ${RECOVERY_HINT}`;
 }
 
 async function join(options: AutopilotOptions, text: string): Promise<Result<void, string>> {

@@ -162,11 +162,8 @@ export class Maintenance {
       return `only ${left} voters would be left`;
     }
     const until = Math.min(deadlineAt, clock.now() + LEADERLESS_MS_MAX);
-    const removed = await node.memberOperations.remove(name, {
-      deadlineAt: until,
-      asOf,
-      author: null,
-    });
+    const options = { deadlineAt: until, asOf, author: null };
+    const removed = await node.memberOperations.remove(name, options);
     if (node.isRemoved) return name === node.id ? null : "this node was removed";
     if (!removed.ok) return removed.error.reason;
     return removed.value.isComplete ? null : BEGUN;

@@ -43,7 +43,7 @@ export {
   sortItems,
   withoutValue,
 } from "./commands/query.ts";
-export { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
+export { QUOTA_LEVEL, setQuotasCommand } from "./quota.ts";
 export { RecordTable, SettingRecord, type Stored } from "./record_table.ts";
 export {
   correctTimeCommand,

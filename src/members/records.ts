@@ -112,12 +112,11 @@ export function anyRegistry(state: RecordSource): StoredRegistry | null {
   const head = HEAD.get(state);
   if (head === undefined) return null;
   const all = oldestFirst(MEMBERS.all(state));
+  const current = all.filter(({ desiredRole }) => desiredRole !== "removed");
   return {
     ...head,
     revision: HEAD.revision(state),
-    entries: all.filter(({ desiredRole }) => desiredRole !== "removed").sort((a, b) =>
-      a.id < b.id ? -1 : 1
-    ),
+    entries: current.sort((a, b) => a.id < b.id ? -1 : 1),
     removed: all.filter(({ desiredRole }) => desiredRole === "removed"),
     invitations: oldestFirst(INVITATIONS.all(state)).map(({ author, ...invitation }) => ({
       ...invitation,

@@ -102,13 +102,11 @@ export function writeRegistryEntry(writer: ByteWriter, entry: RegistryEntry): By
 }
 
 export function readRegistryEntry(reader: ByteReader): RegistryEntry {
+  const readRole = () => reader.tag([...DESIRED_ROLES.keys()], "goal of a member");
   return {
     id: reader.text(),
     directory: reader.text(),
-    desiredRole:
-      DESIRED_ROLES[reader.tag([...DESIRED_ROLES.keys()], "goal of a member")] as RegistryEntry[
-        "desiredRole"
-      ],
+    desiredRole: DESIRED_ROLES[readRole()] as RegistryEntry["desiredRole"],
     isFounder: reader.flag(),
     location: readLocation(reader),
     keys: readKeys(reader),

@@ -110,10 +110,9 @@ export function checkRemoval(
   }
   const down = staying.filter((voter) => problems.has(voter));
   const up = staying.length - down.length;
-  if (up >= majority(staying.length)) return null;
+  const needed = majority(staying.length);
+  if (up >= needed) return null;
   return `${listText(down.map((voter) => `${voter} ${problems.get(voter)}`))}, so ${up} of the ` +
-    `${staying.length} remaining voters would be up, and writes need ${
-      majority(staying.length)
-    }; ` +
+    `${staying.length} remaining voters would be up, and writes need ${needed}; ` +
     `bring back or remove ${listText(down)} first`;
 }

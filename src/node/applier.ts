@@ -234,10 +234,8 @@ export async function loadSnapshot(
     const state = await loadSnapshotData(reader, { hash: options.hash, pause });
     if (!state.ok) {
       const { error } = state;
-      const isAboutSnapshotData = typeof error === "string";
-      return err(
-        isAboutSnapshotData ? `snapshot at ${index}: ${error}` : describeStorageError(error),
-      );
+      if (typeof error !== "string") return err(describeStorageError(error));
+      return err(`snapshot at ${index}: ${error}`);
     }
     if (state.value.applied !== index) {
       return err(`snapshot at ${index} holds the state at ${state.value.applied}`);

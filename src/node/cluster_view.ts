@@ -6,7 +6,6 @@ import {
   limits,
   type ReportedMember,
   sleep,
-  type Timer,
   utf8,
 } from "../base/mod.ts";
 import type { Index, NodeId } from "../raft/mod.ts";
@@ -15,7 +14,7 @@ import type { NodeContext } from "./context.ts";
 
 type Context = NodeContext & { readonly collector: { probedStatus(): NodeStatus } };
 
-type Question = { readonly to: NodeId; readonly timer: Timer; answer(status?: NodeStatus): void };
+type Question = { readonly to: NodeId; answer(status?: NodeStatus): void };
 
 /** How long an answer may take, unless the election timeout is shorter. */
 const ANSWER_MS_MAX = 500;
@@ -63,7 +62,7 @@ export class ClusterView {
         resolve(status);
       };
       const timer = this.#context.clock.after(timeoutMs, () => answer());
-      this.#questions.set(id, { to: member, timer, answer });
+      this.#questions.set(id, { to: member, answer });
       if (!this.#context.links.send(member, { kind: "statusRequest", id })) answer();
     });
   }

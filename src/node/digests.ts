@@ -140,12 +140,8 @@ export class Digests {
 
   /** Called when the log starts at a new snapshot. Removes the marker file if that has the right state. */
   snapshotStored(): void {
-    const { wal } = this.#context.directory;
-    if (
-      this.#markerNeededUntil === null || wal.status().snapshotRef.index < this.#markerNeededUntil
-    ) {
-      return;
-    }
+    const { index } = this.#context.directory.wal.status().snapshotRef;
+    if (index < (this.#markerNeededUntil ?? Infinity)) return;
     this.#markerNeededUntil = null;
     void removeMarkerFile(this.#place, "diverged");
   }

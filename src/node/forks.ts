@@ -76,10 +76,8 @@ export class Forks {
     const { registry: { self: from, applied: registry }, raft, origin } = this.#context;
     const { term, commit, membership: { voters } } = raft;
     const termStarts = raft.termStarts.slice(-TERM_STARTS_MAX);
-    const members = {
-      voters,
-      membersChangedAt: registry === null ? 0 : membersChangedAt(registry),
-    };
+    const changedAt = registry === null ? 0 : membersChangedAt(registry);
+    const members = { voters, membersChangedAt: changedAt };
     return { from, origin: origin() ?? "", term, commit, termStarts, ...members };
   }
 
@@ -290,9 +288,8 @@ export class Forks {
       findRestoredCopy(fork, own, history) === own
     );
     if (original !== undefined) {
-      const reason = `${
-        this.#finding([original])
-      }, and that cluster has gone on with other members`;
+      const finding = this.#finding([original]);
+      const reason = `${finding}, and that cluster has gone on with other members`;
       return { reason, isFinal: true };
     }
     const equals = serving.filter(({ fork, history }) => !findRestoredCopy(fork, own, history));

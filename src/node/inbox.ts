@@ -31,16 +31,13 @@ export class Inbox {
       case "forwardReply":
         return writes.onForwardReply(from, message);
       case "snapshotChunk":
-        return snapshots.onChunk(from, message);
+        return snapshots.intake.onChunk(from, message);
       case "snapshotAck":
-        return snapshots.onAck(from, message);
-      case "statusRequest":
-        links.send(from, {
-          kind: "statusReply",
-          id: message.id,
-          status: encodeStatus(collector.probedStatus()),
-        });
-        return;
+        return snapshots.sender.acknowledged(from, message);
+      case "statusRequest": {
+        const status = encodeStatus(collector.probedStatus());
+        return void links.send(from, { kind: "statusReply", id: message.id, status });
+      }
       case "statusReply":
         if (message.id === KEY_REPORT_ID) {
           return members.founderKeys.received(from, message.status);
@@ -94,7 +91,7 @@ export class Inbox {
 
   onPeerDown(peer: NodeId): void {
     const { snapshots, writes, members, raft } = this.#loop.parts;
-    snapshots.disconnected(peer);
+    snapshots.sender.cancel(peer);
     writes.disconnected(peer);
     members.disconnected();
     this.#loop.input(() => raft.disconnected(peer));

@@ -12,8 +12,8 @@
  * ```
  */
 
-import { ByteWriter, decode, limits } from "../base/mod.ts";
-import { type Lease, TIME_LEVEL, type Write } from "../kv/mod.ts";
+import { limits } from "../base/mod.ts";
+import { type Lease, SettingRecord, TIME_LEVEL, type Write } from "../kv/mod.ts";
 import type { ClusterTime } from "./cluster_time.ts";
 import type { NodeContext } from "./context.ts";
 import type { FullDisk } from "./full_disk.ts";
@@ -26,7 +26,12 @@ export type LeaseGraceContext = NodeContext & {
 /** The leases that had expired at `dueMs` have used `servedMs` of their grace; `storedMs` is recorded. */
 type Served = { readonly dueMs: number; servedMs: number; storedMs: number };
 
-const RECORD = { of: "setting", name: "grace" } as const;
+const GRACE = new SettingRecord<Omit<Served, "storedMs">>({
+  name: "grace",
+  read: (reader) => ({ dueMs: reader.u64(), servedMs: reader.u64() }),
+  write: (writer, { dueMs, servedMs }) => writer.u64(dueMs).u64(servedMs),
+  ignoresMalformed: true,
+});
 const STORE_INTERVAL_MS = 1_000;
 
 /** All times in this class are steady times, which corrections of cluster time do not change. */
@@ -85,8 +90,7 @@ export class LeaseGrace {
     if (served === null || served.servedMs < served.storedMs + STORE_INTERVAL_MS) return null;
     if (this.#context.state().level < TIME_LEVEL) return null;
     served.storedMs = served.servedMs;
-    const body = new ByteWriter().u64(served.dueMs).u64(served.servedMs).finish();
-    return { checks: [], mutations: [{ kind: "setRecord", ...RECORD, body }] };
+    return { checks: [], mutations: [GRACE.set(served)] };
   }
 
   #isServed({ expiresMs }: Lease): boolean {
@@ -96,10 +100,9 @@ export class LeaseGrace {
 
   #takeOver(term: number): void {
     this.#term = term;
-    const body = this.#context.state().record(RECORD.of, RECORD.name)?.body;
-    const stored = body && decode(body, (reader) => [reader.u64(), reader.u64()] as const);
-    if (!stored?.ok) return;
-    const [dueMs, servedMs] = stored.value;
+    const stored = GRACE.get(this.#context.state());
+    if (stored === undefined) return;
+    const { dueMs, servedMs } = stored;
     const own = this.#served;
     const isOwnNewer = own !== null && (own.dueMs - dueMs || own.servedMs - servedMs) > 0;
     if (!isOwnNewer) this.#served = { dueMs, servedMs, storedMs: servedMs };

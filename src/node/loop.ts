@@ -228,14 +228,8 @@ export class Loop implements LoopControl {
     const snapshotsClosed = snapshots.close();
     const backupsClosed = backups?.close();
     links.close();
-    await Promise.all([
-      this.#haltMarking,
-      this.parts.scrubber.close(),
-      registry.close(),
-      starts.close(),
-    ]);
-    await snapshotsClosed;
-    await backupsClosed;
+    const filesClosed = [this.parts.scrubber.close(), registry.close(), starts.close()];
+    await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
     await directory.release();
   }
 
@@ -267,11 +261,8 @@ export class Loop implements LoopControl {
     const { ports: { disk, log }, directory: path } = this.#options;
     this.#haltMarking = writeMarkerFile({ disk, path }, "halted", reason).then((written) => {
       if (written.ok) return;
-      const fields = { reason: written.error.reason };
-      log.error(
-        "the data directory was not marked as halted; do not start this node again",
-        fields,
-      );
+      const message = "the data directory was not marked as halted; do not start this node again";
+      log.error(message, { reason: written.error.reason });
     });
     this.halt(reason, { isPermanent: true });
   }

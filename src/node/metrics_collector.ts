@@ -69,10 +69,7 @@ export class NodeMetricsCollector {
   #periodStartedAt: number;
   #tickDueAt: number;
   /** The role and leader that were logged last. */
-  #logged: { readonly role: Role | null; readonly leader: NodeId | null } = {
-    role: null,
-    leader: null,
-  };
+  #logged: { role: Role | null; leader: NodeId | null } = { role: null, leader: null };
   /** The last known leader. It may be this node. */
   #leader: NodeId | null = null;
   #leaderChanges = 0;

@@ -32,12 +32,10 @@ export class Node implements Replica {
   readonly outages: ChangeNotifier;
   readonly memberChanges: ChangeNotifier;
   readonly memberOperations: MemberOperations;
-  readonly #clusterName: string;
   readonly #loop: Loop;
 
   constructor(options: NodeOptions, started: OpenedParts) {
     this.id = options.self;
-    this.#clusterName = options.clusterName;
     this.#loop = new Loop(options, started);
     this.parts = this.#loop.parts;
     this.inbox = new Inbox(this.#loop);
@@ -117,9 +115,7 @@ export class Node implements Replica {
     const { raft, snapshots, members } = this.parts;
     if (this.#loop.isStopped()) return err(failures.stopping(raft.leader));
     const backup = snapshots.backup();
-    if (backup !== null) {
-      return ok({ ...backup, origin: members.origin ?? backup.clusterId });
-    }
+    if (backup !== null) return ok({ ...backup, origin: members.origin ?? backup.clusterId });
     const reason = "this node could not store its latest entries: ask another node";
     return err(failures.diskFull(reason, raft.leader));
   }
@@ -211,7 +207,7 @@ export class Node implements Replica {
   }
 
   async clusterStatus(): Promise<ClusterStatus> {
-    const { members, cluster } = this.parts;
+    const { node, members, cluster } = this.parts;
     const reports = await Promise.all(
       members.list.members.map(async ({ version: _, ...member }) => {
         const votes = { isVoter: isVoter(this.membership, member.id) };
@@ -219,7 +215,7 @@ export class Node implements Replica {
         return { ...member, ...votes, reachable: status !== undefined, ...(status && { status }) };
       }),
     );
-    return { cluster: this.#clusterName, answeredBy: this.id, members: reports };
+    return { cluster: node.clusterName, answeredBy: this.id, members: reports };
   }
 
   /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */

@@ -49,9 +49,10 @@ export class TimeCorrection {
   holds(expiresMs: number): boolean {
     const { raft, time, state } = this.#context;
     if (this.#correcting > 0 || (this.#isSuspect && this.#reviewed.term !== raft.term)) return true;
-    return [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []].some((
-      { fromMs, toMs },
-    ) => time.nowMs() < toMs + HOLD_MS && expiresMs <= toMs && toMs - fromMs >= LONG_STOP_MS);
+    const jumps = [...state().timeSetting.jumps, ...time.jump ? [time.jump] : []];
+    return jumps.some(({ fromMs, toMs }) =>
+      time.nowMs() < toMs + HOLD_MS && expiresMs <= toMs && toMs - fromMs >= LONG_STOP_MS
+    );
   }
 
   tick(): void {
@@ -88,10 +89,8 @@ export class TimeCorrection {
           await sleep(clock, POLL_MS);
           continue;
         }
-        const outcome = await execute(
-          correctTimeCommand(state(), time.estimateMs, byMs),
-          deadlineAt,
-        );
+        const command = correctTimeCommand(state(), time.estimateMs, byMs);
+        const outcome = await execute(command, deadlineAt);
         if (!outcome.ok) return outcome;
         if (outcome.value.kind !== "writeApplied") return err(BUSY);
         log.warn("cluster time set to the clocks", { byMs });

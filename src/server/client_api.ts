@@ -76,7 +76,10 @@ export async function openClientApi(
     backend.node.keepRecords();
     policy.value.changes.listen(() => backend.node.keepRecords());
   }
-  const tls = await clusterTlsOf(options, backend.node);
+  const authority = authorityOptions(options);
+  const tls = authority
+    ? await ClusterTls.open({ ...authority, replica: backend.node })
+    : ok(undefined);
   if (!tls.ok) return err({ reason: tls.error });
   const parts = { operator: operator.value, policy: policy.value, clusterTls: tls.value };
   const service = serviceOf(options, backend, parts);
@@ -106,14 +109,6 @@ export async function openLoadingPort(
     if (!(error instanceof NetworkError)) throw error;
     return err(error.reason);
   }
-}
-
-async function clusterTlsOf(
-  options: KevaNodeOptions,
-  replica: Node,
-): Promise<Result<ClusterTls | undefined, string>> {
-  const authority = authorityOptions(options);
-  return authority ? await ClusterTls.open({ ...authority, replica }) : ok(undefined);
 }
 
 function authorityOptions(
@@ -161,12 +156,8 @@ function serviceOf(
 ): Service {
   const { valueBytesMax, requestTimeoutMs } = config.limits;
   const required = isAuthenticated(config);
-  const authentication = new Authentication({
-    replica: node,
-    hash: ports.hash,
-    required,
-    operator,
-  });
+  const { hash, random } = ports;
+  const authentication = new Authentication({ replica: node, hash, required, operator });
   const acceptsCertificates = config.tls?.clientCa !== undefined;
   return new Service({
     replica: node,
@@ -175,7 +166,7 @@ function serviceOf(
     valueBytesMax,
     requestTimeoutMs,
     keyRing,
-    auth: { hash: ports.hash, random: ports.random, log, policy, required, acceptsCertificates },
+    auth: { hash, random, log, policy, required, acceptsCertificates },
     authority: { certificateSigner, ...ports, log, inUse: clusterTls },
     access: new GuardedAccess(authentication, policy),
   });

@@ -215,10 +215,8 @@ export class ClusterTls implements AuthorityInUse {
   async #renew(): Promise<void> {
     this.#isSigning = true;
     const isOfCluster = this.#isOfCluster;
-    const own = this.#own = await signedBy(this.#trust.authority, {
-      ...this.#options,
-      hosts: this.#hosts,
-    });
+    const options = { ...this.#options, hosts: this.#hosts };
+    const own = this.#own = await signedBy(this.#trust.authority, options);
     this.#isSigning = false;
     if (!isOfCluster) return;
     const { authority, hosts, expiresMs } = own;

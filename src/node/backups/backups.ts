@@ -7,13 +7,20 @@
  * cases two nodes make one, which does no harm.
  */
 
-import { BackupKeeper, type BackupPlan, CLEANUP_MS, StoreError } from "../../backup/mod.ts";
-import { hex, limits } from "../../base/mod.ts";
+import {
+  BackupKeeper,
+  type BackupPlan,
+  CLEANUP_MS,
+  type StoredBackup,
+  StoreError,
+} from "../../backup/mod.ts";
+import { err, type Hash, hex, limits, type Result } from "../../base/mod.ts";
 import { undoableJumpsMs } from "../../kv/mod.ts";
 import { storedRegistry } from "../../members/mod.ts";
 import { memberIds, type NodeId } from "../../raft/mod.ts";
+import { describeStorageError, type SnapshotReader, SnapshotStream } from "../../storage/mod.ts";
 import type { BackupStatus, LastBackup, NodeStatus } from "../../wire/mod.ts";
-import { BackupMaker, type MakerContext } from "./maker.ts";
+import type { NodeContext } from "../context.ts";
 import type { ClusterTime } from "../cluster_time.ts";
 import { checkReadiness, type ClusterView } from "../cluster_view.ts";
 import {
@@ -24,8 +31,10 @@ import {
   SETTINGS_LEVEL,
 } from "./last_backup.ts";
 import { Pacer } from "../snapshots/pace.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
 
-type Context = MakerContext & {
+type Context = NodeContext & {
+  readonly snapshots: Snapshots;
   readonly time: ClusterTime;
   readonly cluster: ClusterView;
   readonly collector: { status(): NodeStatus };
@@ -51,7 +60,6 @@ export class Backups {
   /** The cluster id, which is derived from the name, so other clusters may have it too. */
   readonly #clusterId: string;
   readonly #keeper: BackupKeeper;
-  readonly #maker: BackupMaker;
   readonly #pace: Pacer;
   #closed = false;
   #closing: Promise<void> | undefined;
@@ -78,7 +86,6 @@ export class Backups {
     this.#plan = plan;
     this.#clusterId = hex(directory.identity.cluster);
     this.#pace = new Pacer(clock);
-    const pause = () => this.#pause();
     this.#keeper = new BackupKeeper({
       plan,
       hash,
@@ -87,10 +94,8 @@ export class Backups {
       origin: () => context.origin() as string,
       sharedId: this.#clusterId,
       originIn: ({ head, records }) => storedRegistry(records, hex(head.cluster))?.origin,
-      pause,
+      pause: () => this.#pause(),
     });
-    const nowMs = () => this.#nowMs();
-    this.#maker = new BackupMaker(context, { keeper: this.#keeper, nowMs, pause });
   }
 
   get status(): BackupStatus {
@@ -286,13 +291,60 @@ export class Backups {
   }
 
   async #make(id: string): Promise<void> {
-    const made = await this.#maker.make();
-    if (made.ok) this.#learn({ ...made.value, by: this.#context.self });
-    if (!this.#closed && this.#context.time.isKnown) {
-      await this.#maker.prune((atMs) => this.#doubtfulSince(atMs));
+    const { clock, log, self, time, node } = this.#context;
+    const startedAt = clock.now();
+    const made = await this.#save();
+    if (made.ok) {
+      const ms = Math.round(clock.now() - startedAt);
+      log.info("backup made", { path: made.value.path, revision: made.value.revision, ms });
+      this.#learn({ ...made.value, by: self });
+    } else log.error("backup failed", { reason: made.error });
+    // Old backups are deleted after a failure too, because a full disk may be the reason.
+    if (!this.#closed && time.isKnown) {
+      const pruned = await this.#keeper.prune(this.#nowMs(), (atMs) => this.#doubtfulSince(atMs));
+      if (!pruned.ok) log.warn("old backups not deleted", { reason: pruned.error });
+      else if (pruned.value > 0) log.info("old backups deleted", { count: pruned.value });
     }
     this.#job = { id, isRunning: false, ...!made.ok && { problem: made.error } };
     // Copying and checking take tens of MiB, which would stay with the process.
-    if (!this.#closed) this.#context.node.ports.process.returnMemory?.();
+    if (!this.#closed) node.ports.process.returnMemory?.();
+  }
+
+  /**
+   * Copies a snapshot file that has all writes acknowledged so far. With a file as the source, a slow
+   * store costs no memory, because no old versions of items are kept for it.
+   */
+  async #save(): Promise<Result<StoredBackup, string>> {
+    const { clock, linearize, snapshots } = this.#context;
+    const atMs = this.#nowMs();
+    const current = await linearize(clock.now() + limits.requestTimeoutMs);
+    if (!current.ok) return err(current.error.reason);
+    const snapshot = await snapshots.upToDate();
+    if (!snapshot.ok) return snapshot;
+    const reader = snapshot.value;
+    try {
+      const revision = reader.ref.position.index;
+      return await this.#keeper.save({ revision, atMs, chunks: this.#bytesOf(reader) });
+    } finally {
+      reader.close();
+    }
+  }
+
+  async *#bytesOf(reader: SnapshotReader): AsyncGenerator<Uint8Array, void, void> {
+    for (const chunk of chunksOf(reader, this.#context.node.ports.hash)) {
+      yield chunk.slice(); // the stream reuses its buffer
+      await this.#pause();
+    }
+  }
+}
+
+function* chunksOf(reader: SnapshotReader, hash: Hash): Generator<Uint8Array, void, undefined> {
+  const file = new SnapshotStream(hash);
+  yield* file.head(reader.head);
+  while (true) {
+    const block = reader.next();
+    if (!block.ok) throw new StoreError(describeStorageError(block.error));
+    if (block.value === undefined) return yield* file.trailer(reader.digest as string);
+    yield* file.blocks([[block.value]]);
   }
 }

@@ -107,7 +107,6 @@ export function nameTakenText(name: NodeId): string {
 }
 
 export function inviteAgainHint(name: NodeId): string {
-  return `"keva member invite ${
-    name === ANY_NAME ? "--count N" : shellWord(name)
-  }" makes a new one`;
+  const argument = name === ANY_NAME ? "--count N" : shellWord(name);
+  return `"keva member invite ${argument}" makes a new one`;
 }

@@ -96,24 +96,18 @@ export class MemberChanges implements MemberOperations {
   invite(name: NodeId, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
     return this.#invite(name, options, (registry) => {
       if (stayingEntry(registry, name) === undefined) return ok(null);
-      return refused(
-        `${name} is a member already; choose another name, or run "keva member replace ${
-          shellWord(name)
-        }"`,
-      );
+      const replace = `"keva member replace ${shellWord(name)}"`;
+      return refused(`${name} is a member already; choose another name, or run ${replace}`);
     });
   }
 
   inviteSeveral(count: number, options: MemberChangeOptions): MemberAnswer<NewInvitation> {
-    return this.#invite(
-      ANY_NAME,
-      { ...options, count },
-      () =>
-        this.#parts.state().level >= COUNTED_INVITATION_LEVEL ? ok(null) : failed(
-          "upgradeIncomplete",
-          'An invitation for a number of nodes can be made only after "keva upgrade finish"',
-        ),
-    );
+    return this.#invite(ANY_NAME, { ...options, count }, () => {
+      if (this.#parts.state().level >= COUNTED_INVITATION_LEVEL) return ok(null);
+      const reason =
+        'An invitation for a number of nodes can be made only after "keva upgrade finish"';
+      return failed("upgradeIncomplete", reason);
+    });
   }
 
   async withdraw({ deadlineAt, asOf }: MemberChangeOptions): MemberAnswer<void> {
@@ -140,11 +134,10 @@ export class MemberChanges implements MemberOperations {
         );
       }
       if (!this.#isNewSuccessor(registry, entry)) return await this.#planRemoval(registry, name);
+      const word = shellWord(name);
       return refused(
         `${name} was replaced already, and its successor has joined; start that node, or, if it is ` +
-          `lost too, run "keva member remove ${shellWord(name)}" and "keva member invite ${
-            shellWord(name)
-          }"`,
+          `lost too, run "keva member remove ${word}" and "keva member invite ${word}"`,
       );
     });
     if (!invited.ok) return invited;
@@ -319,10 +312,7 @@ export class MemberChanges implements MemberOperations {
   /** Whether the member runs. The leader is asked too, because only its link to this node may be down. */
   async #isUp(name: NodeId): Promise<boolean> {
     const { ask, raft: { leader } } = this.#parts;
-    const [own, leaders] = await Promise.all([
-      ask(name),
-      leader === null ? undefined : ask(leader),
-    ]);
+    const [own, leaders] = await Promise.all([ask(name), leader ? ask(leader) : undefined]);
     return own !== undefined || leaders?.linked?.includes(name) === true;
   }
 
@@ -363,11 +353,8 @@ export class MemberChanges implements MemberOperations {
       const problem = checkReadiness(await ask(id), 0);
       if (problem !== null) problems.set(id, problem);
     }));
-    const refusal = checkRemoval(name, {
-      registry,
-      membership: raft.committedMembership,
-      problems,
-    });
+    const membership = raft.committedMembership;
+    const refusal = checkRemoval(name, { registry, membership, problems });
     if (refusal !== null) return refused(`Cannot remove ${name}: ${refusal}`);
     // The invitation that admitted the node is withdrawn, or the node could use it to join again.
     const invitations = this.#withdrawn(registry, ANY_NAME).filter(({ hash }) => {
@@ -380,13 +367,11 @@ export class MemberChanges implements MemberOperations {
   /** Waits for the leader to complete the removal. The leader continues even after the deadline. */
   async #untilRemoved(name: NodeId, deadlineAt: number): Promise<Removal> {
     const { registry, raft } = this.#parts;
-    const isComplete = await this.#until(
-      deadlineAt,
-      () =>
-        name === registry.self.id
-          ? registry.removal !== null
-          : entryOf(registry.newest, name)?.desiredRole !== "leaving",
-    );
+    const isGone = () =>
+      name === registry.self.id
+        ? registry.removal !== null
+        : entryOf(registry.newest, name)?.desiredRole !== "leaving";
+    const isComplete = await this.#until(deadlineAt, isGone);
     const voters = raft.membership.voters.map(({ id }) => id).filter((id) => id !== name).sort();
     return { name, isComplete, voters };
   }
@@ -457,13 +442,8 @@ function unknown({ entries }: MemberRegistry, name: NodeId): Result<never, Membe
 }
 
 function refused(reason: string, conflict?: Conflict): Result<never, MemberError> {
-  return err({
-    code: "memberRefused",
-    effect: "none",
-    reason,
-    leader: null,
-    ...conflict && { conflict },
-  });
+  const error = { code: "memberRefused", effect: "none", reason, leader: null } as const;
+  return err({ ...error, ...conflict && { conflict } });
 }
 
 function busy(reason: string): Result<never, MemberError> {

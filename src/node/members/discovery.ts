@@ -65,7 +65,7 @@ export class Discovery {
 
   /** Makes the next search come soon, because a link has broken or the registry has changed. */
   hurry(): void {
-    const soon = this.#parts.node.ports.clock.now() + PAUSE_MS_MIN;
+    const soon = this.#parts.clock.now() + PAUSE_MS_MIN;
     this.#searchAt = Math.min(this.#searchAt, soon);
     this.#pauseMs = PAUSE_MS_MIN;
   }

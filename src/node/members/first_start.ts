@@ -25,7 +25,7 @@ export class FirstStart {
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
-    this.#waitUntil = parts.node.ports.clock.now() + WAIT_MS;
+    this.#waitUntil = parts.clock.now() + WAIT_MS;
   }
 
   /** Whether the nodes that are here may bootstrap the cluster if they are a majority. */
@@ -38,7 +38,7 @@ export class FirstStart {
 
   /** What the first election waits for; null after the bootstrap. */
   get problem(): string | null {
-    const { raft, links, registry, node: { self } } = this.#parts;
+    const { raft, links, registry, self } = this.#parts;
     // Elections use the last membership in the log, even if it is not known to be committed.
     if (!isBootstrapping(raft.membership) || registry.newest !== null) return null;
     const all = memberIds(raft.membership);

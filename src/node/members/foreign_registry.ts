@@ -38,10 +38,8 @@ export class ForeignRegistry {
     const unknown = voters.filter((one) => !hasMember(own, one)).map(({ id }) => id);
     if (unknown.length >= majority(voters.length)) {
       return haltForGood(
-        `the cluster has gone on with ${
-          listText(unknown)
-        }, which the data of ${node.self} does not ` +
-          `know, as after a restore from an older copy; ${forkRemedy(node)}`,
+        `the cluster has gone on with ${listText(unknown)}, which the data of ${node.self} does ` +
+          `not know, as after a restore from an older copy; ${forkRemedy(node)}`,
       );
     }
     if (theirs !== registry.newest) return;

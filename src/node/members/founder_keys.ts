@@ -44,7 +44,7 @@ export class FounderKeys {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, registry, links } = this.#parts;
+    const { clock, registry, links } = this.#parts;
     if (clock.now() < this.#checkAt) return;
     this.#checkAt = clock.now() + CHECK_INTERVAL_MS;
     if (!this.#isNeeded) return;
@@ -61,7 +61,7 @@ export class FounderKeys {
   }
 
   #report(): void {
-    const { node: { self }, registry, links } = this.#parts;
+    const { self, registry, links } = this.#parts;
     const keysOf = (id: NodeId) => (registry.keysInFiles.get(id) ?? []).map(hex);
     const report = Object.fromEntries(this.#founders.map(({ id }) => [id, keysOf(id)]));
     this.#reports.set(self, report);
@@ -103,7 +103,7 @@ export class FounderKeys {
    * put back.
    */
   async #store({ revoked }: KeyVerdicts): Promise<void> {
-    const { node: { self, ports: { clock, log } }, registry, raft, execute } = this.#parts;
+    const { self, clock, log, registry, raft, execute } = this.#parts;
     const { applied, authorised } = registry;
     if (raft.role !== "leader" || applied === null) return;
     const entries = applied.entries.flatMap((entry) => {

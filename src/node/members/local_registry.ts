@@ -112,18 +112,11 @@ export class LocalRegistry {
 
   /** All members; without a registry, those of the configuration. */
   get entries(): readonly RegistryEntry[] {
-    return this.#newest?.entries ?? this.#node.members.map(({ id, location }) => {
-      const keys = this.#keysInFiles.get(id) ?? [];
-      return {
-        id,
-        directory: "",
-        desiredRole: "voter",
-        isFounder: true,
-        location,
-        keys,
-        version: "",
-      };
-    });
+    if (this.#newest !== null) return this.#newest.entries;
+    const founder = { directory: "", desiredRole: "voter", isFounder: true, version: "" } as const;
+    return this.#node.members.map(({ id, location }) => (
+      { id, ...founder, location, keys: this.#keysInFiles.get(id) ?? [] }
+    ));
   }
 
   get hasJoined(): boolean {

@@ -139,7 +139,7 @@ export class Members {
 
   /** Why this node cannot take part, and what to do. Null if nothing is known. */
   get problem(): string | null {
-    const { raft, links, registry, forks, node: { self } } = this.#parts;
+    const { raft, links, registry, forks, self } = this.#parts;
     if (this.#isInSecondCluster) return secondClusterText(self);
     if (forks.problem !== null) return forks.problem;
     if (isProvisional(registry.newest)) {
@@ -161,7 +161,7 @@ export class Members {
 
   /** The highest level that each member supports; null while it cannot be reached. */
   get levels(): ReadonlyMap<NodeId, number | null> {
-    const { links, level, node: { self } } = this.#parts;
+    const { links, level, self } = this.#parts;
     return new Map(this.ids.sort().map((id) => [id, id === self ? level.max : links.levelOf(id)]));
   }
 
@@ -196,7 +196,7 @@ export class Members {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, registry, halt } = this.#parts;
+    const { clock, registry, halt } = this.#parts;
     registry.store();
     if (registry.removal !== null) {
       this.#haltAt = Math.min(this.#haltAt, clock.now() + LINGER_MS);
@@ -302,7 +302,7 @@ export class Members {
 
   /** Logs why this node cannot take part, at most once a minute. */
   #logProblem(): void {
-    const { clock, log } = this.#parts.node.ports;
+    const { clock, log } = this.#parts;
     if (clock.now() < this.#logAt) return;
     const reason = this.problem;
     if (reason === null) return;

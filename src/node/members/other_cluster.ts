@@ -37,7 +37,7 @@ export class OtherCluster {
     this.#parts = parts;
     this.#onGiveWay = onGiveWay;
     const { newest, inherited } = parts.registry;
-    if (inherited !== null) this.#newUntil = parts.node.ports.clock.now() + CALLS_MS;
+    if (inherited !== null) this.#newUntil = parts.clock.now() + CALLS_MS;
     else this.#newUntil = newest === null ? Infinity : -Infinity;
   }
 
@@ -63,7 +63,7 @@ export class OtherCluster {
    * happens when a founder, alone in its configuration, loses its disk after the cluster has grown.
    */
   examine(caller: Member, theirs: MemberRegistry): void {
-    const { node: { ports: { clock } }, registry, raft } = this.#parts;
+    const { clock, registry, raft } = this.#parts;
     if (
       registry.hasJoined || theirs.origin === registry.newest?.origin ||
       hasMember(theirs, registry.self)
@@ -106,7 +106,7 @@ export class OtherCluster {
    * before.
    */
   #hasOutgrownBackup(theirs: MemberRegistry): boolean {
-    const { node: { ports: { clock } }, registry: { inherited } } = this.#parts;
+    const { clock, registry: { inherited } } = this.#parts;
     if (theirs.origin !== inherited?.origin || clock.now() > this.#newUntil) {
       return false;
     }
@@ -117,7 +117,7 @@ export class OtherCluster {
 
   /** Counts this call. Returns whether a majority of `theirs` has called within the last seconds. */
   #hasMajorityCalled(caller: Member, theirs: MemberRegistry): boolean {
-    const now = this.#parts.node.ports.clock.now();
+    const now = this.#parts.clock.now();
     for (const [key, at] of this.#calledAt) if (at < now - CALLS_MS) this.#calledAt.delete(key);
     if (hasMember(theirs, caller)) this.#calledAt.set(caller.directory, now);
     const callers = this.#majorityElsewhere(theirs)

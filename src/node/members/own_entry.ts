@@ -9,9 +9,11 @@ import {
   type PublicKeyBytes,
   sleep,
 } from "../../base/mod.ts";
+import type { Write } from "../../kv/mod.ts";
 import { changeCommand, entryOf, type RegistryEntry } from "../../members/mod.ts";
 import { ownLocation } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
+import { recordUpdater } from "./record_updater.ts";
 
 const RETRY_MS = 500;
 const POLL_MS = 50;
@@ -19,15 +21,16 @@ const POLL_MS = 50;
 const OLD_KEY_MS = 15_000;
 
 export class OwnEntry {
+  readonly tick: () => void;
   readonly #parts: MemberParts;
   /** The keys that the entry should have, with the newest one last. */
   #keys: readonly PublicKeyBytes[];
   #oldKeyUntil = Infinity;
-  #updateAt = 0;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
     this.#keys = parts.node.keys === undefined ? [] : [parts.node.keys.own];
+    this.tick = recordUpdater(parts, { intervalMs: RETRY_MS, plan: () => this.#correction() });
   }
 
   /**
@@ -35,7 +38,7 @@ export class OwnEntry {
    * over the links with the old key.
    */
   async announceKey(key: PublicKeyBytes): Promise<void> {
-    const { node: { ports: { clock, log } }, registry, isStopped } = this.#parts;
+    const { clock, log, registry, isStopped } = this.#parts;
     const isWaiting = this.#oldKeyUntil === Infinity;
     const keys = this.#keys = [...isWaiting ? this.#keys.slice(0, 1) : this.#keys.slice(-1), key];
     this.#oldKeyUntil = Infinity;
@@ -47,21 +50,12 @@ export class OwnEntry {
     if (this.#keys === keys) this.#oldKeyUntil = clock.now() + OLD_KEY_MS;
   }
 
-  tick(): void {
-    const { node: { ports: { clock } }, registry: { applied, newest }, raft, execute } =
-      this.#parts;
-    if (clock.now() < this.#updateAt) return;
-    this.#updateAt = clock.now() + RETRY_MS;
+  #correction(): Write | null {
+    const { clock, registry: { applied, newest } } = this.#parts;
     if (clock.now() >= this.#oldKeyUntil) this.#keys = this.#keys.slice(-1);
-    if (applied === null || applied.revision !== newest?.revision || raft.leader === null) return;
+    if (applied === null || applied.revision !== newest?.revision) return null;
     const entry = this.#corrected();
-    if (entry === null) return;
-    this.#updateAt = Infinity;
-    void execute(
-      changeCommand(applied, { entries: [entry] }),
-      clock.now() + limits.requestTimeoutMs,
-    )
-      .then(() => this.#updateAt = clock.now() + RETRY_MS);
+    return entry && changeCommand(applied, { entries: [entry] });
   }
 
   /** This node's entry as it should be, or null if the registry already has that. */

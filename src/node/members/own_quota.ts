@@ -1,10 +1,11 @@
 /** How much data this node can hold, and its entry in the cluster's quota (`kv/quota.ts`). */
 
 import { limits, type Process } from "../../base/mod.ts";
-import { type MemberQuotas, QUOTA_LEVEL, setQuotasCommand } from "../../kv/mod.ts";
+import { QUOTA_LEVEL, setQuotasCommand, type Write } from "../../kv/mod.ts";
 import { hasMember } from "../../members/mod.ts";
 import type { MemorySettings } from "../options.ts";
 import type { MemberParts } from "./parts.ts";
+import { recordUpdater } from "./record_updater.ts";
 
 const MIB = 2 ** 20;
 /** The memory that the runtime, the log and the buffers need without any items. */
@@ -56,13 +57,14 @@ function memoryOf(settings: MemorySettings, process: Process): number | undefine
 
 export class OwnQuota {
   readonly #parts: MemberParts;
+  readonly #update: () => void;
   #bytes: number | undefined;
   #historyBytesMax = Infinity;
   #measureAt = 0;
-  #updateAt = 0;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
+    this.#update = recordUpdater(parts, { intervalMs: RETRY_MS, plan: () => this.#correction() });
   }
 
   get bytes(): number | undefined {
@@ -71,20 +73,9 @@ export class OwnQuota {
   }
 
   tick(): void {
-    const { node: { ports: { clock } }, raft, state, execute } = this.#parts;
     this.#measure();
-    state().history.defaultBytesMax = this.#historyBytesMax; // a snapshot replaces the state
-    if (clock.now() < this.#updateAt || raft.leader === null) return;
-    this.#updateAt = clock.now() + RETRY_MS;
-    const quotas = this.#corrected();
-    const command = quotas && setQuotasCommand(state(), quotas);
-    if (command === null) return;
-    this.#updateAt = Infinity;
-    void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
-      // Room for records comes back only when somebody deletes one, and each try is a log entry.
-      const isFull = outcome.ok && outcome.value.kind === "recordsFull";
-      this.#updateAt = clock.now() + (isFull ? MEASURE_MS : RETRY_MS);
-    });
+    this.#parts.state().history.defaultBytesMax = this.#historyBytesMax; // a snapshot replaces the state
+    this.#update();
   }
 
   /**
@@ -99,8 +90,8 @@ export class OwnQuota {
     this.#historyBytesMax = historyBytesIn(memoryOf(storage, process) ?? Infinity);
   }
 
-  /** The stored quotas with this node's value and without former members. Null if not known yet. */
-  #corrected(): MemberQuotas | null {
+  /** The command that records this node's quota and drops those of former members, or null. */
+  #correction(): Write | null {
     const { registry: { applied, newest, self }, state } = this.#parts;
     if (applied === null || applied.revision !== newest?.revision) return null;
     if (state().level < QUOTA_LEVEL || !hasMember(applied, self)) return null;
@@ -113,6 +104,6 @@ export class OwnQuota {
     else if (stored.size > 0 || state().usedBytes > Math.min(ANNOUNCED_FROM_BYTES, bytes / 2)) {
       quotas.set(self.directory, bytes);
     }
-    return quotas;
+    return setQuotasCommand(state(), quotas);
   }
 }

@@ -30,11 +30,10 @@ import {
 import { call, type CallTarget, KeyedTransport, type ReceivedCall } from "../../peers/mod.ts";
 import { HISTORY_LEVEL, isVoter } from "../../raft/mod.ts";
 import type { MemberParts } from "./parts.ts";
+import { recordUpdater } from "./record_updater.ts";
 
 const HASH_BYTES = 32;
 const CHECK_INTERVAL_MS = 100;
-/** Room for records comes back only when somebody deletes one, and each try is a log entry. */
-const FULL_RETRY_MS = 10_000;
 
 type StoredReceipt = {
   readonly directory: string;
@@ -60,11 +59,15 @@ const RECEIPTS = new RecordTable<StoredReceipt>({
 });
 
 export class Receipts {
+  readonly tick: () => void;
   readonly #parts: MemberParts;
-  #checkAt = 0;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
+    this.tick = recordUpdater(parts, {
+      intervalMs: CHECK_INTERVAL_MS,
+      plan: () => this.#nextReceipt(),
+    });
   }
 
   /** The key with which members that this node has forgotten may call it. */
@@ -122,23 +125,10 @@ export class Receipts {
     return err("there is no receipt of that node");
   }
 
-  tick(): void {
-    const { node: { keys, ports: { clock } }, raft, execute } = this.#parts;
-    if (keys === undefined || clock.now() < this.#checkAt || raft.leader === null) return;
-    this.#checkAt = clock.now() + CHECK_INTERVAL_MS;
-    const command = this.#nextReceipt();
-    if (command === null) return;
-    this.#checkAt = Infinity;
-    void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
-      const isFull = outcome.ok && outcome.value.kind === "recordsFull";
-      this.#checkAt = clock.now() + (isFull ? FULL_RETRY_MS : CHECK_INTERVAL_MS);
-    });
-  }
-
   /** The command that stores a new receipt and deletes those of former members. Null if none is needed. */
   #nextReceipt(): Write | null {
-    const { registry: { applied, self }, raft, state } = this.#parts;
-    if (applied === null || state().level < HISTORY_LEVEL) return null;
+    const { node, registry: { applied, self }, raft, state } = this.#parts;
+    if (node.keys === undefined || applied === null || state().level < HISTORY_LEVEL) return null;
     const stored = this.#stored(self.directory);
     const isNeeded = isVoter(raft.membership, self.id, self.directory) &&
       applied.entries.some(({ isFounder }) => !isFounder);

@@ -272,12 +272,10 @@ export class Reconciler {
       desiredRole === "spare" && ready.has(id)
     );
     if (voter === undefined || spare === undefined) return;
-    const { log } = this.#parts.node.ports;
+    const { log } = this.#parts;
     log.warn("a spare replaces a silent voter", { spare: spare.id, voter: voter.id });
-    const entries = [{ ...spare, desiredRole: "voter" }, {
-      ...voter,
-      desiredRole: "leaving",
-    }] as const;
+    const promoted = { ...spare, desiredRole: "voter" } as const;
+    const entries = [promoted, { ...voter, desiredRole: "leaving" } as const];
     await this.#execute(changeCommand(registry, { entries }));
   }
 
@@ -287,6 +285,6 @@ export class Reconciler {
   }
 
   get #now(): number {
-    return this.#parts.node.ports.clock.now();
+    return this.#parts.clock.now();
   }
 }

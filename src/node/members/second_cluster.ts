@@ -65,9 +65,8 @@ export async function checkSuccession(
 
 /** The advice for a node that has founded, or would found, a second cluster beside its old one. */
 export function twoClustersRemedy(self: NodeId): string {
-  return `to repair ${self}, move its data aside, run "keva member replace ${
-    shellWord(self)
-  }" there, and join ` +
+  const replace = `"keva member replace ${shellWord(self)}"`;
+  return `to repair ${self}, move its data aside, run ${replace} there, and join ` +
     'again; to give that cluster up, stop its nodes, delete the file "halted" in this one, and restart it';
 }
 
@@ -77,6 +76,7 @@ async function callOldMember(
   { node, old, identity }: { node: NodeOptions; old: StoredRegistry; identity: Identity },
 ): Promise<"running" | "silent" | "gone"> {
   const { ports, self, keys } = node;
+  const own = ownLocation(node);
   const transport = keys === undefined || theirKeys.length === 0
     ? new PlainTransport(ports.network)
     : new KeyedTransport({ ...keys, self, authorised: new Map([[id, theirKeys]]) });
@@ -84,11 +84,7 @@ async function callOldMember(
     const dialed = await transport.dial([id], peerAddressOf(location), limits.dialTimeoutMs);
     const levels = { min: REGISTRY_LEVEL, max: LEVELS.max };
     const asOld = { ...identity, id: self, cluster: Uint8Array.fromHex(old.cluster), levels };
-    const request = encodeCall({
-      kind: "introduction",
-      location: ownLocation(node),
-      registry: null,
-    });
+    const request = encodeCall({ kind: "introduction", location: own, registry: null });
     const answer = await call({ ports, self: asOld }, dialed, request);
     if (answer.ok) return answer.value.cluster === old.cluster ? "running" : "gone";
     // A member that does not know this node's key proves its own key and then hangs up.

@@ -108,7 +108,7 @@ export class Seeds {
   }
 
   #recordResult(state: SeedState, problem: string | null): void {
-    const { node: { ports: { clock, log } }, isStopped } = this.#parts;
+    const { clock, log, isStopped } = this.#parts;
     if (isStopped()) return;
     const now = clock.now();
     state.isBusy = false;

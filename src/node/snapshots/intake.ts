@@ -145,15 +145,9 @@ export class SnapshotIntake {
 
   #ack(
     to: NodeId,
-    chunk: SnapshotChunk,
+    { term, snapshot: { position }, attempt }: SnapshotChunk,
     answer: { done: boolean; offset: number; refused?: string },
   ): void {
-    this.#context.links.send(to, {
-      kind: "snapshotAck",
-      term: chunk.term,
-      position: chunk.snapshot.position,
-      attempt: chunk.attempt,
-      ...answer,
-    });
+    this.#context.links.send(to, { kind: "snapshotAck", term, position, attempt, ...answer });
   }
 }

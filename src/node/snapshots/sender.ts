@@ -58,25 +58,20 @@ export class SnapshotSender {
 
   /** Starts sending the snapshot of `install`. An earlier transfer to the same node is cancelled. */
   start(install: Install): void {
-    const { to, snapshot } = install;
+    const { clock, log, store, onFailure, onSuspect } = this.#options;
+    const { to, snapshot: { position } } = install;
     this.cancel(to);
     // A damaged snapshot is being replaced, and Raft will ask again for the new one.
-    if (this.#options.store.isDamaged(snapshot.position)) return this.#options.onFailure(to);
-    const reader = this.#options.store.open(snapshot.position);
+    if (store.isDamaged(position)) return onFailure(to);
+    const reader = store.open(position);
     if (!reader.ok) {
-      this.#options.log.warn("snapshot cannot be sent", {
-        to,
-        reason: describeFault(reader.error),
-      });
-      this.#options.onSuspect();
-      return this.#options.onFailure(to);
+      log.warn("snapshot cannot be sent", { to, reason: describeFault(reader.error) });
+      onSuspect();
+      return onFailure(to);
     }
-    this.#options.log.info("snapshot transfer started", {
-      to,
-      index: snapshot.position.index,
-      bytes: reader.value.sizeBytes,
-    });
-    const now = this.#options.clock.now();
+    const bytes = reader.value.sizeBytes;
+    log.info("snapshot transfer started", { to, index: position.index, bytes });
+    const now = clock.now();
     const isRepeated = now < (this.#deliveredAt.get(to) ?? -Infinity) + SOON_MS;
     const transfer: Transfer = {
       attempt: ++this.#attempt,
@@ -103,10 +98,8 @@ export class SnapshotSender {
       return this.#fail(from);
     }
     if (ack.done) {
-      this.#options.log.info("snapshot delivered", {
-        to: from,
-        index: transfer.install.snapshot.position.index,
-      });
+      const { index } = transfer.install.snapshot.position;
+      this.#options.log.info("snapshot delivered", { to: from, index });
       this.#deliveredAt.set(from, transfer.heardAt);
       return this.cancel(from);
     }

@@ -4,7 +4,6 @@
  */
 
 import { assert, DiskError, err, hex, type Result, sleep } from "../../base/mod.ts";
-import type { SnapshotAck, SnapshotChunk } from "../../peers/mod.ts";
 import { type Index, type Install, isVoter, type NodeId } from "../../raft/mod.ts";
 import {
   type DataDirectory,
@@ -41,10 +40,10 @@ const UP_TO_DATE_MS_MAX = 600_000;
 const UP_TO_DATE_POLL_MS = 200;
 
 export class Snapshots {
+  readonly sender: SnapshotSender;
+  readonly intake: SnapshotIntake;
   readonly #context: Context;
   readonly #snapshotter: Snapshotter;
-  readonly #sender: SnapshotSender;
-  readonly #intake: SnapshotIntake;
   /** Index of the newest snapshot that the log refers to. Older ones are deleted when it refers to the next. */
   #newest: Index;
   /** Size of the newest snapshot that the log refers to. */
@@ -63,7 +62,7 @@ export class Snapshots {
     this.#newest = directory.recovered.snapshot.position.index;
     this.#bytes = snapshotBytes(directory);
     this.#snapshotter = new Snapshotter({ clock, log, store });
-    this.#sender = new SnapshotSender({
+    this.sender = new SnapshotSender({
       clock,
       log,
       store,
@@ -73,11 +72,11 @@ export class Snapshots {
       isVoter: (id) => isVoter(raft.membership, id),
       timeoutMs: 5 * node.timing.electionTimeoutMs,
     });
-    this.#intake = new SnapshotIntake(context);
+    this.intake = new SnapshotIntake(context);
   }
 
   get metrics(): SnapshotMetrics {
-    return { ...this.#snapshotter.metrics, received: this.#intake.received };
+    return { ...this.#snapshotter.metrics, received: this.intake.received };
   }
 
   /** Starts a snapshot if enough entries have been applied since the last one. */
@@ -246,7 +245,7 @@ export class Snapshots {
   /** Starts a transfer only if there is a link, because a transfer fails only after a long timeout. */
   send(install: Install): void {
     const { links, raft, input } = this.#context;
-    if (links.isUp(install.to)) this.#sender.start(install);
+    if (links.isUp(install.to)) this.sender.start(install);
     else input(() => raft.lost(install.to));
   }
 
@@ -259,37 +258,19 @@ export class Snapshots {
     if (raft.role !== "leader" || applier.isDiverged) return;
     const newest = directory.snapshots.latest();
     if (newest !== undefined && newest.position.index >= index) {
-      this.send({
-        kind: "install",
-        from: node.self,
-        to,
-        term: raft.status.term,
-        snapshot: newest,
-      });
+      this.send({ kind: "install", from: node.self, to, term: raft.term, snapshot: newest });
     } else if (applier.applied >= index && this.#mayTake()) void this.#take();
-  }
-
-  onChunk(from: NodeId, chunk: SnapshotChunk): void {
-    this.#intake.onChunk(from, chunk);
-  }
-
-  onAck(from: NodeId, ack: SnapshotAck): void {
-    this.#sender.acknowledged(from, ack);
-  }
-
-  disconnected(peer: NodeId): void {
-    this.#sender.cancel(peer);
   }
 
   /** `reading` lists the peers that are still receiving a long message from this node. */
   tick(reading: readonly NodeId[]): void {
     this.#takeEarly();
-    this.#sender.tick(reading);
+    this.sender.tick(reading);
   }
 
   async close(): Promise<void> {
-    this.#sender.cancelAll();
-    await Promise.all([this.#intake.close(), this.#snapshotter.close()]);
+    this.sender.cancelAll();
+    await Promise.all([this.intake.close(), this.#snapshotter.close()]);
   }
 
   /** Returns whether the snapshot is durable. */

@@ -25,6 +25,8 @@ const KEPT_SHARE = 1 / 32;
 const NO_PAUSES_FROM_BYTES = 16 * 1024 * 1024;
 /** When the copies exceed their normal share by this much, it writes several MiB at a time. */
 const URGENT_FROM_BYTES = 32 * 1024 * 1024;
+/** The pause after a snapshot has failed. */
+const RETRY_MS = 10_000;
 
 export class Snapshotter {
   readonly #clock: Clock;
@@ -124,5 +126,3 @@ export class Snapshotter {
     return ok(bytes);
   }
 }
-
-const RETRY_MS = 10_000;

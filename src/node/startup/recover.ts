@@ -126,14 +126,10 @@ type Opened = {
   readonly release: () => void;
 };
 
-export function openRecovery(options: RecoveryOptions): Result<Recovery, StartError> {
-  return openWithout(options, []);
-}
-
-/** Like `openRecovery`, but does not choose the data of the directories in `passedOver`. */
-function openWithout(
+/** Opens the directories and chooses the best one, but none of `passedOver`. */
+export function openRecovery(
   options: RecoveryOptions,
-  passedOver: readonly string[],
+  passedOver: readonly string[] = [],
 ): Result<Recovery, StartError> {
   const { ports, paths, maySalvage } = options;
   const opened: Opened[] = [];
@@ -189,7 +185,7 @@ function openWithout(
   const hasChoice = opened.some(({ node }) => node.last.index > 0 && !outdated.includes(node.path));
   if (passedOver.length === 0 && hasChoice && outdated.includes(used.path)) {
     close();
-    return openWithout(options, outdated);
+    return openRecovery(options, outdated);
   }
   const rivals = rivalsIn(opened, used);
   const voters = latestMembership(directory).voters.map(({ id }) => id);
@@ -282,17 +278,9 @@ function describe(
       bytesEqual(start.directory, identity.directory) && start.boot > identity.boot
     );
   const isDoubtful = isHalted || isDiverged || isOldCopy || hasLoss;
+  const flags = { isHalted, isDiverged, isOldCopy, isDoubtful };
   return {
-    node: {
-      path: place.path,
-      id: identity.node,
-      last,
-      isHalted,
-      isDiverged,
-      isOldCopy,
-      isDoubtful,
-      ...damage && { damage },
-    },
+    node: { path: place.path, id: identity.node, last, ...flags, ...damage && { damage } },
     cluster: identity.cluster,
     epoch: salvage?.hasIdentity === false ? undefined : identity.epoch,
     origin: registry?.ok ? registry.value.origin : undefined,
@@ -363,7 +351,6 @@ function unreadable(path: string, error: StorageError, paths: readonly string[])
   if (code === "denied") return `cannot read ${file}: ${reason}`;
   if (!isDataDamage(error)) return describeFault(error);
   const others = paths.length > 1 ? `, or use the other directories without ${path}` : "";
-  return `${
-    describeFault(error)
-  }; add --salvage to save what is sound and see what is lost${others}`;
+  const fault = describeFault(error);
+  return `${fault}; add --salvage to save what is sound and see what is lost${others}`;
 }

@@ -166,9 +166,8 @@ function membershipMismatch(
 ): string | null {
   if (keys !== undefined && directory.recovered.snapshot.membership.voters.length === 0) {
     return `the file "members" in the data directory is missing or damaged, so ${self} knows no ` +
-      `key of another node; copy that file from another member, or run "keva member replace ${
-        shellWord(self)
-      }"`;
+      "key of another node; copy that file from another member, or run " +
+      `"keva member replace ${shellWord(self)}"`;
   }
   const recovered = latestMembership(directory);
   // Changed members mean that a registry exists in the log or on other nodes, and only its file is

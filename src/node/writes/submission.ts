@@ -2,7 +2,7 @@
 
 import type { Index, NodeId } from "../../raft/mod.ts";
 import type { Reply } from "./reply.ts";
-import type { Failure } from "../types.ts";
+import type { Failure, FailureCode } from "../types.ts";
 
 export type Submission = {
   /** The encoded command. The leader writes its time into it before appending it. */
@@ -25,88 +25,62 @@ export const failures = {
       : `the leader ${leader} could not be reached`,
     leader,
   }),
-  overloaded: (what: string, leader: NodeId | null): Failure => ({
-    code: "overloaded",
-    effect: "none",
-    reason: `too many ${what} are waiting`,
-    leader,
-  }),
-  invalid: (problem: string, leader: NodeId | null): Failure => ({
-    code: "parameterInvalid",
-    effect: "none",
-    reason: `the cluster cannot store this change: ${problem}`,
-    leader,
-  }),
-  timedOut: (leader: NodeId | null): Failure => ({
-    code: "timeout",
-    effect: "unknown",
-    reason: "the command was sent but not answered in time",
-    leader,
-  }),
-  readTimedOut: (leader: NodeId | null): Failure => ({
-    code: "timeout",
-    effect: "none",
-    reason: "the leader did not confirm the read in time",
-    leader,
-  }),
-  connectionLost: (leader: NodeId | null): Failure => ({
-    code: "leaderChanged",
-    effect: "unknown",
-    reason: "the connection to the leader broke while the command was under way",
-    leader,
-  }),
-  overwritten: (leader: NodeId | null): Failure => ({
-    code: "leaderChanged",
-    effect: "none",
-    reason: "another leader's entry took the command's place in the log",
-    leader,
-  }),
-  outcomeLost: (leader: NodeId | null): Failure => ({
-    code: "leaderChanged",
-    effect: "unknown",
-    reason: "this node lost leadership while the command was under way",
-    leader,
-  }),
-  outcomeSkipped: (leader: NodeId | null): Failure => ({
-    code: "leaderChanged",
-    effect: "unknown",
-    reason: "this node caught up by a snapshot that does not tell the command's outcome",
-    leader,
-  }),
-  diskFull: (reason: string, leader: NodeId | null): Failure => ({
-    code: "diskFull",
-    effect: "none",
-    reason,
-    leader,
-  }),
-  stopping: (leader: NodeId | null): Failure => ({
-    code: "stopping",
-    effect: "none",
-    reason: "this node is shutting down",
-    leader,
-  }),
-  dataWrong: (index: Index, leader: NodeId | null, other = "the majority"): Failure => ({
-    code: "dataWrong",
-    effect: "none",
-    reason: `at entry ${index} the data of this node differed from that of ${other}`,
-    leader,
-  }),
-  joining: (leader: NodeId | null, problem: string | null): Failure => ({
-    code: "joining",
-    effect: "none",
-    reason: problem ?? "this node has joined the cluster, but does not have its data yet",
-    leader,
-  }),
-  leaving: (leader: NodeId | null): Failure => ({
-    code: "stopping",
-    effect: "none",
-    reason: "this node is being removed from the cluster",
-    leader,
-  }),
-  drained: (leader: NodeId | null): Failure => ({
-    code: "stopping",
-    effect: "none",
-    reason: "this node was drained, to be stopped",
-    leader,
-  }),
+  overloaded: (what: string, leader: NodeId | null) =>
+    rejected("overloaded", `too many ${what} are waiting`, leader),
+  invalid: (problem: string, leader: NodeId | null) =>
+    rejected("parameterInvalid", `the cluster cannot store this change: ${problem}`, leader),
+  unreadable: (problem: string) =>
+    rejected("leaderChanged", `the leader cannot read the forwarded command: ${problem}`, null),
+  timedOut: fixed("timeout", "unknown", "the command was sent but not answered in time"),
+  readTimedOut: fixed("timeout", "none", "the leader did not confirm the read in time"),
+  connectionLost: fixed(
+    "leaderChanged",
+    "unknown",
+    "the connection to the leader broke while the command was under way",
+  ),
+  overwritten: fixed(
+    "leaderChanged",
+    "none",
+    "another leader's entry took the command's place in the log",
+  ),
+  outcomeLost: fixed(
+    "leaderChanged",
+    "unknown",
+    "this node lost leadership while the command was under way",
+  ),
+  outcomeSkipped: fixed(
+    "leaderChanged",
+    "unknown",
+    "this node caught up by a snapshot that does not tell the command's outcome",
+  ),
+  diskFull: (reason: string, leader: NodeId | null) => rejected("diskFull", reason, leader),
+  stopping: fixed("stopping", "none", "this node is shutting down"),
+  dataWrong: (index: Index, leader: NodeId | null, other = "the majority") =>
+    rejected(
+      "dataWrong",
+      `at entry ${index} the data of this node differed from that of ${other}`,
+      leader,
+    ),
+  joining: (leader: NodeId | null, problem: string | null) =>
+    rejected(
+      "joining",
+      problem ?? "this node has joined the cluster, but does not have its data yet",
+      leader,
+    ),
+  leaving: fixed("stopping", "none", "this node is being removed from the cluster"),
+  drained: fixed("stopping", "none", "this node was drained, to be stopped"),
 } as const;
+
+/** A failure of a request that had no effect. */
+function rejected(code: FailureCode, reason: string, leader: NodeId | null): Failure {
+  return { code, effect: "none", reason, leader };
+}
+
+/** Makes the function for a failure whose reason is always the same. */
+function fixed(
+  code: FailureCode,
+  effect: Failure["effect"],
+  reason: string,
+): (leader: NodeId | null) => Failure {
+  return (leader) => ({ code, effect, reason, leader });
+}

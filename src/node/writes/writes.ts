@@ -92,18 +92,25 @@ export class Writes {
     );
   }
 
-  onForward(from: NodeId, forward: Forward): void {
+  /** Appends the commands that another node has forwarded, and replies when all are settled. */
+  onForward(from: NodeId, { id, commands, deadlineMs }: Forward): void {
     const { clock, links, level, outage } = this.#context;
-    const { id } = forward;
     const directory = links.directoryOf(from);
-    const submissions = forwardedWrites(forward, {
-      nowMs: clock.now(),
-      levelMax: level.max,
-      send: (replies) => {
-        // A new member with the same name uses the same ids (N10).
-        if (links.directoryOf(from) !== directory) return;
-        links.send(from, { kind: "forwardReply", id, replies });
-      },
+    const deadlineAt = clock.now() + deadlineMs;
+    const replies: Reply[] = new Array(commands.length);
+    let open = commands.length;
+    const submissions: Submission[] = [];
+    commands.forEach((command, position) => {
+      const settle = (reply: Reply) => {
+        replies[position] = reply;
+        // A new member with the same name uses the same ids (N10), and must not get the reply.
+        if (--open > 0 || links.directoryOf(from) !== directory) return;
+        links.send(from, { kind: "forwardReply", id, replies: encodeReplies(replies) });
+      };
+      // All nodes must be able to apply an entry, so an unreadable command must not reach the log.
+      const problem = checkCommand(command, level.max);
+      if (problem === null) submissions.push({ command, deadlineAt, settle });
+      else settle(err(failures.unreadable(problem)));
     });
     // The sender may think that it is the second voter, by an entry that this leader has lost in a
     // crash.
@@ -191,46 +198,4 @@ export class Writes {
   get #leader(): NodeId | null {
     return this.#context.raft.leader;
   }
-}
-
-type ForwardOptions = {
-  readonly nowMs: number;
-  /** The highest level that this node supports. */
-  readonly levelMax: number;
-  /** Called once, with the replies to all commands, when the last of them is settled. */
-  readonly send: (replies: Uint8Array[]) => void;
-};
-
-/** The commands of a frame that another node has forwarded to this one. */
-function forwardedWrites(
-  { commands, deadlineMs }: Forward,
-  { nowMs, levelMax, send }: ForwardOptions,
-): Submission[] {
-  const replies: Reply[] = new Array(commands.length);
-  let open = commands.length;
-  const submissions = commands.map((command, position): Submission => ({
-    command,
-    deadlineAt: nowMs + deadlineMs,
-    settle(reply) {
-      replies[position] = reply;
-      if (--open === 0) send(encodeReplies(replies));
-    },
-  }));
-  return submissions.filter((submission) => isReadable(submission, levelMax));
-}
-
-/** All nodes must be able to apply an entry, so an unreadable command must not reach the log. */
-function isReadable({ command, settle }: Submission, levelMax: number): boolean {
-  const problem = checkCommand(command, levelMax);
-  if (problem !== null) settle(unreadable(problem));
-  return problem === null;
-}
-
-function unreadable(reason: string): Result<Outcome, Failure> {
-  return err({
-    code: "leaderChanged",
-    effect: "none",
-    reason: `the leader cannot read the forwarded command: ${reason}`,
-    leader: null,
-  });
 }

@@ -25,7 +25,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
       const initialMembers = options.initialMembers;
       if (2 * listed.length > initialMembers.length && self === initialMembers[0]) {
         const isEmpty = survey.found.every(({ holds }) => holds === "nothing");
-        if (isEmpty) return await volume.remember({ stage: "founding" });
+        if (isEmpty) return await volume.update({ stage: "founding" });
       }`,
   },
   {

@@ -30,8 +30,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "timeout-reported-as-failure",
     story: "A write without an answer is reported as having no effect.",
     ...of("node/writes/submission.ts"),
-    find: '    code: "timeout",\n    effect: "unknown",',
-    replace: '    code: "timeout",\n    effect: "none",',
+    find: 'timedOut: fixed("timeout", "unknown",',
+    replace: 'timedOut: fixed("timeout", "none",',
   },
   {
     name: "own-proposals-given-up",
@@ -63,8 +63,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "skipped-outcome-reported-as-failure",
     story: "A write whose outcome a snapshot has skipped is reported as having no effect.",
     ...of("node/writes/submission.ts"),
-    find: '    effect: "unknown",\n    reason: "this node caught up by a snapshot',
-    replace: '    effect: "none",\n    reason: "this node caught up by a snapshot',
+    find: '    "unknown",\n    "this node caught up by a snapshot',
+    replace: '    "none",\n    "this node caught up by a snapshot',
     // A leader must lose its links with writes under way, fall too far behind for the log, and be
     // back before they time out.
     suits: (swarm) =>

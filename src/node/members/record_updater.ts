@@ -1,0 +1,27 @@
+/** Lets a node keep a replicated record about itself up to date, with one command at a time. */
+
+import { limits } from "../../base/mod.ts";
+import type { Write } from "../../kv/mod.ts";
+import type { NodeContext } from "../context.ts";
+
+/** Room for records comes back only when somebody deletes one, and each try is a log entry. */
+const FULL_RETRY_MS = 10_000;
+
+/** Returns a function for each tick. It executes the command of `plan`, which is null if all is right. */
+export function recordUpdater(
+  context: NodeContext,
+  { intervalMs, plan }: { readonly intervalMs: number; readonly plan: () => Write | null },
+): () => void {
+  const { clock, raft, execute } = context;
+  let checkAt = 0;
+  return () => {
+    if (clock.now() < checkAt || raft.leader === null) return;
+    const command = plan();
+    checkAt = command === null ? clock.now() + intervalMs : Infinity;
+    if (command === null) return;
+    void execute(command, clock.now() + limits.requestTimeoutMs).then((outcome) => {
+      const isFull = outcome.ok && outcome.value.kind === "recordsFull";
+      checkAt = clock.now() + (isFull ? FULL_RETRY_MS : intervalMs);
+    });
+  };
+}
