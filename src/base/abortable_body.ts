@@ -5,13 +5,16 @@
  * client needs it too.
  */
 
-/** Fails with the reason of `signal`, and closes the connection. Reads nothing in advance. */
+/**
+ * Wraps `body` so that an abort closes the connection and makes reads fail with the signal's
+ * reason. The wrapper does not read ahead.
+ */
 export function abortableBody(
   body: ReadableStream<Uint8Array>,
   signal: AbortSignal,
 ): ReadableStream<Uint8Array> {
   const reader = body.getReader();
-  const cancel = (): Promise<void> => reader.cancel().catch(() => {}); // it may have failed
+  const cancel = (): Promise<void> => reader.cancel().catch(() => {}); // rejects on a failed stream
   signal.addEventListener("abort", cancel, { once: true });
   if (signal.aborted) void cancel();
   return new ReadableStream({

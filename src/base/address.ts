@@ -8,7 +8,7 @@ const LABEL = /^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/;
 const NUMBER = /^(\d+|0x[0-9a-f]*)$/i;
 const NAME_LENGTH_MAX = 253;
 
-/** The address, for IPv6 without brackets. Null if it is not valid. */
+/** Returns the host name or IP address (IPv6 without brackets), or null if `text` is not valid. */
 export function parseHost(text: string): string | null {
   const bare = /^\[(?<inside>.*)\]$/.exec(text)?.groups?.["inside"];
   if (bare !== undefined) return isIpv6(bare) ? bare : null;
@@ -31,7 +31,7 @@ function isIpv6(text: string): boolean {
   return /^[\da-f:.]+$/i.test(text) && URL.canParse(`http://[${text}]`);
 }
 
-/** The same result for all spellings of an address: lower case, without a dot at the end. */
+/** Gives all spellings of a host one form: lower case, no trailing dot, IPv6 compressed. */
 export function normalizeHost(host: string): string {
   const name = withoutDot(host.toLowerCase());
   return URL.parse(`http://[${name}]`)?.hostname.slice(1, -1) ?? name;
@@ -61,7 +61,7 @@ export function isSameAddress(one: Address, other: Address): boolean {
   return one.host === other.host && one.port === other.port;
 }
 
-/** `host` or `host:port`. Null if it is not valid. */
+/** Parses `host` or `host:port`. Returns null if `text` is not valid. */
 export function parseAddress(
   text: string,
 ): { readonly host: string; readonly port?: number } | null {
@@ -83,7 +83,7 @@ export function peerAddressOf({ host, peerPort }: Location): Address {
   return { host, port: peerPort };
 }
 
-/** As the command line takes it. */
+/** Formats a location as `host:peerPort,host:userPort`, the form that the command line takes. */
 export function locationText({ host, peerPort, userPort }: Location): string {
   return `${hostAndPort(host, peerPort)},${hostAndPort(host, userPort)}`;
 }
@@ -107,14 +107,16 @@ export function parseLocation(text: string): Result<Location, string> {
   return ok({ host: peer.host, peerPort: peer.port, userPort: user.port });
 }
 
-/** A node can listen on such an address, but others cannot reach it there. */
+/**
+ * Whether `host` means "all interfaces". A node can listen there, but others cannot connect to it.
+ */
 export function isWildcard(host: string): boolean {
   return ["0.0.0.0", "::"].includes(normalizeHost(host));
 }
 
 export const NODE_NAME_RULE = "1 to 64 visible ASCII characters without spaces";
 
-/** Such a name can be used in logs, tables and directories. */
+/** Node names are restricted so that they are safe in logs, tables and directory names. */
 export function isNodeName(text: string): boolean {
   return /^[\x21-\x7e]{1,64}$/.test(text);
 }

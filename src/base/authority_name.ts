@@ -1,11 +1,14 @@
-/** How the certificates of a cluster's own authority are told from others. */
+/** Recognises the certificates of a cluster's built-in certificate authority by their name. */
 
 import { latin1Text } from "./bytes.ts";
 
-/** The common name of an authority is this and its id. */
+/** An authority's common name is this prefix followed by its id. */
 export const AUTHORITY_NAME = "Keva authority";
 
-/** This only serves to find files. It proves nothing, because anybody can use the name. */
+/**
+ * Whether a certificate mentions a cluster's authority. Use this only to find files: anybody can
+ * use the name, so it proves nothing.
+ */
 export function namesClusterAuthority(der: Uint8Array): boolean {
   return latin1Text(der).includes(AUTHORITY_NAME);
 }

@@ -10,11 +10,11 @@ export type BackupLocation =
   | { readonly kind: "s3"; readonly bucket: string; readonly key: string };
 
 const SCHEME = /^([a-z][a-z0-9+.-]*):\/\/(.*)$/is;
-/** The rules of Amazon, and what other stores allow in addition. */
+/** Bucket names that Amazon S3 allows, and the further ones that compatible stores allow. */
 const BUCKET = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i;
 const KEY_LENGTH_MAX = 800;
 
-/** An error is the end of a sentence that begins with the name of the setting or argument. */
+/** The caller puts the name of the setting or argument before the error text. */
 export function parseBackupLocation(text: string): Result<BackupLocation, string> {
   const [, scheme, rest = ""] = SCHEME.exec(text) ?? [];
   const shown = `"${printableText(text.slice(0, 64))}"`;
@@ -43,7 +43,7 @@ export type Addressing = typeof ADDRESSINGS[number];
 
 export const STORE_URL_RULE = "http:// or https:// with a host";
 
-/** The URL of a store without a slash at its end, or null if `text` is none. */
+/** Returns the URL of an S3 store without a trailing slash, or null if `text` is not valid. */
 export function parseStoreUrl(text: string): string | null {
   const url = URL.parse(text);
   const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.username === "" &&

@@ -97,8 +97,8 @@ let pool = new ArrayBuffer(0);
 let poolLeft = 0;
 
 /**
- * Zeros for data that lives briefly. Short arrays are cut from a shared buffer, because the runtime
- * takes long to allocate and free each buffer. No byte is given out twice.
+ * Allocates a zeroed array for short-lived data. Small arrays are cut from a shared buffer, because
+ * allocating a buffer for each is slow. The arrays never overlap.
  */
 export function pooledBytes(length: number): Uint8Array {
   if (length > POOL_BYTES / 8) return new Uint8Array(length);
@@ -121,7 +121,10 @@ export class ByteWriter {
   #long: { readonly at: number; readonly bytes: Uint8Array }[] = [];
   #longBytes = 0;
 
-  /** `first`: the first buffer, or its size. Byte strings of at least `longBytesMin` are not copied. */
+  /**
+   * `first` is the initial buffer or its size. Byte strings of `longBytesMin` or more are
+   * referenced instead of copied.
+   */
   constructor(first: number | Uint8Array = CAPACITY_BYTES_MIN, longBytesMin = Infinity) {
     this.#buffer = typeof first === "number" ? new Uint8Array(first) : first;
     this.#longBytesMin = longBytesMin;
@@ -174,7 +177,9 @@ export class ByteWriter {
     return this;
   }
 
-  /** Like `raw` for a part of `bytes`. A short part is copied in less time than a view of it takes. */
+  /**
+   * Appends a range of `bytes`. Short ranges are copied in a loop, which is faster than `subarray`.
+   */
   part(bytes: Uint8Array, from: number, length: number): this {
     if (length > SHORT_PART) return this.raw(bytes.subarray(from, from + length));
     const at = this.#grow(length);
@@ -183,12 +188,12 @@ export class ByteWriter {
     return this;
   }
 
-  /** Length (u32), then the bytes. */
+  /** Writes the length as u32, then the bytes. */
   bytes(bytes: Uint8Array): this {
     return this.u32(bytes.length).raw(bytes);
   }
 
-  /** Length (u32), then one byte per character. All characters must be below 256. */
+  /** Writes the length as u32, then one byte per character. All characters must be below 256. */
   latin1(text: string): this {
     this.u32(text.length);
     const at = this.#grow(text.length);
@@ -197,7 +202,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** Length in bytes (u16), then UTF-8. */
+  /** Writes the length in bytes as u16, then the text as UTF-8. */
   text(text: string): this {
     if (isShortAscii(text)) {
       this.u16(text.length);
@@ -210,7 +215,7 @@ export class ByteWriter {
     return this.u16(bytes.length).raw(bytes);
   }
 
-  /** Zeros up to the next multiple of `alignment`. */
+  /** Writes zeros up to the next multiple of `alignment`. */
   pad(alignment: number): this {
     const at = this.#grow((alignment - (this.length % alignment)) % alignment);
     this.#buffer.fill(0, at, this.#length);
@@ -230,8 +235,8 @@ export class ByteWriter {
   }
 
   /**
-   * The bytes written since `from`, in order. Each long byte string is a piece, and so is what was
-   * written between two of them, which is valid until the next write.
+   * Returns the bytes written since `from` as a list: the uncopied byte strings, and views of the
+   * buffer between them. The views are valid until the next write.
    */
   pieces(from = 0): Uint8Array[] {
     const pieces: Uint8Array[] = [];
@@ -292,7 +297,9 @@ export class DecodeError extends Error {
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  /** The buffer of a long input. Many views are made faster from it than by `subarray`. */
+  /**
+   * The underlying buffer, set only for long input. Creating views on it is faster than `subarray`.
+   */
   readonly #memory: ArrayBufferLike | null = null;
   readonly #start: number = 0;
   #offset = 0;
@@ -376,7 +383,7 @@ export class ByteReader {
     return text.value;
   }
 
-  /** A one-byte tag that must be one of `allowed`. */
+  /** Reads a one-byte tag, which must be one of `allowed`. */
   tag<T extends number>(allowed: readonly T[], what: string): T {
     const at = this.#offset;
     const tag = this.u8();
@@ -420,7 +427,7 @@ function isShortAscii(text: string): boolean {
   return true;
 }
 
-/** The text, or null when it is long or not ASCII. */
+/** Decodes short ASCII text. Returns null if the range is long or not ASCII. */
 function shortAscii(bytes: Uint8Array, from: number, to: number): string | null {
   if (to - from > SHORT_TEXT || !isAscii(bytes, from, to)) return null;
   return latin1Text(bytes, from, to);

@@ -14,14 +14,14 @@ export type FileReader = Pick<Disk, "read" | "permissions">;
 export type CopiedFile = { readonly path: string; readonly isSecret?: boolean };
 
 /**
- * Reads files again, and resolves within seconds. If one of them hangs, `again` is called when that has
- * ended.
+ * Rereads files, and resolves within seconds even if a read hangs. In that case, `again` is called
+ * once the hanging read has ended.
  */
 export type RefreshFiles = (again: () => void) => Promise<void>;
 
 type Copy = { readonly bytes: Uint8Array; readonly permissions: FilePermissions | undefined };
 
-/** Shorter than the time for which clients wait for the answer to a reload. */
+/** The limit for one file call. It is shorter than a client's timeout for a reload request. */
 const TIMEOUT_MS = 3_000;
 
 export class FileCopies implements FileReader {
@@ -57,7 +57,7 @@ export class FileCopies implements FileReader {
     });
   }
 
-  /** Refreshes, and waits for files that hang. */
+  /** Rereads all files. Unlike `refresh`, it waits without a time limit for files that hang. */
   async refreshPatiently(log: Log): Promise<void> {
     await this.refresh();
     for (let { hang } = this; hang !== undefined; { hang } = this) {

@@ -17,7 +17,7 @@ export type HealthReport = {
   readonly unheard?: readonly string[];
 };
 
-/** Without a status, the member has not answered the node that asked. */
+/** A member and its status. The status is absent if the member did not answer. */
 export type ReportedMember = { readonly id: string; readonly status?: HealthReport | undefined };
 
 export type HealthProblem = {
@@ -27,10 +27,10 @@ export type HealthProblem = {
     | "outage"
     | "diskStalled"
     | "cutOff"
-    /** It is drained, joins or leaves. */
+    /** The member is drained, joining or leaving. */
     | "planned"
     | "diskFull";
-  /** The rest of a sentence that begins with the name of the member. */
+  /** The problem as text that follows the member's name, as in "has a full disk". */
   readonly text: string;
 };
 
@@ -64,8 +64,8 @@ export function servesClients(member: ReportedMember, leader: ReportedMember | u
 }
 
 /**
- * The leader of the newest term. It counts also if it has not answered, as long as a member that has a
- * link with it follows it.
+ * Finds the leader with the highest term. A leader that did not answer still counts if a member
+ * that is connected to it names it as leader.
  */
 export function leaderAmong<T extends ReportedMember>(members: readonly T[]): T | undefined {
   let newest: { readonly leader: T; readonly term: number } | undefined;

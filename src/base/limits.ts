@@ -1,7 +1,8 @@
 /**
- * Every bound in Keva, with the unit in its name and what happens when it is reached: usually an
- * HTTP status and the effect of the request. If `keva.toml` has a setting for a limit, the value
- * here is its default, and `…Ceiling` is the highest value that it accepts.
+ * Every bound in Keva, with the unit in its name. Each comment also says what happens beyond the
+ * bound. "More: 400, effect none" means that the request fails with HTTP status 400 and certainly
+ * changes nothing. If `keva.toml` has a setting for a limit, the value here is its default, and
+ * `…Ceiling` is the highest value that it accepts.
  */
 
 const KIB = 1024;
@@ -17,14 +18,15 @@ export const limits = {
   contentTypeBytesMax: 255,
   /** Checks plus mutations in one command at level 1, and in the HTTP API. More: 400, effect none. */
   operationsPerCommandMax: 128,
-  /** The same from level 2 on, for Deno KV. */
+  /** Checks plus mutations in one command from format level 2 on. Deno KV needs this many. */
   operationsPerLargeCommandMax: 1_100,
   /**
    * Values in the JSON body of a request. Valid requests stay far below. More: 400, effect none.
    */
   jsonValuesMax: 4_096,
   /**
-   * One encoded command, which must fit into one frame on links and in the log. Larger: 413, none.
+   * One encoded command, which must fit into one frame on links and in the log. Larger: 413, effect
+   * none.
    */
   commandBytesMax: 10 * MIB,
 
@@ -50,7 +52,7 @@ export const limits = {
   requestsMax: 100_000,
   requestsBytesMax: 64 * MIB,
   requestRetentionMs: 24 * 60 * 60 * 1000,
-  /** The idempotency key and the name of its caller together. */
+  /** The combined length of an idempotency key and its caller's name. */
   requestNameBytesMax: 256,
   /** An idempotency key. Longer: 400, effect none. */
   idempotencyKeyBytesMax: 128,
@@ -64,9 +66,9 @@ export const limits = {
   loginMsMax: 7 * 24 * 60 * 60 * 1000,
   /** Open invitations for users. More: 507, effect none. */
   loginsMax: 1_000,
-  /** The certificates in such an invitation. More: `keva token invite` refuses. */
+  /** The CA certificates in a user's invitation. If they are larger, `keva token invite` fails. */
   loginAuthorityBytesMax: 16 * KIB,
-  /** Endpoints in such an invitation, and in a profile. More are left out. */
+  /** Endpoints in a user's invitation or in a profile. Further ones are left out. */
   profileEndpointsMax: 32,
   /** Cache of verified tokens. Full: it is emptied, and tokens are verified again. */
   knownTokensMax: 1_024,
@@ -80,7 +82,7 @@ export const limits = {
    * are deleted, or else 507, effect none.
    */
   clientCertificatesMax: 1_000,
-  /** How long one of them is valid. Longer: 400, effect none. */
+  /** The longest validity of a client certificate. Longer: 400, effect none. */
   clientCertificateMsMax: 3_650 * 86_400_000,
   /** One policy rule as text, which must fit into a record. Longer: 400, effect none. */
   policyRuleBytesMax: 4 * KIB,
@@ -98,13 +100,15 @@ export const limits = {
 
   /** Nodes of one cluster. More: the configuration or the new node is refused. */
   nodesMax: 100,
-  /** How long a replica tries to leave its cluster. Then it stops as a member. */
+  /** How long a stopping replica tries to leave its cluster before it exits as a member. */
   replicaLeaveMs: 20_000,
-  /** A further replica that DNS does not list for so long, and that has no link, is removed. */
+  /**
+   * An extra replica is removed when it has been absent from DNS and disconnected for this long.
+   */
   replicaGoneMs: 30_000,
   /**
-   * An administrative request without a stamp that may have waited longer in this node, and so may
-   * have been given up: 503, effect none.
+   * How long an administrative request without `Keva-As-Of` may have waited in this node. After
+   * that its caller may have given up, so it fails with 503, effect none.
    */
   adminWaitMsMax: 1_000,
   /** How long an invitation is valid, in cluster time. */
@@ -123,7 +127,8 @@ export const limits = {
   callTimeoutMs: 10_000,
 
   /**
-   * Commands on the leader that are proposed but not applied, in bytes and count. More: 503, none.
+   * Commands on the leader that are proposed but not applied, in bytes and count. More: 503, effect
+   * none.
    */
   proposalBytesMax: 64 * MIB,
   proposalsMax: 16_384,
@@ -140,7 +145,7 @@ export const limits = {
   /** Entries applied in one loop turn, before input and heartbeats are handled. */
   applyEntriesPerTurnMax: 256,
   applyBytesPerTurnMax: 4 * MIB,
-  /** The work of these entries: one unit per item accessed and per 4 KiB read or written. */
+  /** Work applied in one loop turn: one unit per item accessed and per 4 KiB read or written. */
   applyWorkPerTurnMax: 4_096,
 
   /**
@@ -158,7 +163,9 @@ export const limits = {
   leasesPerCommandMax: 256,
   /** The longest time to live of a lease, as in etcd. Longer: 400, effect none. */
   leaseTtlMsMax: 9e12,
-  /** A new leader lets no lease expire for so long, or for half its time to live if that is less. */
+  /**
+   * A new leader lets no lease expire for this long, or for half the lease's TTL if that is less.
+   */
   leaseGraceMs: 10_000,
 
   /**
@@ -168,9 +175,9 @@ export const limits = {
    */
   historyBytes: 32 * MIB,
   extendedHistoryBytes: 256 * MIB,
-  /** Each change counts as at least so much, which bounds their number. */
+  /** Each change in the history counts as at least this size, which bounds their number. */
   changeBytesMin: 512,
-  /** Items that a read of a range examines in one turn, and changes that it indexes or counts. */
+  /** Items that a range read examines, and changes that it indexes or counts, in one loop turn. */
   rangeItemsPerTurnMax: 256,
   rangeChangesPerTurnMax: 2_048,
   /** The items that one request keeps in memory. More: they are read again while they are sent. */
@@ -178,25 +185,30 @@ export const limits = {
   /** The items of a range that is not sorted by key, which are all in memory. More: 400. */
   sortedItemsMax: 10_000,
   sortedBytesMax: 16 * MIB,
-  /** Values that one request sorts, or compares in ranges. Equal ones take long. More: refused. */
+  /**
+   * Bytes of values that one request sorts or compares; comparing equal values is slow. Beyond
+   * this, the request is refused.
+   */
   comparedBytesMax: 4 * MIB,
   /** Watches on the streams of etcd's API, on one stream and on all. More: the watch is refused. */
   watchesPerStreamMax: 20_000,
   rangeWatchesMax: 100_000,
-  /** Such a watch gets its position this often, if it asks for that and has no changes. */
+  /** The interval of progress notifications for an idle etcd watch that asks for them. */
   rangeWatchProgressMs: 5_000,
-  /** A stream that wants a leader ends when its node has had none for so long. */
+  /** An etcd stream that requires a leader ends when its node has had no leader for this long. */
   leaderlessMsMax: 3_000,
-  /** What one stream of such watches examines in one turn. */
+  /** Changes that one stream of etcd watches examines in one loop turn. */
   streamChangesPerTurnMax: 8_192,
-  /** What one watch reads in one turn. A single larger value is sent nevertheless. */
+  /**
+   * Changes and bytes that one watch reads in one loop turn. A single larger value is still sent.
+   */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,
   /** Watches woken in one loop turn. The others follow in later turns, between other work. */
   watchesWokenPerTurnMax: 32,
   /** A watch without changes gets its current position this often. */
   watchProgressIntervalMs: 10_000,
-  /** A watch of single keys without changes gets a sign of life this often. */
+  /** An idle watch of single keys gets a keep-alive message this often. */
   keyWatchQuietMs: 5_000,
   /** Watches of readiness, which need no credentials. More: 503. */
   readinessWatchesMax: 1_024,
@@ -212,7 +224,7 @@ export const limits = {
    * them.
    */
   digestIntervalEntries: 1_024,
-  /** Indexes with known digests. More: those of the lowest index are forgotten. */
+  /** Log indexes for which state digests are kept. Beyond this, the lowest index is forgotten. */
   digestsMax: 128,
 
   /** Payload of one AppendEntries message. A single larger entry is sent alone. */
@@ -278,10 +290,15 @@ export const limits = {
    */
   walRoomBytes: 256 * KIB,
   walRoomFrameBytesMax: 16 * KIB,
-  /** Kept free for votes on a full disk: some hundred elections. */
+  /**
+   * Disk space reserved for votes when the disk is full. It suffices for a few hundred elections.
+   */
   walReserveBytes: 64 * KIB,
 
-  /** `keva ui`: how long a link works, and how many links and tabs it knows. More: the oldest ends. */
+  /**
+   * How long a login link of `keva ui` is valid, and how many links and sessions it keeps. Beyond
+   * that number, the oldest ends.
+   */
   pageCodeMs: 120_000,
   pageSessionsMax: 256,
 
@@ -309,7 +326,10 @@ export const limits = {
   /** The certificates that a client sends, and the signatures that are checked. More: ignored. */
   clientChainCertificatesMax: 32,
   clientChainSignaturesMax: 32,
-  /** Chains that only the runtime can check. More: the oldest cannot resume their sessions. */
+  /**
+   * Remembered client certificate chains that only the runtime can verify. Beyond this, the oldest
+   * is forgotten, and its client cannot resume TLS sessions.
+   */
   clientChainsRememberedMax: 4_096,
   headerTimeoutMs: 10_000,
   bodyTimeoutMs: 30_000,
@@ -343,9 +363,9 @@ export const limits = {
   streamsPerConnectionMin: 16,
   streamsMax: 8_192,
   /**
-   * Streams whose windows allow more than 64 KiB: as many as could fill this share of
-   * `bodyBytesInFlightMax`, and always a few on each connection. Further long bodies wait, unless
-   * half of those with a window have been silent for `bodyStallMs`.
+   * HTTP/2 streams with a flow-control window above 64 KiB may together fill this share of
+   * `bodyBytesInFlightMax`, and each connection always gets a few. Further long request bodies
+   * wait, unless half of those streams have been silent for `bodyStallMs`.
    */
   longBodiesShare: 0.25,
   longBodiesPerConnectionMin: 8,
@@ -373,9 +393,9 @@ export const limits = {
   /** A file that a running node reads again, such as its configuration. Larger: refused. */
   copiedFileBytesMax: 1 * MIB,
 
-  /** The candidates for one Tab, and the pages of keys that are read for them. More: left out. */
+  /** Shell completions offered at once, and pages of keys read for them. The rest is left out. */
   completionsMax: 200,
-  /** The search for them. Longer: those found so far are offered. */
+  /** The time to search for shell completions. After it, those found so far are offered. */
   completionTimeoutMs: 1_000,
   /** The command line to complete. Longer: nothing is offered. */
   completionLineBytesMax: 256 * KIB,
@@ -388,8 +408,8 @@ export const limits = {
   requestTimeoutMsMax: 60_000,
   /** How long a readiness probe waits for its read round. */
   readyTimeoutMs: 1_000,
-  /** One sync of the log. Longer: the node reports that its disk does not answer, and is not ready. */
+  /** If a sync of the log takes longer, the node reports a stalled disk and is not ready. */
   diskStallMs: 2_000,
-  /** A sync proves for so long that the disk works. Questions within this time cause no further probe. */
+  /** A successful sync proves for this long that the disk works, so no new probe is needed. */
   diskProofMs: 50,
 } as const;

@@ -11,7 +11,7 @@ export type Distribution = {
   readonly bounds: readonly number[];
   /** The number of values in each bucket, one more than there are bounds. */
   readonly counts: Float64Array;
-  /** Of all values. */
+  /** The sum of all observed values. */
   readonly sum: number;
 };
 
@@ -30,18 +30,18 @@ export class Histogram {
   readonly #counts: Float64Array;
   #sum = 0;
 
-  /** `bounds` increase. */
+  /** `bounds` must be in increasing order. */
   constructor(bounds: readonly number[]) {
     this.#bounds = bounds;
     this.#counts = new Float64Array(bounds.length + 1);
   }
 
-  /** For durations in milliseconds. */
+  /** Creates a histogram for durations in milliseconds. */
   static ofLatency(): Histogram {
     return new Histogram(LATENCY_BOUNDS_MS);
   }
 
-  /** For batch sizes. */
+  /** Creates a histogram for batch sizes. */
   static ofBatches(): Histogram {
     return new Histogram(BATCH_BOUNDS);
   }
@@ -75,7 +75,7 @@ export class RecentHistogram {
     this.#periodStart = this.#histogram.snapshot();
   }
 
-  /** Undefined with fewer than `countMin` values. */
+  /** The quantile `q` of the recent values, or undefined if there are fewer than `countMin`. */
   quantile(q: number, countMin = 1): number | undefined {
     const { bounds, counts } = this.#histogram.snapshot();
     const before = this.#previousStart.counts;

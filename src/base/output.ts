@@ -11,7 +11,7 @@ export type Output = {
    * part of a log, it neither waits nor throws.
    */
   write(data: string | Uint8Array): void;
-  /** For output that must be complete: throws also if the reader is gone. Does not block the process. */
+  /** Writes without blocking the process. Unlike `write`, it also throws if the reader is gone. */
   send(text: string): Promise<void>;
 };
 

@@ -1,9 +1,13 @@
 /**
- * The only way in which a running node reaches files outside of its data directory. They may be on a
- * share that hangs, so no call blocks, and each one ends after a time limit.
+ * The only way in which a running node reaches files outside of its data directory. They may be on
+ * a share that hangs, so no call blocks, and each one ends after a time limit.
  *
- * The system cannot cancel a call that hangs. Until it has ended, all further calls of the same object
- * fail at once, so that they do not pile up. Each user has its own object, and keeps it.
+ * The system cannot cancel a call that hangs. Until it has ended, all further calls of the same
+ * object fail at once, so that they do not pile up. So each component has its own object, and keeps
+ * it.
+ *
+ * The real disk runs the calls on separate threads (`platform/disk/file_threads.ts`). In tests,
+ * `SimDisk.hang` simulates a hang.
  */
 
 import {
@@ -35,7 +39,7 @@ const TIMEOUT_MS = 15_000;
 /** Some file systems send all data only when a file is synced or closed. */
 const FLUSH_TIMEOUT_FACTOR = 8;
 
-/** Its calls reject with DiskError, which is a {@link HangError} after the time limit. */
+/** File calls with a time limit. They reject with DiskError, or {@link HangError} on a timeout. */
 export class OutsideFiles implements BackgroundDisk {
   readonly #disk: BackgroundDisk;
   readonly #clock: OutsidePorts["clock"];
@@ -51,7 +55,7 @@ export class OutsideFiles implements BackgroundDisk {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** From now on, running and later calls have at most this time. For a process that is stopping. */
+  /** Shortens the time limit of running and future calls. A process calls this when it stops. */
   hurry(timeoutMs: number): void {
     this.#timeoutMsMax = timeoutMs;
     for (const limit of this.#running) limit(timeoutMs);
@@ -138,7 +142,10 @@ export class OutsideFiles implements BackgroundDisk {
 
 type Call = { readonly path: string; readonly operation: string; readonly isFlush?: boolean };
 
-/** For disks that never block, such as those in memory. Each call first waits for `before`. */
+/**
+ * Gives the asynchronous interface to a disk that never blocks, such as one in memory. Each call
+ * first waits for `before`.
+ */
 export function asBackground(
   disk: Disk,
   before: (path: string) => Promise<void> = () => Promise.resolve(),

@@ -6,7 +6,7 @@ const PATH_LENGTH_MAX = 1024;
 const SHELL_SYNTAX = /^~|\$(?=[\w{(])/;
 const QUOTES = /^["'“”‘’`]|["'“”‘’`]$/;
 
-/** What is wrong with `path`, as the end of a sentence that begins with its setting; or null. */
+/** Returns what is wrong with `path`, as text that follows the setting's name, or null. */
 export function pathProblem(path: string): string | null {
   if (path === "") return "is an empty path";
   if (path.length > PATH_LENGTH_MAX) {

@@ -8,7 +8,7 @@ import { fromBase64 } from "./bytes.ts";
 import { err, ok, type Result } from "./result.ts";
 
 export type PemBlock = {
-  /** For example `CERTIFICATE`. */
+  /** The word after BEGIN, for example `CERTIFICATE`. */
   readonly label: string;
   readonly bytes: Uint8Array;
   /** The key has a passphrase in OpenSSL's older format (`Proc-Type: 4,ENCRYPTED`). */
@@ -16,7 +16,7 @@ export type PemBlock = {
 };
 
 const BEGIN = /-----BEGIN ([A-Z0-9][A-Z0-9 ]*)-----/g;
-/** Lines such as `DEK-Info: …` before an empty line. */
+/** Matches header lines such as `DEK-Info: …` at the start of a block. */
 const HEADERS = /^\s*(?:[A-Za-z][A-Za-z0-9-]*:.*\r?\n)+/;
 /** Files made from an environment variable may contain the two characters `\n` for a line break. */
 const LINE_BREAKS = /\\[rn]|\s/g;

@@ -31,7 +31,10 @@ export interface Clock {
   yield(): Promise<void>;
 }
 
-/** Secrets are made with it, so in production it must be cryptographically secure. */
+/**
+ * The source of randomness. Secrets come from it, so in production it must be cryptographically
+ * secure.
+ */
 export interface Random {
   /** A uniform integer in [0, bound). `bound` is at most 2^32. */
   below(bound: number): number;
@@ -54,7 +57,9 @@ export interface Hash {
   /** CRC-32 (IEEE) of `bytes`, continued from the earlier result `seed`. */
   crc32(bytes: Uint8Array, seed?: number): number;
   sha256(bytes: Uint8Array): Uint8Array;
-  /** The checksum of uploads to stores. Absent: they have none, which some buckets refuse. */
+  /**
+   * The checksum for S3 uploads. Without it, uploads have no checksum, which some buckets refuse.
+   */
   md5?(bytes: Uint8Array): Uint8Array;
   /**
    * A 32-bit hash for hash tables whose keys come from clients. It uses a secret of this process,
@@ -78,16 +83,17 @@ export type ProcessUsage = {
   readonly heapBytes: number;
   /** The size of all byte arrays, including those that wait for the garbage collector. */
   readonly bufferBytes: number;
-  /** Undefined where the system does not provide it. */
+  /** The number of open files and sockets, or undefined if the system does not report it. */
   readonly openFiles: number | undefined;
 };
 
 export interface Process {
-  /** Costs some system calls. */
+  /** Measures the current usage, which takes a few system calls. */
   usage(): ProcessUsage;
   /**
-   * The memory that this process may use: the limit of its control group, or else that of the machine.
-   * It can change while the process runs. Costs some system calls. Undefined: not known.
+   * The memory that this process may use: the limit of its control group, or else that of the
+   * machine. It can change while the process runs. Costs some system calls. Returns undefined if
+   * the limit is unknown.
    */
   memoryLimitBytes?(): number | undefined;
   /**
@@ -95,7 +101,9 @@ export interface Process {
    * opening them, so ask for many only at the start, when nothing else needs a file.
    */
   spareFiles(enough: number): number;
-  /** Soon returns unused memory to the system. Costs a full garbage collection. */
+  /**
+   * Schedules the return of unused memory to the system, at the cost of a full garbage collection.
+   */
   returnMemory?(): void;
   /** Begins a full garbage collection, which runs in small steps. */
   collectGarbage?(): void;
@@ -141,7 +149,10 @@ export type FilePermissions = {
  * directory.
  */
 export interface Disk {
-  /** `read`: must exist. `write`: must exist, opened for both. `create`: must not exist. */
+  /**
+   * Opens a file. For `read` and `write` (which also reads) it must exist; for `create` it must
+   * not.
+   */
   open(path: string, mode: OpenMode): DiskFile;
   /** Whole content of a small file (identity, configuration). */
   read(path: string, sizeBytesMax: number): Uint8Array;
@@ -153,20 +164,23 @@ export interface Disk {
   makeDirectory(path: string): void;
   /** Atomically replaces `to`. */
   rename(from: string, to: string): void;
-  /** No error when the file is missing. */
+  /** Removes a file. A missing file is not an error. */
   remove(path: string): void;
-  /** Resolves when the space of removed files is free. Absent: it is free at once. */
+  /** Resolves when the space of removed files is free. Absent if `remove` frees it at once. */
   freed?(): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   /** Takes the exclusive lock on `path` (created when missing), or `busy` when another holds it. */
   lock(path: string): Result<DiskLock, DiskError>;
   /** Bytes that can still be written to the file system that holds `path`. */
   freeBytes(path: string): number;
-  /** The size of that file system. Absent: it has none. */
+  /** The total size of the file system that holds `path`. Absent if the disk has no fixed size. */
   sizeBytes?(path: string): number;
-  /** A number that is the same for all paths on one file system. Absent: there is only one. */
+  /** Identifies the file system that holds `path`. Absent if there is only one file system. */
   deviceOf?(path: string): number;
-  /** Use it through `OutsideFiles`. Absent: the calls above are used, and must not hang. */
+  /**
+   * Asynchronous access to the same files, for `OutsideFiles` only. Absent if the synchronous
+   * methods can never hang.
+   */
   readonly background?: BackgroundDisk;
 }
 
@@ -185,9 +199,11 @@ export interface BackgroundDisk {
   syncDirectory(path: string): Promise<void>;
 }
 
-/** Either read or written, one call at a time. It must be closed. */
+/**
+ * A file that is open for reading or for writing. It takes one call at a time, and must be closed.
+ */
 export interface BackgroundFile {
-  /** Fewer bytes only at the end of the file. */
+  /** Returns fewer than `lengthBytes` only at the end of the file. */
   readAt(offset: number, lengthBytes: number): Promise<Uint8Array>;
   append(bytes: Uint8Array): Promise<void>;
   size(): Promise<number>;
@@ -199,7 +215,7 @@ export interface DiskFile {
   readonly path: string;
   /** Fills `buffer` from `offset`; returns the bytes read, fewer only at the end of the file. */
   readAt(offset: number, buffer: Uint8Array): number;
-  /** The same on another thread, where there are threads. Until it has ended, this handle is not used. */
+  /** Like `readAt`, but on another thread. Do not use this file until the read has ended. */
   readInBackground?(offset: number, buffer: Uint8Array): Promise<number>;
   /**
    * Writes all of `bytes`, or throws; after a throw any prefix of them may be in the file.
@@ -207,8 +223,8 @@ export interface DiskFile {
    */
   writeAt(offset: number, bytes: Uint8Array): void;
   /**
-   * The same on another thread, where there are threads. Until it has ended, `bytes` must not change,
-   * and this handle may only be closed.
+   * Like `writeAt`, but on another thread. Until the write has ended, `bytes` must not change, and
+   * the only call allowed on this file is `close`.
    */
   writeInBackground?(offset: number, bytes: Uint8Array): Promise<void>;
   size(): number;
@@ -221,13 +237,13 @@ export interface DiskFile {
   sync(): Promise<void>;
   /**
    * False if `path` no longer leads to this file, because it or a directory was deleted, moved or
-   * replaced. Never throws. Absent: no other program can reach the file.
+   * replaced. Never throws. The method is absent if no other program can reach the file.
    */
   isAtPath?(): boolean;
   close(): void;
 }
 
-/** Held until the process ends or `release` is called. */
+/** An exclusive file lock, held until the process ends or `release` is called. */
 export interface DiskLock extends Pick<DiskFile, "isAtPath"> {
   release(): void;
 }
@@ -236,7 +252,7 @@ export interface DiskLock extends Pick<DiskFile, "isAtPath"> {
 
 export type Address = { readonly host: string; readonly port: number };
 
-/** What Network calls reject with. `inUse` only from `listen`. */
+/** The error of all Network calls. Only `listen` uses the code `inUse`. */
 export class NetworkError extends Error {
   override readonly name = "NetworkError";
   constructor(
@@ -258,7 +274,7 @@ export interface Connection {
    * several. Absent when the client sent no certificate.
    */
   readonly certified?: string | undefined;
-  /** The fingerprint of that certificate, if it is among `TlsCredentials.issued`. */
+  /** The fingerprint of the client's certificate, if `TlsCredentials.issued` lists it. */
   readonly fingerprint?: string | undefined;
   /** For a client with TLS: the protocol that the handshake has chosen, or empty. */
   readonly alpn?: string | undefined;
@@ -268,7 +284,7 @@ export interface Connection {
   write(bytes: Uint8Array): Promise<void>;
   /** Ends the outgoing stream. Incoming bytes can still be read. */
   closeWrite(): Promise<void>;
-  /** Idempotent. Pending reads and writes reject or end. */
+  /** Closes the connection, and ends pending reads and writes. Calling it twice is allowed. */
   close(): void;
 }
 
@@ -288,13 +304,13 @@ export interface Network {
    * itself. Rejects with {@link NetworkError} when there is none. Absent on networks without names.
    */
   resolve?(host: string): Promise<string[]>;
-  /** The targets of the SRV records of `name`. Rejects and may be absent like `resolve`. */
+  /** Looks up the SRV records of `name`. Absent on networks without names. */
   resolveService?(name: string): Promise<Address[]>;
-  /** The IP addresses of this machine. May be absent like `resolve`. */
+  /** The IP addresses of this machine. Absent on simulated networks. */
   ownAddresses?(): OwnAddress[];
 }
 
-/** `device`: the name of the network interface. */
+/** An IP address of this machine, with the name of its network interface. */
 export type OwnAddress = { readonly host: string; readonly device: string };
 
 // --- TLS for clients --------------------------------------------------------------------------
@@ -304,8 +320,8 @@ export interface TlsNetwork {
   /** When the certificate expires, or why the credentials cannot be used. */
   check(credentials: TlsCredentials): Result<Expiry, string>;
   /**
-   * Why clients would refuse a certificate that has passed `check`, each as a clause that says what
-   * to do. Its own expiry is left to `check`.
+   * Lists why clients would refuse a server certificate, each reason with its remedy. The
+   * certificate must have passed `check`, which also covers its expiry.
    */
   faults?(certificate: string, use: CertificateUse): Promise<string[]>;
   /** Why these certificates cannot be `clientAuthorities`, or null. `check` includes this. */
@@ -314,7 +330,7 @@ export interface TlsNetwork {
   listen(address: Address, options: TlsListenOptions): Promise<TlsListener>;
 }
 
-/** Everything is PEM. */
+/** The certificates and the private key of a TLS server, as PEM. */
 export type TlsCredentials = {
   /** The server's certificate, followed by the intermediate certificates. */
   readonly certificate: string;
@@ -324,7 +340,7 @@ export type TlsCredentials = {
   /** Further authorities for clients, of which only the listed certificates are accepted. */
   readonly issued?: {
     readonly authorities: string;
-    /** SHA-256, in hexadecimal. */
+    /** The SHA-256 fingerprints of the accepted certificates, in hexadecimal. */
     readonly fingerprints: readonly string[];
   };
 };
@@ -332,7 +348,7 @@ export type TlsCredentials = {
 export type CertificateUse = {
   /** The address of the server, and its other names. The certificate has to be for one of them. */
   readonly hosts: readonly [string, ...string[]];
-  /** In milliseconds since 1970. */
+  /** The current time, in milliseconds since 1970. */
   readonly nowMs: number;
 };
 
@@ -345,9 +361,9 @@ export type TlsTrust = {
 };
 
 export type Expiry = {
-  /** In milliseconds since 1970. */
+  /** The expiry time, in milliseconds since 1970. */
   readonly atMs: number;
-  /** The same in ISO 8601. */
+  /** The expiry time in ISO 8601. */
   readonly text: string;
 };
 
@@ -379,7 +395,7 @@ export interface CertificateSigner {
 }
 
 export type CertificateRequest = {
-  /** In hexadecimal. */
+  /** The serial number, in hexadecimal. */
   readonly serial: string;
   /** The common name. */
   readonly name: string;

@@ -44,14 +44,14 @@ export function shellWord(text: string): string {
   return printableText(text) === text ? `'${text.replaceAll("'", "'\\''")}'` : withEscapes(text);
 }
 
-/** The same for a path, which must not look like an option. */
+/** Quotes a path for a shell, and adds `./` if it would look like an option. */
 export function shellPath(path: string): string {
   return shellWord(path.startsWith("-") ? `./${path}` : path);
 }
 
 function withEscapes(text: string): string {
   const inner = text.replace(NEEDS_ESCAPE, escape);
-  // Where shells look for `!`, they may take an escaped quote for the end of the word.
+  // During history expansion (`!`), shells may take an escaped quote for the end of the word.
   return `$'${
     inner.includes("'") ? inner.replaceAll("'", "\\'").replaceAll("!", "\\x21") : inner
   }'`;
@@ -118,7 +118,9 @@ export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
 
-/** The reverse of `leaseText`. It also takes capital letters, `0x` and fewer digits; else null. */
+/**
+ * Parses a lease id, also with capital letters, `0x` or fewer digits. Returns null if not valid.
+ */
 export function parseLeaseText(text: string): bigint | null {
   const digits = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
   return digits === undefined ? null : BigInt.asIntN(64, BigInt(`0x${digits}`));

@@ -17,19 +17,24 @@ export type SignalName = keyof typeof SIGNALS;
 
 export type ProgramFailure = { readonly isMissing: boolean; readonly reason: string };
 
-/** Every signal goes to the program and to the processes that it has started. */
+/**
+ * A program that must not outlive a deadline. Signals reach it and all processes that it started.
+ */
 export type GuardedProgram = {
   /**
-   * Starts it with the standard streams of this process, and with these further variables. The
-   * promise has its exit code, or 128 plus the number of the signal that ended it.
+   * Starts the program with the standard streams of this process, and with these further variables.
+   * The promise has its exit code, or 128 plus the number of the signal that ended it.
    */
   start(variables: Readonly<Record<string, string>>): Result<Promise<number>, ProgramFailure>;
   /**
-   * It gets SIGKILL after this time and SIGTERM `graceMs` before, even if this process is frozen.
-   * If this process is killed, it is stopped at once. Call this before `start`.
+   * Sets when the program gets SIGKILL; SIGTERM comes `graceMs` earlier. This holds even if this
+   * process freezes. If this process is killed, the program is stopped at once. Call this before
+   * `start`.
    */
   setDeadline(afterMs: number): void;
-  /** Returns the ids of the running processes that refuse signals, because they belong to another user. */
+  /**
+   * Sends a signal. Returns the ids of processes that refused it because another user owns them.
+   */
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
   /**
    * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
@@ -38,17 +43,19 @@ export type GuardedProgram = {
   stop(): Promise<void>;
 };
 
-/** The result must be stopped, even if it was never started. */
+/**
+ * Prepares a program without starting it. The caller must call `stop` even if it never starts it.
+ */
 export type PrepareProgram = (
   options: { readonly command: readonly string[]; readonly graceMs: number },
 ) => Promise<Result<GuardedProgram, string>>;
 
 export type ProgramRun = {
-  /** In addition to those of this process. */
+  /** Environment variables in addition to those of this process. */
   readonly variables: Readonly<Record<string, string>>;
-  /** Its standard input, which it need not read. Its outputs are those of this process. */
+  /** The program's standard input, which it need not read. It inherits both outputs. */
   readonly input: Uint8Array;
-  /** Sends it and its children SIGTERM, and SIGKILL after `graceMs`. */
+  /** An abort sends SIGTERM to the program and its children, and SIGKILL after `graceMs`. */
   readonly signal: AbortSignal;
   readonly graceMs: number;
 };
@@ -56,5 +63,5 @@ export type ProgramRun = {
 /** Returns the exit code, or 128 plus the number of the signal that ended the program. */
 export type RunProgram = (run: ProgramRun) => Promise<Result<number, ProgramFailure>>;
 
-/** Undefined if there is no such program. */
+/** Returns a function that runs `command`, or undefined if the program does not exist. */
 export type FindProgram = (command: readonly string[]) => RunProgram | undefined;

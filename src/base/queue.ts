@@ -29,7 +29,7 @@ export class BoundedQueue<T> {
     return this.#weight;
   }
 
-  /** False when the queue is full. An empty queue accepts an item of any weight. */
+  /** Adds an item, or returns false if the queue is full. An empty queue accepts any weight. */
   push(item: T): boolean {
     const weight = this.#weigh(item);
     const full = this.length >= this.#bounds.itemsMax ||

@@ -23,8 +23,8 @@ export async function replaceFile(
 }
 
 /**
- * For a file that each start writes anew. On a full disk the old one makes room, so that the start does
- * not fail. Throws `DiskError`.
+ * Like `replaceFile`, but on a full disk it deletes the old file first. Use it only for files that
+ * every start rewrites, so that a full disk does not prevent the start. Throws `DiskError`.
  */
 export async function replaceFileEvenIfFull(
   disk: Disk,

@@ -2,9 +2,7 @@
  * Text for logs and terminals.
  */
 
-/**
- * Control, format (bidi), surrogate, private and unassigned characters, line and paragraph ends.
- */
+/** Matches control, format, surrogate, private and unassigned characters, and line separators. */
 const UNPRINTABLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
 
 /** `text` with every character that could forge a line or control a terminal as `\u{hex}`. */
@@ -22,14 +20,14 @@ export function problemListText(problems: readonly string[]): string {
   return [...first, ...left === 0 ? [] : [`${left} more problems`]].join("\n");
 }
 
-/** As in "a, b and c". */
+/** Joins words as in "a, b and c". */
 export function listText(parts: readonly string[]): string {
   return parts.length < 2 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
 }
 
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
-/** With three significant digits, as in "1.5 MiB". */
+/** Formats a size with three significant digits, as in "1.5 MiB". */
 export function bytesText(bytes: number): string {
   let unit = 0;
   for (; bytes >= 999.5 && unit < BYTE_UNITS.length - 1; unit++) bytes /= 1_024;

@@ -322,14 +322,15 @@ export class KevaClient {
     return holder(this, bytesOf(name), options);
   }
 
-  /** The holder now and after changes, until the signal aborts. Brief holders may be left out. */
+  /** Yields the lock's holder, now and after each change. Short-lived holders may be skipped. */
   watchHolder(name: Bytes, options: CallOptions = {}): AsyncGenerator<Holder | null, void, void> {
     return watchHolder(this, bytesOf(name), options);
   }
 
   /**
    * All data as of one moment, after every write that was acknowledged before the call, from one
-   * node. The time is for its first answer. Read `chunks` to their end, or end them by the signal.
+   * node. The timeout applies until the response begins. Read `chunks` to their end, or end them by
+   * the signal.
    */
   backup(options: CallOptions = {}): Promise<BackupStream> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
@@ -351,8 +352,8 @@ export class KevaClient {
   }
 
   /**
-   * Sets cluster time to the clocks of the machines, and says by how much. No lifetime gets shorter.
-   * Safe to repeat.
+   * Sets cluster time to the clocks of the machines, and returns the size of the correction. No
+   * lifetime gets shorter. Safe to repeat.
    */
   async syncClock(options: CallOptions = {}): Promise<{ readonly byMs: number }> {
     const { byMs } = await this.#json({ method: "POST", target: "/v1/clock/sync" }, options);
@@ -390,12 +391,17 @@ export class KevaClient {
     return watchMembers(this.#transport, { timeoutMs, signal });
   }
 
-  /** Makes an invitation with which a new node can join once. Earlier ones for the name end. */
+  /**
+   * Makes an invitation with which a new node can join once. Earlier invitations for the name end.
+   */
   inviteMember(name: string, options: CallOptions = {}): Promise<Invitation> {
     return this.#changeMember({ method: "POST", target: MEMBERS, name }, options);
   }
 
-  /** Makes an invitation for `count` nodes, which choose their names. The earlier such one ends. */
+  /**
+   * Makes an invitation for `count` nodes, which choose their names. It replaces the previous
+   * invitation of this kind.
+   */
   inviteMembers(count: number, options: CallOptions = {}): Promise<Invitation> {
     const target = `${MEMBERS}/invitation?count=${encodeURIComponent(count)}`;
     return this.#changeMember({ method: "POST", target }, options);
@@ -438,7 +444,7 @@ export class KevaClient {
     return json(answer)["tokens"] as readonly TokenView[];
   }
 
-  /** The result contains the token. It cannot be shown again later. */
+  /** Creates a token. The result contains its secret, which cannot be retrieved later. */
   async createToken(
     name: string,
     roles: readonly string[] = [],
@@ -457,7 +463,10 @@ export class KevaClient {
     return await this.#json(request, options);
   }
 
-  /** Makes a secret with which {@link logIn} gets a token, once. Earlier ones for the name end. */
+  /**
+   * Creates a secret that {@link logIn} exchanges once for a token. Earlier invitations for the
+   * name end.
+   */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
     const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
     const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new AsOfStamp() };
@@ -524,7 +533,10 @@ export class KevaClient {
     return this.#json({ method: "GET", target: AUTHORITY }, options);
   }
 
-  /** Makes a new authority, unless a rotation is under way. The former one still counts. */
+  /**
+   * Makes a new authority, unless a rotation is under way. The former authority stays trusted until
+   * the rotation is finished.
+   */
   rotateAuthority(options: CallOptions = {}): Promise<Rotation> {
     return this.#changeAuthority({ target: `${AUTHORITY}/rotate` }, options);
   }

@@ -1,6 +1,8 @@
 /** Time limits of calls and of their attempts. */
 
-/** Its signal aborts after `timeoutMs`, or when the outer signal or deadline does. */
+/**
+ * A time limit whose signal aborts after `timeoutMs`, or when the outer signal or deadline does.
+ */
 export class Deadline {
   readonly timeoutMs: number;
   readonly #endsAtMs: number;
@@ -24,7 +26,7 @@ export class Deadline {
     if (this.#outer?.aborted) this.#abort();
   }
 
-  /** Whether it was aborted by a timeout, and not by the caller. */
+  /** Whether a timeout, and not the caller, has aborted the signal. */
   get timedOut(): boolean {
     return this.#timedOut || this.#parent?.timedOut === true;
   }

@@ -14,7 +14,7 @@ import type { ClusterStatus, MemberStatus } from "./types.ts";
 
 /** The members are looked up again after this time. */
 const INTERVAL_MS = 30_000;
-/** After a failure or a change of leader, they are looked up this soon. */
+/** After a failure or a change of leader, the members are looked up again this soon. */
 const INTERVAL_MS_MIN = 500;
 const STATUS_TIMEOUT_MS = 3_000;
 /** A member that does not answer in this time, for example behind a firewall, is not used. */
@@ -61,7 +61,8 @@ export class Discovery {
       const found = await Promise.all(members.map(async (member): Promise<KnownMember[]> => {
         const { id } = member;
         const at = id === answeredBy ? endpoint : await this.#probe(member, endpoint.scheme);
-        // The node that answered may be the one that is cut off, so silence says little then.
+        // The node that answered may be the one that is cut off, so a missing status does not count
+        // against a member unless the leader has answered.
         const isUnknown = member.status === undefined && leader?.status === undefined;
         const isServing = isUnknown || servesClients(member, leader);
         return at === null ? [] : [{ id, endpoint: at, isServing }];
@@ -75,7 +76,7 @@ export class Discovery {
     }
   }
 
-  /** Null if the member does not answer. `scheme`: TLS is configured for all nodes or for none. */
+  /** Returns the member's endpoint if it answers, else null. All nodes use the same `scheme`. */
   async #probe({ clientAddress }: MemberStatus, scheme: Scheme): Promise<Endpoint | null> {
     const endpoint = parseEndpoint(clientAddress, scheme);
     if (!endpoint.ok) return null;

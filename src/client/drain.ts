@@ -1,4 +1,4 @@
-/** Sends requests that only one certain node can answer. */
+/** Starts or ends the drain of a node. The request must go to that node itself. */
 
 import { parseEndpoint } from "./endpoint.ts";
 import { KevaError } from "./error.ts";
@@ -15,7 +15,7 @@ type DrainRequest = {
   readonly signal: AbortSignal | undefined;
 };
 
-/** Asks the cluster for the address of the node first. */
+/** Looks up the node's address in the cluster status, and sends the request there. */
 export async function requestDrain(transport: Transport, request: DrainRequest): Promise<Answer> {
   const { method, node, timeoutMs, signal } = request;
   const endsAtMs = performance.now() + timeoutMs;

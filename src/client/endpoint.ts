@@ -12,7 +12,7 @@ export type Endpoint = {
   readonly warning?: string;
 };
 
-/** The port if none is given. */
+/** The port of an endpoint that names none. */
 export const PORT_STANDARD = 380;
 
 const FORM =

@@ -10,7 +10,7 @@ import { type Endpoint, urlOf } from "./endpoint.ts";
 
 type Fetch = typeof fetch;
 
-/** Per function, because all clients with the same `fetch` share its connections. */
+/** Keyed by `fetch` function, because all clients that use one function share its connections. */
 const nodes = new WeakMap<Fetch, Set<string>>();
 
 export function recordAnswer(by: Fetch, endpoint: Endpoint): void {

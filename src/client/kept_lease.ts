@@ -11,14 +11,16 @@ import type { CallOptions, KeepOptions, KeptLease, Lease } from "./types.ts";
 
 /** The part of the time to live that is relied on, because clocks run at slightly different speeds. */
 const SAFE_SHARE = 0.99;
-/** With so many, three renewals in a row may fail, or one may wait for an election. */
+/** At this rate, three renewals in a row may fail, or one may wait for an election. */
 const RENEWALS_PER_LIFETIME = 4;
 const RETRY_MS = 100;
 /** Timers stand still while a machine sleeps, so none is longer than this. */
 const TIMER_MS_MAX = 1_000;
 const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
-/** Uses both clocks: the monotonic one stops while a machine sleeps, and the other can be set back. */
+/**
+ * Measures time on both clocks: the monotonic one stops during suspend, and wall time can go back.
+ */
 export class Stopwatch {
   readonly #monotonicMs = performance.now();
   readonly #wallMs = Date.now();
@@ -115,7 +117,7 @@ export class LeaseKeeper implements KeptLease {
       }
       return false;
     }
-    // This process may have been frozen, and others may have relied on the time that has passed.
+    // If this process was frozen past the deadline, a late renewal must not revive the lease.
     if (!this.isHeld()) return false;
     this.#sinceSent = sinceSent;
     this.#failure = undefined;

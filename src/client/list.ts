@@ -51,7 +51,7 @@ export async function currentRevision(requestPage: RequestPage): Promise<number>
   return Number((await pageOf(requestPage, { keys_only: "true", limit: "1" }))["revision"]);
 }
 
-/** The parameters that `get` has too. Only those that are set are sent, because older nodes refuse some. */
+/** The query parameters that `list` and `get` share. Unset ones are omitted for older nodes. */
 export function readParameters(
   { consistency, revision, versions }: Pick<ListOptions, "consistency" | "revision" | "versions">,
 ): Record<string, string> {

@@ -37,7 +37,7 @@ type Client = LeaseRenewer & WatchClient & {
 };
 
 const TTL_MS = 15_000;
-/** In less time, no request could renew a lease. */
+/** The least time that a lease must leave for a renewal request. */
 const USABLE_MS_MIN = 100;
 const RETRY_MS = 250;
 /** How often a key is read if no watch reports a change. */
@@ -87,7 +87,7 @@ export async function acquireLock(
   }
 }
 
-/** A place in the queue of a lock. Callers get it when it is the first. */
+/** A contender's place in the queue of a lock. It is returned as the `Lock` once it is first. */
 class Place implements Lock {
   readonly key: Uint8Array;
   fencingToken = 0;
@@ -166,7 +166,10 @@ class Place implements Lock {
     );
   }
 
-  /** The key directly before this one, so that a release wakes only one waiter; null: none. */
+  /**
+   * Finds the key directly ahead in the queue, or null. Each waiter watches only that key, so that
+   * a release wakes one waiter.
+   */
   async #ahead(options: CallOptions): Promise<Listed | null> {
     let [ahead, isListed]: [Listed | null, boolean] = [null, false];
     const queue = this.#client.list({ ...options, prefix: this.#prefix, versions: true });

@@ -11,7 +11,7 @@ import { type Endpoint, endpointText } from "./endpoint.ts";
 export type KnownMember = {
   readonly id: string;
   readonly endpoint: Endpoint;
-  /** False: it is tried after the others, because it is drained, cut off or otherwise unfit. */
+  /** False if the member is drained, cut off or otherwise unfit. It is then tried last. */
   readonly isServing: boolean;
 };
 
@@ -19,9 +19,7 @@ export type KnownMember = {
 const AVOIDED_MS = 3_000;
 
 export class NodeOrder {
-  /**
-   * The endpoints that the user gave. They are used until the members are known, and after them.
-   */
+  /** The endpoints that the user gave. Once members are known, these are tried after them. */
   readonly given: readonly Endpoint[];
   #members: readonly KnownMember[] = [];
   #leader: string | null = null;

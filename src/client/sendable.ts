@@ -1,6 +1,6 @@
 /**
- * Refuses header fields that `fetch` cannot send. It reports them like a broken connection, so a
- * write would be repeated until the deadline, and then fail with an unknown effect.
+ * Refuses header fields that `fetch` cannot send. `fetch` reports them like a broken connection, so
+ * a write would be repeated until the deadline, and then fail with an unknown effect.
  */
 
 import { KevaError } from "./error.ts";

@@ -5,7 +5,7 @@ import { type Endpoint, endpointText } from "./endpoint.ts";
 type Sentences = { readonly message: string; readonly next: string };
 
 export type TlsFailure = Sentences & {
-  /** Whether it failed before anything of the request was sent. */
+  /** Whether TLS failed before any part of the request was sent. */
   readonly isBefore: boolean;
 };
 
@@ -63,7 +63,7 @@ export function fetchErrorText(failure: TypeError): string {
   return `${failure.message} ${cause?.code ?? cause?.message ?? ""}`;
 }
 
-/** Null if the failure has nothing to do with TLS. */
+/** Explains a failed `fetch`. Returns null if the failure has nothing to do with TLS. */
 export function tlsFailure(endpoint: Endpoint, failure: unknown): TlsFailure | null {
   if (!(failure instanceof TypeError)) return null;
   const text = fetchErrorText(failure);

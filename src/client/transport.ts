@@ -32,8 +32,8 @@ export type Request = {
   /** A change that does no harm if it happens twice. */
   readonly isRepeatable?: boolean;
   /**
-   * For an administrative change. The first node answers with a stamp of the present, which all
-   * later attempts carry, so that one that arrives late changes nothing that is newer.
+   * Set for administrative changes. The first node answers with a stamp of its current state, which
+   * all later attempts send, so that a delayed attempt cannot undo a newer change.
    */
   readonly asOf?: AsOfStamp;
   readonly headers?: Readonly<Record<string, string>>;
@@ -44,7 +44,7 @@ export type Request = {
 
 /** The value of `Keva-As-Of`, which all attempts of one request share. */
 export class AsOfStamp {
-  /** Nodes of earlier versions ignore it, and make the change at once. */
+  /** "now" asks a node for a stamp. Older nodes ignore the header and make the change at once. */
   text = "now";
 }
 
@@ -99,7 +99,7 @@ export class Transport {
   }
 
   /**
-   * The same for an endless response. The timeout applies only until the response begins. The
+   * Like `send`, for a streamed response. The timeout applies only until the response begins. The
    * caller reads the body, and can end it by the signal of the request.
    */
   async open(request: Request): Promise<Response> {
@@ -284,7 +284,7 @@ function moreSpecific(former: KevaError | null, latter: KevaError): KevaError {
   return former !== null && specificity(former) > specificity(latter) ? former : latter;
 }
 
-/** An error from a node explains more than a failed TLS handshake, and that more than a timeout. */
+/** Ranks errors by how much they explain: a node's answer, then a TLS failure, then all others. */
 function specificity({ status, code }: KevaError): number {
   if (status !== undefined) return 2;
   return code === "tlsFailed" ? 1 : 0;
@@ -367,7 +367,7 @@ function attemptError(
 function mayTryNext(failure: KevaError, request: Request): boolean {
   const isHarmless = failure.effect === "none" || mayRepeat(request);
   if (failure.status === undefined) return isHarmless;
-  // Every node would repeat these 507s.
+  // These 507 errors apply to the whole cluster, so another node would answer the same.
   if (failure.code === "leaseLimit" || failure.code === "quotaExceeded") return false;
   const isBusy = failure.status === 503 || failure.status === 429;
   return isHarmless && (isBusy || (mayRepeat(request) && failure.status >= 500));

@@ -1,4 +1,4 @@
-/** Tells code that waits for a linearizable read to show a change when it should read again. */
+/** Tells a polling loop when to read again: after a watch reports a change, and at intervals. */
 
 import { pause } from "./deadline.ts";
 import { KevaError } from "./error.ts";

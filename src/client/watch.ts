@@ -33,7 +33,8 @@ const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 2_000;
 const MEMBERS_PAUSE_MS = 250;
 /**
- * With the second type, a node that cannot serve the watch answers at once, so another is tried.
+ * Accepting problem+json makes a node that cannot serve the watch fail at once, so that the client
+ * can try another.
  */
 const ACCEPT = "text/event-stream, application/problem+json";
 
@@ -145,7 +146,7 @@ class Position {
 }
 
 class WatchConnection {
-  /** The id after which its events begin, if the node sent one. */
+  /** The event id after which this connection's events begin, if the node sent one. */
   startId: string | undefined;
   readonly #transport: Transport;
   readonly #request: StreamRequest;

@@ -17,7 +17,7 @@ import {
   type Result,
 } from "../base/mod.ts";
 
-/** Reported as free space. The process runs out of memory long before. */
+/** The free space that this disk reports. The process runs out of memory long before. */
 const FREE_BYTES = 2 ** 40;
 const CAPACITY_BYTES_MIN = 4096;
 

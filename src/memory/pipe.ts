@@ -58,7 +58,7 @@ export class Pipe {
     this.#notify();
   }
 
-  /** The reader is gone. */
+  /** Closes the reading side: buffered bytes are dropped, and further writes fail. */
   abandon(): void {
     this.#abandoned = true;
     this.#chunks = [];
@@ -78,7 +78,8 @@ export class Pipe {
   }
 
   /**
-   * Wakes in a later loop turn. Otherwise two nodes that exchange messages could block all timers.
+   * Wakes the waiting side in a later loop turn. Otherwise two nodes that exchange messages could
+   * block all timers.
    */
   #notify(): void {
     const wake = this.#wake;

@@ -1,4 +1,4 @@
-/** Undefined if `read` fails. For files of the system, which may be missing or closed to this process. */
+/** Runs `call` and returns undefined if it throws. Use it where a failure needs no handling. */
 export function tryOrUndefined<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -52,7 +52,7 @@ export function sleepMeter(uptimeMs: () => number, now: () => number): () => num
   };
 }
 
-/** Keeps the rhythm as long as it can; after a pause it starts a new one instead of catching up. */
+/** Runs at a fixed rate without drift. Runs that were missed during a pause are skipped. */
 function every(intervalMs: number, run: () => void): Timer {
   let due = performance.now() + intervalMs;
   let id = setTimeout(turn, intervalMs);

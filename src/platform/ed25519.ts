@@ -17,7 +17,7 @@ export const ed25519: Ed25519 = {
 };
 
 const KEY_BYTES = 32;
-/** The SubjectPublicKeyInfo (RFC 8410) before the key. */
+/** The fixed bytes that precede an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410). */
 const SPKI_HEAD = Uint8Array.fromHex("302a300506032b6570032100");
 
 export function signWith(privateKeyPem: string, message: Uint8Array): Uint8Array {

@@ -7,7 +7,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { halfSipHash, type Hash } from "../base/mod.ts";
 
-/** For keys and headers, the call into the runtime takes longer than the computation. */
+/** Up to this length, computing a CRC in JavaScript is faster than calling the runtime. */
 const SHORT_BYTES = 32;
 const POLYNOMIAL = 0xedb88320;
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, rest) => {

@@ -4,7 +4,7 @@
 
 import { assert, type Random } from "../base/mod.ts";
 
-/** The limit of `getRandomValues`. */
+/** The most bytes that one call of `getRandomValues` may fill. */
 const BYTES_PER_CALL_MAX = 65_536;
 const RANGE = 2 ** 32;
 

@@ -12,7 +12,7 @@ type Props = {
   readonly status: ClusterStatus | null | undefined;
   readonly isProxied: boolean;
   readonly isStale: boolean;
-  /** Absent if the view has no stale reads. */
+  /** Switches to stale reads. Undefined if the current view does not offer them. */
   readonly onStale: (() => void) | undefined;
 };
 

@@ -10,11 +10,13 @@ import { asSentence } from "./common/format.ts";
 import { asKevaError, POLL_MS, type Polled, usePoll } from "./common/poll.ts";
 import { type Sample, Samples } from "./overview/samples.ts";
 
-/** The pause in views that do not show the status. It is longer, because they send requests too. */
+/** The polling interval in views that do not show the status. They send requests of their own. */
 const UNSHOWN_POLL_MS = 3_000;
 /** After this time the status is asked for again, because the visitor may have got the permission. */
 const FORBIDDEN_MS = 30_000;
-/** Short, because without a quorum the read keeps one of the browser's few connections. */
+/**
+ * The timeout is short, because without a quorum the read blocks one of the browser's connections.
+ */
 const READ_TIMEOUT_MS = 1_000;
 
 export type NodeProblem = {
@@ -27,7 +29,7 @@ export type NodeProblem = {
 };
 
 export type NodeHealth = {
-  /** Null: the visitor may not see it. */
+  /** The polled cluster status. Its value is null if the visitor lacks the permission. */
   readonly status: Polled<ClusterStatus | null>;
   readonly samples: readonly Sample[];
   readonly problem: NodeProblem | null;

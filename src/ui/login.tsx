@@ -8,7 +8,7 @@ type Props = {
   /** Why the last attempt has failed. */
   readonly problem: string | undefined;
   readonly onToken: (token: string) => void;
-  /** Absent if the cluster serves nobody without a token. */
+  /** Closes the form. Undefined if the cluster requires a token. */
   readonly onCancel: (() => void) | undefined;
 };
 

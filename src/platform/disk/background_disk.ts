@@ -5,12 +5,14 @@ import { diskError } from "./disk_errors.ts";
 import { type FileThread, FileThreads } from "./file_threads.ts";
 import { isStandardInput } from "./standard_input.ts";
 
-/** Shared by all nodes of this process. */
+/** All nodes in this process share one pool of file threads. */
 const threads = new FileThreads();
 
-/** `pipes`: the content of the pipes that were read, by path. */
+/** `pipes` caches the content of pipes by path, because a pipe can be read only once. */
 export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
-  /** Paths that were no pipes. A pipe in their place would keep a thread waiting, maybe for ever. */
+  /**
+   * Paths that were regular files. Reading a pipe that replaced one could block a thread for ever.
+   */
   const files = new Set<string>();
   const read = async (thread: FileThread, path: string, sizeBytesMax: number) => {
     const isPipe = isStandardInput(path) || await thread.call("isPipe", path);
@@ -43,7 +45,7 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
   };
 }
 
-/** The file keeps its thread until it is closed. */
+/** Opens a file on a thread that is reserved for it until it is closed. */
 async function open(path: string, mode: "read" | "create"): Promise<BackgroundFile> {
   const thread = await translated(path, "open", threads.take());
   try {

@@ -254,7 +254,9 @@ function remove(path: string, reclaimer: SpaceReclaimer): void {
   }
 }
 
-/** Null if the file is small, or may not be written. */
+/**
+ * Opens a large file so that its space can be freed gradually. Null if it is small or read-only.
+ */
 function openLarge(path: string): Deno.FsFile | null {
   if (Deno.lstatSync(path).size < LARGE_FILE_BYTES) return null;
   try {

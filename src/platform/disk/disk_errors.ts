@@ -36,7 +36,7 @@ function codeOf(error: SystemError): DiskErrorCode {
 
 /** The message without the error number and the system call, which the runtime adds. */
 function reasonOf({ name, message }: SystemError): string {
-  // The binary has no permission for everything, which the runtime wants for these directories.
+  // Deno requires all permissions for these directories, and the program has given some up.
   if (name === "NotCapable" && message.startsWith("Requires all access")) {
     return "files in /dev, /proc and /sys cannot be used; choose another directory";
   }

@@ -1,4 +1,4 @@
-/** What a file thread does. It has at most one open file. */
+/** The file operations that run on a file thread. Each thread has at most one open file. */
 
 import type { FilePermissions } from "../../base/mod.ts";
 import type { OwnerCalls } from "./owner.ts";
@@ -9,7 +9,7 @@ import type { OwnerCalls } from "./owner.ts";
  */
 export type FileCalls = {
   isPipe(path: string): boolean;
-  /** Fewer than `lengthBytes` only if the file is shorter. */
+  /** Reads the first `lengthBytes` of a file, or all of it if it is shorter. */
   readStart(path: string | null, lengthBytes: number): ArrayBuffer;
   list(path: string): string[];
   lookUp(path: string): void;
@@ -27,12 +27,14 @@ export type FileCalls = {
 /** File threads run the text of this function, so it must not use other names of this module. */
 export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
   const PART_BYTES = 16 * 1024;
-  /** Null: standard input. */
+  /** The open file, or null for standard input. */
   let file: Deno.FsFile | null = null;
-  /** At this position no seek is needed, which pipes do not support. -1: unknown. */
+  /** The current file position, or -1 if unknown. It saves seeks, which pipes do not support. */
   let position = 0;
 
-  /** Begins with a buffer of `expectedBytes`, and doubles it if needed. */
+  /**
+   * Reads up to `lengthBytes` into a buffer that starts at `expectedBytes` and doubles as needed.
+   */
   function readOn(lengthBytes: number, expectedBytes: number): ArrayBuffer {
     let bytes = new Uint8Array(Math.min(lengthBytes, expectedBytes));
     let filled = 0;

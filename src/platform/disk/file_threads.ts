@@ -18,12 +18,12 @@ type Request = { readonly name: keyof FileCalls; readonly args: unknown[] };
 type Answer = { readonly value?: unknown; readonly error?: SystemError };
 
 export class FileThreads {
-  /** The one that was used last is at the end, so that threads which are not needed stay idle. */
+  /** Idle threads, reused last-in first-out so that surplus threads stay idle and end. */
   readonly #idle: FileThread[] = [];
   readonly #waiting: (() => void)[] = [];
   #count = 0;
 
-  /** A thread for the caller alone, until `giveBack`. */
+  /** Reserves a thread for the caller until it calls `giveBack`. */
   async take(): Promise<FileThread> {
     if (this.#idle.length === 0 && this.#count > 0) return await this.#wait();
     return this.#takeNow();
@@ -68,11 +68,13 @@ export class FileThreads {
 
 export class FileThread {
   readonly #worker: workerThreads.Worker;
-  /** What settles each running call, in the order of the calls. */
+  /** The callbacks that settle the running calls, in call order. */
   readonly #pending: ((answer: Answer) => void)[] = [];
   #failure: Answer | null = null;
 
-  /** The thread reports that it is idle, because test runners complain about a timer left here. */
+  /**
+   * The idle timer runs in the worker, because test runners report timers left on the main thread.
+   */
   constructor(onIdle: () => void) {
     // The program is passed as text, because a program that embeds a node may bundle this module in any way.
     const calls = `(${fileCalls})((${ownerCalls})(require("node:fs"), require("node:path")))`;
@@ -94,7 +96,10 @@ export class FileThread {
     return this.#failure !== null;
   }
 
-  /** Takes buffers in `args` away from the caller. Rejects with a {@link SystemError}. */
+  /**
+   * Runs a call on the thread, transferring the buffers in `args`. Rejects with {@link
+   * SystemError}.
+   */
   call<Name extends keyof FileCalls>(
     name: Name,
     ...args: Parameters<FileCalls[Name]>

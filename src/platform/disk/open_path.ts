@@ -1,9 +1,10 @@
 /**
- * Tells whether a path still leads to an open file. The log asks after every sync.
+ * Tells whether a path still leads to an open file. The write-ahead log checks this after every
+ * sync.
  *
- * Asking for the status of a file makes Linux give its next write a new time, which the next sync may
- * have to store: on ext4 that took 60 µs more. So the file is not looked at while its directory is the
- * same and has not changed, because every deletion and rename in a directory changes its time.
+ * After a `stat` of a file, Linux updates its timestamp at the next write, which makes the next
+ * sync slower (by 60 µs on ext4). So the file itself is checked only if its directory has changed:
+ * every deletion and rename updates the directory's timestamp.
  */
 
 import { dirname } from "node:path";

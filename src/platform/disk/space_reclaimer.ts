@@ -4,7 +4,7 @@
  */
 
 const STEP_BYTES = 4 * 1024 * 1024;
-/** The pause after a step is so many times as long as the step. */
+/** The pause after a truncation lasts this many times as long as the truncation took. */
 const PAUSE_FACTOR = 3;
 /** Pauses are limited, so that a slow device frees space faster than it is filled. */
 const PAUSE_MS_MAX = 20;
@@ -12,11 +12,11 @@ const PAUSE_MS_MAX = 20;
 const WAITING_MAX = 4;
 
 export class SpaceReclaimer {
-  /** Resolves when the files so far are freed. */
+  /** Resolves when all files added so far are freed. */
   freed = Promise.resolve();
   #waiting = 0;
 
-  /** Takes a file that was opened for writing, and has lost its name since. */
+  /** Takes over a file that is open for writing and has been unlinked. */
   add(file: Deno.FsFile): void {
     this.#waiting++;
     this.freed = this.freed.then(() => this.#free(file));

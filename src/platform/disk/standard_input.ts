@@ -10,7 +10,7 @@ export function isStandardInput(path: string): boolean {
   return PATHS.includes(path);
 }
 
-/** Can be read once, from its beginning. */
+/** Standard input can be read only once, in order, so offsets are ignored. */
 export class StandardInput implements DiskFile {
   constructor(readonly path: string) {}
 
@@ -24,7 +24,7 @@ export class StandardInput implements DiskFile {
     return filled;
   }
 
-  /** Unknown, as for every pipe. */
+  /** Returns 0, because the size of a pipe is unknown. */
   size(): number {
     return 0;
   }

@@ -32,7 +32,7 @@ const FAILURES: Readonly<Record<string, [code: NetworkError["code"], says: strin
   InvalidData: ["denied", "it holds another key than the one that is authorised for it"],
 };
 
-/** The names that `node:net` uses for some of them. */
+/** Maps error codes of `node:net` to the names of Deno's errors. */
 const NODE_NAMES: Readonly<Record<string, string>> = {
   EADDRINUSE: "AddrInUse",
   EADDRNOTAVAIL: "AddrNotAvailable",
@@ -167,7 +167,7 @@ function mapped(error: unknown, where: Address): unknown {
   return new NetworkError(code, `${show(where)}: ${says}`);
 }
 
-/** Errors for which the runtime has no class. */
+/** Classifies errors for which the runtime has no class, by their message. */
 function unnamed({ message }: Error): [code: NetworkError["code"], says: string] {
   return [/unreachable|lookup/i.test(message) ? "unreachable" : "other", message];
 }
@@ -176,7 +176,7 @@ function show({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The port allows closing twice. */
+/** Ignores a second close, which the Connection interface allows. */
 function closeQuietly(resource: { close(): void }): void {
   try {
     resource.close();

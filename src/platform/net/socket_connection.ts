@@ -35,7 +35,7 @@ export class SocketConnection implements Connection {
   #paused = false;
   #ended = false;
   #hasWritten = false;
-  /** Why it can no longer be used. Errors are created only when needed, because that takes time. */
+  /** Why the connection is unusable. It is text, because creating an Error is slow. */
   #failure: string | undefined;
   /** The read that waits for bytes. */
   #reader: Reader | undefined;
@@ -60,7 +60,7 @@ export class SocketConnection implements Connection {
     const closed = connectionOpened();
     socket.on("close", () => {
       closed();
-      if (!encrypted) socketClosed("plain"); // the others are counted where they are accepted
+      if (!encrypted) socketClosed("plain"); // TLS sockets are counted in tls_server.ts
       this.#fail("closed on this side");
       for (const settle of this.#pendingWrites) settle();
     });

@@ -6,13 +6,15 @@
 import { variablesOfUser } from "./launcher.ts";
 import { revokeSpawnPermissions } from "./process.ts";
 
-/** Returns what removes the file, or null if there is no display or no program to open it with. */
+/**
+ * Opens the URL. Returns a function that deletes the redirect file, or null if no browser starts.
+ */
 export type OpenBrowser = (url: string) => Promise<(() => void) | null>;
 
-/** These may have credentials, which the browser would keep. */
+/** Variables that may hold credentials, and so are not passed to the browser. */
 const OWN_VARIABLES = /^(KEVA|DKV|ETCDCTL)_/;
 
-/** The browser gets the environment as it is at this call. The process can start no program after it. */
+/** Captures the environment for the browser. After opening it, this process can spawn no more. */
 export function browserOpener(): OpenBrowser {
   const variables = Object.entries(variablesOfUser());
   const env = Object.fromEntries(variables.filter(([name]) => !OWN_VARIABLES.test(name)));
@@ -50,7 +52,7 @@ function open(url: string, env: Record<string, string>): (() => void) | null {
   }
 }
 
-/** Empty without a display, where `xdg-open` would start a browser for terminals. */
+/** The command that opens a file. Empty without a display, where a text browser would start. */
 function openerOf(os: string, env: Record<string, string>): string[] {
   if (os === "windows") return ["rundll32", "url.dll,FileProtocolHandler"];
   if (os === "darwin") return env["SSH_CONNECTION"] ? [] : ["open"];

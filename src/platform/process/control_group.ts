@@ -21,12 +21,12 @@ const FILE_BYTES_MAX = 8192;
 
 let keptFiles: readonly Deno.FsFile[] | undefined;
 
-/** Deno opens these files only with all permissions. Open ones can still be read after giving some up. */
+/** Opens the cgroup files early: Deno needs all permissions to open them, but not to read them. */
 export function keepControlGroupOpen(): void {
   keptFiles = openFiles();
 }
 
-/** In bytes. A limit that is not set is left out, or is a huge number. */
+/** Returns the cgroup memory limits in bytes. An unset limit is left out, or is a huge number. */
 export function controlGroupLimits(): number[] {
   const files = keptFiles ?? openFiles();
   const texts = files.map((file) => tryOrUndefined(() => textOf(file)) ?? "");

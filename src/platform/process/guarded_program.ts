@@ -20,12 +20,15 @@ import { ProcessFamily } from "./process_family.ts";
 
 const GUARD_ARGUMENT = "_guard";
 const POLL_MS = 20;
-/** The guard sends SIGTERM this part of the grace later, so that it is not sent by both. */
+/**
+ * The guard delays its SIGTERM by this share of the grace period, so that the parent can send it
+ * first and the program does not get two.
+ */
 const GUARD_DELAY_SHARE = 0.2;
 
 type Variables = Readonly<Record<string, string>>;
 
-/** A line of JSON to the guard. Only the time of day means the same in both processes. */
+/** A message to the guard, as a line of JSON. It uses wall time, which both processes share. */
 type Order = {
   readonly pid: number;
   readonly killAtWallMs: number;
@@ -109,7 +112,7 @@ class Program implements GuardedProgram {
       this.#tellGuard(true);
       await end(this.#pid, { deadline: this.#deadline, isStopping: false });
     }
-    // The end of its input would make it signal a number that another process may have by then.
+    // Kill the guard. If its input just ended, it would signal a pid that may have been reused.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
     await Promise.all([this.#guard.status, this.#orders.abort().catch(() => {})]);
   }
@@ -162,7 +165,9 @@ async function end(
   ]);
 }
 
-/** The monotonic clock stops while a machine sleeps, and the other can be set back, so both count. */
+/**
+ * Counts down on both clocks: the monotonic one stops during suspend, and wall time can go back.
+ */
 class Countdown {
   readonly #endsAtMs: number;
   readonly #endsAtWallMs: number;

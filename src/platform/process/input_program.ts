@@ -21,7 +21,7 @@ export function inputPrograms(): FindProgram {
   };
 }
 
-/** False in case of doubt, as on Windows, which has further rules for finding a program. */
+/** Whether the program certainly does not exist. Always false on Windows, whose search differs. */
 function isMissing(name: string, path: string | undefined): boolean {
   if (Deno.build.os === "windows" || path === undefined) return false;
   const files = name.includes("/") ? [name] : path.split(":").map((one) => `${one || "."}/${name}`);

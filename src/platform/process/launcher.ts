@@ -4,13 +4,15 @@
  * The script that the build may write as `dist/keva` needs none of this, because it ends with `exec`.
  */
 
-/** The launcher's process id. */
+/** The environment variable that holds the launcher's process id. */
 const VARIABLE = "KEVA_LAUNCHER";
 
-/** The flags of `deno run`, which a process cannot ask for. `dist/keva` and the npm package set it. */
+/** The variable in which launchers pass the flags of `deno run`, which a process cannot query. */
 const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
 
-/** See `tools/npm/deno_options.js`. */
+/**
+ * Variables with this prefix hold values that a launcher replaced (`tools/npm/deno_options.js`).
+ */
 const FORMER_PREFIX = "_KEVA_FORMER_";
 
 const POLL_MS = 500;
@@ -30,7 +32,7 @@ export async function launchIfFirstProcess(): Promise<void> {
   if (Deno.pid !== 1) return;
   let child: Deno.ChildProcess;
   const listeners = (["SIGTERM", "SIGINT", "SIGHUP"] as const).map((name) => {
-    const passOn = () => void Promise.try(() => child.kill(name)).catch(() => {}); // it has ended
+    const passOn = () => void Promise.try(() => child.kill(name)).catch(() => {}); // the child may have ended
     Deno.addSignalListener(name, passOn);
     return () => Deno.removeSignalListener(name, passOn);
   });
@@ -42,7 +44,7 @@ export async function launchIfFirstProcess(): Promise<void> {
   Deno.exit((await child.status).code);
 }
 
-/** This program with other arguments. */
+/** Builds the command that starts this program again with other arguments. */
 export function thisProgram(args: readonly string[], options: Deno.CommandOptions): Deno.Command {
   const flags = (Deno.env.get(FLAGS_VARIABLE) ?? "--allow-all").split(" ");
   const prefix = Deno.build.standalone ? [] : ["run", ...flags, Deno.mainModule];

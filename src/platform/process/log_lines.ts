@@ -29,15 +29,15 @@ const encoder = new TextEncoder();
 
 export class LogLines {
   readonly #options: LogLinesOptions;
-  /** Whole lines that wait. */
+  /** Complete lines that wait to be written. */
   #waiting: string[] = [];
-  /** Their total length. */
+  /** The total length of the waiting lines. */
   #length = 0;
   /** The bytes that are being written. They may start in the middle of a line. */
   #leaving: Uint8Array = new Uint8Array();
   #dropped = 0;
   #running: Promise<void> | null = null;
-  /** Since when the current write has been running. Null: there is none. */
+  /** When the running write began, or null if none is running. */
   #writingSince: number | null = null;
   #refused = false;
 

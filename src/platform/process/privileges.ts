@@ -1,4 +1,6 @@
-/** What a node needs all of Deno's permissions for. The program does it first, and then gives them up. */
+/**
+ * Setup that needs all of Deno's permissions. A node runs it first, and then revokes some of them.
+ */
 
 import { keepControlGroupOpen } from "./control_group.ts";
 

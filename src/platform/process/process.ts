@@ -48,7 +48,7 @@ export type ThisProcess = {
   onSignal(name: SignalName, run: () => void): () => void;
   /** Calls `report` for uncaught errors, instead of printing a stack trace. */
   onCrash(report: (error: unknown) => void): void;
-  /** Lets other processes go first from now on. */
+  /** Lowers the CPU priority of this process. */
   lowerPriority(): void;
   /** Tells systemd that the service has started, if it waits for that. Logs a failure. */
   notifyReady(log: Log): Promise<void>;
@@ -74,8 +74,8 @@ export async function revokeSpawnPermissions(): Promise<void> {
 }
 
 /**
- * The same number as for the command `nice`. With 10, long work takes more than twice as long on a busy
- * machine, and others wait no less.
+ * The nice value for background work. At 10, such work takes more than twice as long on a busy
+ * machine, without any gain for other processes.
  */
 const LOW_PRIORITY = 5;
 /** The time to write the log at the end of the process. */
@@ -266,7 +266,7 @@ async function stdinEnded(): Promise<void> {
 }
 
 function onSignal(name: SignalName, run: () => void, launcher?: Launcher): () => void {
-  if (Deno.build.os === "windows" && name !== "SIGINT") return () => {}; // it has no others
+  if (Deno.build.os === "windows" && name !== "SIGINT") return () => {}; // Windows has only SIGINT
   if (launcher !== undefined) return launcher.onSignal(name, run);
   Deno.addSignalListener(name, run);
   return () => Deno.removeSignalListener(name, run);

@@ -23,7 +23,8 @@ export class ProcessFamily {
   }
 
   async signal(name: Deno.Signal | 0): Promise<Delivery> {
-    // In this order, a process that is created in between does not get the signal twice.
+    // Signal the group before listing it, so that a process created in between gets no second
+    // signal.
     const group = send(-this.#leader, name);
     const members = await membersOf(this.#leader);
     // The system may hide the processes of other users. A signal to the group still shows them.
@@ -38,7 +39,7 @@ export class ProcessFamily {
     };
   }
 
-  /** Waits until all have ended. When `leftMs` returns 0, kills those that it can. */
+  /** Waits until all processes have ended, and sends SIGKILL once `leftMs` returns 0. */
   async endWithin(leftMs: () => number): Promise<void> {
     // A timer sends SIGKILL, because looking for the processes can take long on a busy machine.
     let isOver = false;
@@ -76,7 +77,9 @@ async function membersOf(leader: number): Promise<Member[]> {
     .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
 }
 
-/** In a container, nobody may ever collect the processes that have ended, so their state counts. */
+/**
+ * Lists the session's processes. Zombies count as ended, because a container may never reap them.
+ */
 function membersInProc(leader: number): Member[] {
   const members: Member[] = [];
   for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {

@@ -4,7 +4,7 @@ import type { Log } from "../../base/mod.ts";
 
 type UnixAddress = { readonly transport: "unixpacket"; readonly path: string };
 
-/** It needs `--unstable-net`, and so is not in Deno's stable types. */
+/** `Deno.listenDatagram` needs `--unstable-net`, so it is missing from Deno's stable types. */
 type WithDatagrams = {
   listenDatagram(address: UnixAddress): {
     send(bytes: Uint8Array, to: UnixAddress): Promise<number>;

@@ -45,7 +45,7 @@ export function lacksFileDescriptors(count: number): boolean {
 
 /** Opens files to find the limit, because reading it requires all permissions. */
 function tryFiles(enough: number): { readonly count: number; readonly error?: unknown } {
-  if (Deno.build.os === "windows") return { count: enough }; // it has no limit
+  if (Deno.build.os === "windows") return { count: enough }; // Windows has no such limit
   const opened: Deno.FsFile[] = [];
   try {
     while (opened.length < enough) opened.push(Deno.openSync("/dev/null"));

@@ -3,7 +3,8 @@
  * cluster's authority, and what other certificates say.
  */
 
-// It must be loaded before @peculiar/x509. The bundle keeps that order only if no other file imports them.
+// reflect-metadata must be loaded before @peculiar/x509. The bundle keeps that order only if no
+// other file imports them.
 import "reflect-metadata";
 import {
   AuthorityKeyIdentifierExtension,
@@ -77,7 +78,10 @@ export async function importSigningKey(privateKeyPem: string): Promise<CryptoKey
   return await crypto.subtle.importKey("pkcs8", der, ED25519, false, ["sign"]);
 }
 
-/** As DER. It has the extensions that strict clients demand, such as Python from 3.13 on. */
+/**
+ * Signs a certificate and returns it as DER. It has the extensions that strict clients demand, such
+ * as Python from 3.13 on.
+ */
 export async function signedCertificate(
   { serial, name, purpose, hosts, issuer, notBeforeMs, notAfterMs }: CertificateRequest,
   keys: { readonly subject: CryptoKey; readonly issuer: CryptoKeyPair },
@@ -120,7 +124,10 @@ export function commonNames(der: Uint8Array): string[] {
 /** The type "common name", and the tag of a UniversalString, which has four bytes per character. */
 const UNIVERSAL_NAME = "\x06\x03\x55\x04\x03\x1c";
 
-/** The parser keeps only 16 bits of each such character, so U+10061 would become the letter a. */
+/**
+ * Whether a common name has characters beyond 16 bits. The parser truncates these, so U+10061 would
+ * become the letter a.
+ */
 function hasWideName(der: Uint8Array): boolean {
   return latin1Text(der).split(UNIVERSAL_NAME).slice(1).some((rest) => {
     const first = rest.charCodeAt(0);
@@ -135,34 +142,39 @@ function hasWideName(der: Uint8Array): boolean {
 export type ChainLink = {
   readonly parsed: X509Certificate;
   readonly commonNames: readonly string[];
-  /** SHA-256, in hexadecimal. */
+  /** The SHA-256 of the certificate, in hexadecimal. */
   readonly fingerprint: string;
   readonly subject: string;
   readonly issuer: string;
   readonly notBefore: Date;
   readonly notAfter: Date;
   readonly isAuthority: boolean;
-  /** How many authorities may follow it in a chain. */
+  /** How many intermediate authorities may follow this certificate in a chain. */
   readonly pathLengthMax: number;
   readonly constrainsNames: boolean;
-  /** It is of version 3, allows this purpose, and has no critical extension that is unknown. */
+  /**
+   * The certificate is X.509 v3, allows client authentication, and has no unknown critical
+   * extension.
+   */
   readonly isForClients: boolean;
-  /** "unknown" if the issuer's key is too long for Web Crypto. */
+  /** Verifies the signature. Returns "unknown" if the issuer's key is too long for Web Crypto. */
   isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
 };
 
 const BASIC_CONSTRAINTS = "2.5.29.19";
 const NAME_CONSTRAINTS = "2.5.29.30";
 const PURPOSES = "2.5.29.37";
-/** Key usage, other names, basic and name constraints, lists of revocations, and purposes. */
+/**
+ * The OIDs of key usage, alternative names, basic and name constraints, CRLs and extended usage.
+ */
 const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
 const RSA_BITS = { min: 2_048, max: 4_096 };
 
-/** Parsing and verifying take longer than a handshake, and the same clients come again and again. */
+/** Caches parsed certificates, because parsing and verifying take longer than a handshake. */
 const recentLinks = new Map<string, ChainLink>();
 const RECENT_LINKS_MAX = 64;
 
-/** From PEM or DER. Undefined if it is damaged. */
+/** Parses a certificate in PEM or DER, with a cache. Returns undefined if it is damaged. */
 export function chainLinkOf(certificate: string | Uint8Array): ChainLink | undefined {
   const digest = createHash("sha256").update(certificate).digest("hex");
   const link = recentLinks.get(digest) ?? parseLink(certificate);
@@ -245,7 +257,7 @@ export type CertificateFacts = {
   readonly issuer: string;
   readonly notBefore: Date;
   readonly notAfter: Date;
-  /** From subjectAltName. */
+  /** The host names and IP addresses in subjectAltName. */
   readonly names: readonly HostName[];
   readonly isAuthority: boolean;
   readonly isForServers: boolean;
@@ -256,7 +268,7 @@ export type CertificateFacts = {
 /** SHA-1, and MD5 with RSA, for which the library has no name. */
 const WEAK_SIGNATURE = /"SHA-1"|"1\.2\.840\.113549\.1\.1\.4"/;
 
-/** Throws if the certificate is damaged. */
+/** Parses what the checks of a server certificate need. Throws if the certificate is damaged. */
 export function certificateFactsOf(pem: string): CertificateFacts {
   const certificate = new X509Certificate(pem);
   const { subject, issuer, notBefore, notAfter } = certificate;

@@ -5,7 +5,7 @@ import { type CertificateUse, printableText } from "../../base/mod.ts";
 import { type CertificateFacts, certificateFactsOf, type HostName } from "./certificate.ts";
 import { certificateBlocks } from "./tls_credentials.ts";
 
-/** Returns what is wrong, to follow the words "the certificate", or null. */
+/** A check returns null, or a problem as text that follows the words "the certificate". */
 type Check = (certificate: CertificateFacts, use: CertificateUse) => string | null;
 
 const OF_SERVER: readonly Check[] = [wrongName, asAuthority, wrongKeyUsage];
@@ -14,7 +14,7 @@ const OF_BOTH: readonly Check[] = [notYetValid, wrongPurpose, weakSignature];
 
 const NAMES_SHOWN_MAX = 5;
 
-/** See `TlsNetwork.faults`. */
+/** Lists why clients would refuse the server certificate in `pem`, each reason with its remedy. */
 export function certificateFaults(pem: string, use: CertificateUse): string[] {
   try {
     const [own, ...others] = certificateBlocks(pem).map(certificateFactsOf);
@@ -56,7 +56,7 @@ function wrongName({ names }: CertificateFacts, { hosts }: CertificateUse): stri
     `node; make one with ${needed} in subjectAltName, or add the name that clients use to http.hosts`;
 }
 
-/** RFC 9525, sections 6.3 and 6.4. */
+/** Whether a name in a certificate matches `host` (RFC 9525, sections 6.3 and 6.4). */
 function covers({ type, value }: HostName, host: string): boolean {
   if (isIP(host)) return type === "ip" && isIP(value) !== 0 && shortest(value) === shortest(host);
   const [name, wanted] = [value.toLowerCase(), host.toLowerCase().replace(/\.$/, "")];
@@ -67,7 +67,7 @@ function shortest(address: string): string {
   return isIP(address) === 6 ? new SocketAddress({ address, family: "ipv6" }).address : address;
 }
 
-/** As openssl takes it. */
+/** Formats a name as openssl takes it, for example `DNS:example.com`. */
 function shown({ type, value }: HostName): string {
   return `${type.toUpperCase()}:${value}`;
 }

@@ -31,7 +31,7 @@ async function importPublic(pem: string): Promise<CryptoKey> {
   return await crypto.subtle.importKey("spki", derOf("PUBLIC KEY", pem), P256, true, ["verify"]);
 }
 
-/** Empty if there is no such block. */
+/** The bytes of the PEM block with this label, or an empty array if there is none. */
 function derOf(label: string, pem: string): Uint8Array<ArrayBuffer> {
   const blocks = parsePem(pem);
   return Uint8Array.from(blocks.ok && blocks.value.find((one) => one.label === label)?.bytes || []);

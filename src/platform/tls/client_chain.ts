@@ -24,7 +24,7 @@ export type VerifiedChain = {
 export class Authorities {
   readonly #links = new Map<string, ChainLink | undefined>();
 
-  /** Those of `before` are not parsed again. */
+  /** Certificates that `before` has already parsed are reused. */
   constructor(pem = "", before?: Authorities) {
     for (const block of certificateBlocks(pem)) {
       this.#links.set(block, (before && before.#links.get(block)) ?? chainLinkOf(block));
@@ -35,7 +35,10 @@ export class Authorities {
     return this.#links.has(authority);
   }
 
-  /** `own` is the client's certificate, and `others` came with it. Null: none of these has signed it. */
+  /**
+   * Finds a chain from the client's certificate `own`, through the intermediates in `others`, to
+   * one of these authorities. Returns null if there is none.
+   */
   async verify(own: ChainLink, others: readonly ChainLink[]): Promise<VerifiedChain | null> {
     for (const [authority, link] of this.#links) {
       if (link?.fingerprint === own.fingerprint) return { authority, isComplete: true };

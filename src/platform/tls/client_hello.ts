@@ -38,7 +38,7 @@ function isIncomplete(bytes: Uint8Array): boolean {
   return length <= RECORD_BYTES_MAX && bytes.length < HEADER_BYTES + length;
 }
 
-/** `record` has the ClientHello (RFC 8446, section 4.1.2). False for any other bytes. */
+/** Whether `record` is the ClientHello of a browser (RFC 8446, section 4.1.2). */
 export function isBrowserHello(record: Uint8Array): boolean {
   try {
     const hello = new ByteReader(record);

@@ -9,7 +9,9 @@ type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 export type StoreAccess = {
   /** `fetch` with the public certificate authorities, which the program otherwise does not trust. */
   readonly web: WebFetch;
-  /** `fetch` with the certificates in this PEM text instead, or what is wrong with them. */
+  /**
+   * Returns a `fetch` that trusts only the authorities in this PEM text, or why they are invalid.
+   */
   readonly webTrusting: (authorities: string) => Result<WebFetch, string>;
   readonly variables: Readonly<Record<string, string>>;
   readonly home: string | undefined;
@@ -20,7 +22,7 @@ export function storeAccess(): StoreAccess {
   const variables = cleanVariables(Object.fromEntries(
     Object.entries(env).filter(([name]) => name.startsWith("AWS_")),
   ));
-  // Kept, so that their connections are used again.
+  // The HTTP clients are cached, so that their connections are reused.
   let standard: WebFetch | undefined;
   let last: { readonly authorities: string; readonly web: WebFetch } | undefined;
   return {

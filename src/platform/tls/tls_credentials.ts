@@ -111,7 +111,7 @@ export function certificatesIn(pem: string): Result<X509Certificate[], string> {
   }
 }
 
-/** For example `, but a CERTIFICATE REQUEST`. */
+/** Names what a file holds instead, for an error message: `, but a CERTIFICATE REQUEST`. */
 function insteadOf([block]: readonly PemBlock[]): string {
   return block === undefined ? "" : `, but a ${block.label}`;
 }

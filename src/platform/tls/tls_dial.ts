@@ -21,7 +21,9 @@ const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/corrupt message/, "it does not speak TLS"],
 ];
 
-/** An error says which certificate or key is wrong, and why. */
+/**
+ * Returns a function that dials with TLS, or an error that names the invalid certificate or key.
+ */
 export function tlsDialer(
   trust: TlsTrust & { readonly authorities: string },
 ): Result<Network["dial"], string> {
@@ -32,7 +34,7 @@ export function tlsDialer(
 
 /** The handshake is left to the first read or write, whose caller has a timeout of its own. */
 async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): Promise<Connection> {
-  // `Deno.startTls` takes no client certificate, and this function no signal.
+  // `Deno.startTls` takes no client certificate, and `Deno.connectTls` takes no abort signal.
   const { host: hostname, port } = address;
   const dialing = Deno.connectTls({ hostname, port, alpnProtocols: ["h2"], ...tls });
   const late = Promise.withResolvers<never>();
@@ -47,7 +49,9 @@ async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): P
   }
 }
 
-/** The usual text for errors of TLS is about the keys of nodes. */
+/**
+ * Explains TLS errors here, because the default text in `network.ts` is about the keys of nodes.
+ */
 function reworded(error: unknown): unknown {
   if (!(error instanceof Deno.errors.InvalidData)) return error;
   const [, says] = TLS_FAILURES.find(([pattern]) => pattern.test(error.message)) ?? [];

@@ -178,7 +178,7 @@ class KeyVerifier {
   /** TLS is established. The other side must now prove its key. */
   async encrypted(socket: TLSSocket, remote: Address): Promise<void> {
     const connection = new SocketConnection(socket, remote);
-    // It fails if the other side closes the connection, or is too slow.
+    // The proof fails if the other side closes the connection or is too slow.
     const key = await this.#proven(connection).catch(() => null);
     if (key !== null && this.handshakes.remove(socket)) this.#options.accept(connection, key);
     else socket.destroy();

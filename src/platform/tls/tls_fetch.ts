@@ -17,7 +17,9 @@ export type DenoTlsOptions = {
   readonly key?: string;
 };
 
-/** An error says which certificate or key is wrong, and why. */
+/**
+ * Returns a `fetch` with these TLS settings, or an error that names the invalid certificate or key.
+ */
 export function tlsFetch(trust: TlsTrust): Result<typeof fetch, string> {
   const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;

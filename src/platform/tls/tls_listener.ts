@@ -109,7 +109,10 @@ function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust):
   };
 }
 
-/** `issued` come first, so that a revoked certificate stays so if its authority is in both. */
+/**
+ * Tries `issued` first, so that a revoked certificate stays revoked if its authority is in both
+ * sets.
+ */
 async function verify(
   { issued, others }: Trust,
   own: ChainLink,
@@ -149,19 +152,19 @@ function contextOf(credentials: TlsCredentials): TlsContext {
   return { cert: certificatesOnly(certificate), key: privateKeyOnly(privateKey), ...ca && { ca } };
 }
 
-/** What the client has sent, as DER: first its own certificate. */
+/** The certificates that the client sent, as DER, beginning with its own. */
 function certificatesOf(socket: TLSSocket): Uint8Array[] {
   const chain = new Set<DetailedPeerCertificate>();
   try {
     let one = socket.getPeerCertificate(true);
     for (; one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate) chain.add(one);
   } catch {
-    chain.add(socket.getPeerCertificate(false) as DetailedPeerCertificate); // another is damaged
+    chain.add(socket.getPeerCertificate(false) as DetailedPeerCertificate); // an intermediate is damaged
   }
   return [...chain].slice(0, limits.clientChainCertificatesMax).map(({ raw }) => raw);
 }
 
-/** Empty if there is not exactly one name. */
+/** The certificate's common name, or an empty string unless it has exactly one. */
 function nameIn({ commonNames: [name, ...others] }: ChainLink): string {
   return name === undefined || others.length > 0 ? "" : name;
 }

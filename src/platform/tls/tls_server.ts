@@ -1,6 +1,7 @@
 /**
- * The listening side of TLS, for nodes and clients. Uses `node:tls`, because connections of
- * `Deno.listenTls` stay open if they never finish their handshake.
+ * The listening side of TLS, shared by the ports for nodes and for clients, so that both limit
+ * unfinished handshakes in the same way. Uses `node:tls`, because connections of `Deno.listenTls`
+ * stay open if they never finish their handshake.
  */
 
 import type { TlsOptions, TLSSocket } from "node:tls";
@@ -20,9 +21,9 @@ export type TlsContext = {
 export type TlsServerOptions = {
   readonly context: TlsContext;
   readonly settings?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "ALPNProtocols">;
-  /** In place of `settings.ALPNProtocols`, if the client is a browser. */
+  /** The ALPN protocols for browsers, which replace `settings.ALPNProtocols`. */
   readonly browserProtocols?: readonly string[];
-  /** Contains each connection until the caller removes it. */
+  /** Each new connection is added here. The caller removes it once it is authenticated. */
   readonly handshakes: UnfinishedHandshakes;
   /** Called when TLS is established. */
   readonly encrypted: (socket: TLSSocket, remote: Address) => void;
@@ -37,7 +38,10 @@ export type TlsServer = {
 
 /** The oldest accepted version. */
 const VERSION = { minVersion: "TLSv1.3" } as const;
-/** `handshakes` has the deadlines. The timer of Deno 2.9 would keep a failed socket for two minutes. */
+/**
+ * Disables the runtime's handshake timer, which in Deno 2.9 keeps a failed socket for two minutes.
+ * `UnfinishedHandshakes` enforces the deadlines.
+ */
 const NO_TIMER = { handshakeTimeout: -1 } as const;
 
 export async function listenTls(

@@ -16,12 +16,12 @@ export type UnfinishedHandshakesOptions = AddressLimitOptions & {
 
 type Handshake = { readonly remote: Address; deadline: ReturnType<typeof setTimeout> };
 
-/** A timer that is so late shows that the process has not run. */
+/** If a timer fires this much too late, the process was paused. */
 const PAUSE_MS = 250;
 
 export class UnfinishedHandshakes {
   readonly #options: UnfinishedHandshakesOptions;
-  /** By TCP socket, because several connections can have the same remote address. */
+  /** Keyed by TCP socket, because several connections can have the same remote address. */
   readonly #handshakes = new Map<Socket, Handshake>();
   readonly #limit: AddressLimit;
 

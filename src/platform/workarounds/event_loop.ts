@@ -13,8 +13,8 @@ const TIMER_LATE_MS = 3;
 const NOTHING = new Uint8Array();
 
 /**
- * Returns the function for `Clock.yield`. The runtime asks the system when it has to wait: always for
- * a timer, which takes 2 ms, and mostly for a hash in another thread, which takes 60 µs.
+ * Creates `Clock.yield`. The runtime polls sockets only when it has to wait. A timer always makes
+ * it wait, but takes 2 ms; a hash on another thread usually does, and takes 60 µs.
  */
 export function createFairYield(): () => Promise<void> {
   let timerAt = -Infinity;
@@ -34,13 +34,13 @@ export function createFairYield(): () => Promise<void> {
   };
 }
 
-/** With fewer connections nobody waits long, so writes need not be deferred. */
+/** Writes are deferred only from this many connections on; with fewer, none starves for long. */
 const MANY_CONNECTIONS = 16;
 
 let openConnections = 0;
 let deferred: (() => void)[] = [];
 
-/** Returns what to call when the connection is closed. */
+/** Counts an open connection. Returns the function to call when it closes. */
 export function connectionOpened(): () => void {
   openConnections++;
   return () => openConnections--;
@@ -54,7 +54,7 @@ export function connectionOpened(): () => void {
 export function writeFairly(write: () => void): void {
   if (openConnections < MANY_CONNECTIONS) return write();
   deferred.push(write);
-  // The first of the two still belongs to the turn in which the request came.
+  // The first `setImmediate` still runs in the turn in which the request arrived.
   if (deferred.length === 1) setImmediate(() => setImmediate(writeDeferred));
 }
 

@@ -3,16 +3,17 @@
 import { limits, type Process } from "../../base/mod.ts";
 
 /**
- * The new memory that makes V8 begin a collection. By default 64 MiB do. With the program's flags
- * (tools/npm/deno_options.js) it takes 4 % of the buffers plus a few times the heap. The sum covers both.
+ * The size of an allocation that makes V8 begin a full collection. By default that is 64 MiB. With
+ * the program's flags (tools/npm/deno_options.js) it is 4 % of the buffers plus a few times the
+ * heap. The sum covers both.
  */
 const ENOUGH = { bytes: 65 * 1024 * 1024, residentShare: 1 / 16, heaps: 3 };
-/** Time for a collection, which runs in small steps. */
+/** How long to wait for an incremental garbage collection to finish. */
 const COLLECTION_MS = 1_000;
 /** How many closed sockets of a kind cause a collection. Each keeps about 2 KB, or 13 KB with TLS. */
 const SOCKETS_MAX = { plain: 2_000, tls: 500 };
 
-/** At 1, a collection is due. */
+/** The sockets closed since the last collection, as a share of `SOCKETS_MAX`. */
 let closedShare = 0;
 
 /**

@@ -22,23 +22,27 @@ type Internals = {
 
 /**
  * After any error of accept(2), such as EMFILE, ENFILE or ECONNABORTED, the runtime reports nothing
- * and never looks at the listening socket again. It does look at a socket that starts to read. Unlike
- * listening anew, that keeps the port and the connections that wait, and needs no file descriptor.
+ * and never looks at the listening socket again. It does look at a socket that starts to read.
+ * Unlike listening anew, that keeps the port and the connections that wait, and needs no file
+ * descriptor.
  *
- * Returns what to call before the server is closed.
+ * Returns the function to call before the server is closed.
  */
 export function keepAccepting(server: Server): () => void {
   const retries = setInterval(() => {
     const handle = (server as Internals)._handle;
     if (!handle) return;
-    handle.onread ??= () => {}; // it refuses to start without one
+    handle.onread ??= () => {}; // readStart() fails without a callback
     handle.readStart?.();
     handle.readStop?.();
   }, ACCEPT_RETRY_MS);
   return () => clearInterval(retries);
 }
 
-/** If `waits` returns true, the socket is destroyed a turn later. */
+/**
+ * Makes it safe to destroy `socket` at any time. If `waits` returns true, that is delayed by a
+ * turn.
+ */
 export function guardSocket(socket: Socket, waits?: () => boolean): void {
   const { destroy } = socket;
   const destroyNow: Socket["destroy"] = (error) => {
@@ -51,7 +55,7 @@ export function guardSocket(socket: Socket, waits?: () => boolean): void {
     setImmediate(() => destroyNow(error));
     return socket;
   };
-  // If it were assigned, V8 would keep each closed socket in memory until a full collection.
+  // With a plain assignment, V8 would keep each closed socket in memory until a full collection.
   Object.defineProperty(socket, "destroy", { value });
   // After an error of TLS the runtime would go on reading, and keep all that arrives.
   socket.on("error", () => socket.destroy());
@@ -75,7 +79,7 @@ export function resumeReading(socket: Socket): void {
   socket.resume();
 }
 
-/** The host is empty if the other side has already reset the connection. */
+/** The remote address. Its host is empty if the other side has already reset the connection. */
 export function remoteOf(socket: Socket): Address {
   return { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 };
 }

@@ -1,4 +1,6 @@
-/** What connections of `Deno.startTls` lack. */
+/**
+ * Workarounds for `Deno.startTls`, which cannot cancel a handshake or show the peer's certificate.
+ */
 
 import { type Address, NetworkError } from "../../base/mod.ts";
 import { guardSocket } from "./sockets.ts";
@@ -6,7 +8,8 @@ import { guardSocket } from "./sockets.ts";
 /**
  * Rejects unless a handshake is finished in time. The runtime cannot close a connection of
  * `Deno.startTls` during its handshake, so each attempt to reach a frozen node would keep a file
- * descriptor. This connection can be closed. It proves nothing, and nothing is sent on it.
+ * descriptor. This probe uses `node:tls`, which can be closed. It verifies nothing and sends no
+ * data.
  */
 export async function probeTls({ host, port }: Address, timeoutMs: number): Promise<void> {
   const { connect } = await import("node:tls");

@@ -23,7 +23,7 @@ export function useNowMs(): number {
   return Date.now();
 }
 
-/** Ends early when the signal aborts. */
+/** Resolves after `ms`, or as soon as the signal aborts. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

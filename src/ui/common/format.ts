@@ -8,12 +8,12 @@ export function countText(count: number): string {
   return COUNT.format(count);
 }
 
-/** Such as "12K". */
+/** Formats a count briefly, as in "12K". */
 export function shortCountText(count: number): string {
   return SHORT.format(count);
 }
 
-/** Such as "1 key" and "2 keys". */
+/** Formats a count with its noun, as in "1 key" and "2 keys". */
 export function pluralText(count: number, noun: string): string {
   return `${countText(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
@@ -30,7 +30,7 @@ export function durationText(ms: number): string {
   return `${countText(Math.floor(seconds / 86_400))} days`;
 }
 
-/** Begins with a capital letter and ends with a full stop. */
+/** Capitalises the text, and adds a full stop if it has none. */
 export function asSentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? "" : "."}`;
 }

@@ -29,7 +29,7 @@ export function parseTypedKey(text: string): Uint8Array {
   return quoted.ok && quoted.value !== null ? quoted.value : utf8(text);
 }
 
-/** Such as `deno/shop/["users", 7]`; null if it is no key of Deno KV. */
+/** Formats a Deno KV key, as in `deno/shop/["users", 7]`. Returns null for other keys. */
 function denoKeyText(key: Uint8Array): string | null {
   const database = DATABASE.exec(latin1Text(key.subarray(0, DATABASE_BYTES_MAX)))?.[0];
   if (database === undefined || database.length === key.length) return null;
@@ -64,7 +64,10 @@ function terminatedAt(key: Uint8Array, start: number): Part | null {
   return [`"${printedValue(text, Infinity).replaceAll('"', '\\"')}"`, at + 1];
 }
 
-/** The code has sign and length, or the next byte has the length. Negative ones are inverted. */
+/**
+ * Decodes a bigint. The type code gives its sign and length; for long ones the next byte is the
+ * length. The bytes of negative numbers are inverted.
+ */
 function integerAt(key: Uint8Array, at: number): Part {
   const code = key[at] as number;
   const mask = code < ZERO ? 0xff : 0;

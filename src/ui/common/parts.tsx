@@ -57,7 +57,7 @@ type CardProps = {
   readonly class?: string;
   /** What the card shows. The card is marked while that is not current. */
   readonly source?: Pick<Polled<unknown>, "value" | "isCurrent" | "ageMs">;
-  /** It was read from the memory of a node that may be behind. */
+  /** The data comes from a stale read, so it may be out of date. */
   readonly isStale?: boolean;
   readonly actions?: ComponentChildren;
   readonly children?: ComponentChildren;
@@ -79,7 +79,7 @@ export function Card(props: CardProps): VNode {
   );
 }
 
-/** Names and values. Those without a value are left out. */
+/** A list of names and values. Entries without a value are left out. */
 export function Facts({ facts }: { readonly facts: Record<string, ComponentChildren> }): VNode {
   return (
     <dl class="facts">
@@ -93,7 +93,7 @@ export function Facts({ facts }: { readonly facts: Record<string, ComponentChild
   );
 }
 
-/** Gives the focus to an element that takes the place of the one that had the focus. */
+/** Returns a ref whose element gets the keyboard focus when the component appears. */
 export function useFocus<T extends HTMLElement>(): { current: T | null } {
   const element = useRef<T | null>(null);
   useEffect(() => element.current?.focus(), []);

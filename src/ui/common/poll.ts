@@ -12,7 +12,7 @@ import { pause, useIsVisible, useNowMs } from "./clock.ts";
 export const POLL_MS = 2_000;
 /** The shortest pause, however often `refresh` is called. */
 const PAUSE_MS_MIN = 400;
-/** How late a result may be before the one before it counts as old. */
+/** When the next result is this much overdue, the last one no longer counts as current. */
 const OVERDUE_MS = 3_000;
 
 export type Polled<T> = {
@@ -27,7 +27,7 @@ export type Polled<T> = {
 };
 
 export type PollOptions<T> = {
-  /** Names what is read. When it changes, the last result is dropped. */
+  /** Identifies the data being polled. When it changes, the last result is dropped. */
   readonly subject: string;
   /** While this is set, nothing is read, and the last result counts as old. */
   readonly isPaused?: boolean;
@@ -89,7 +89,7 @@ export function usePoll<T>(options: PollOptions<T>): Polled<T> {
   return { value, error, ageMs, isCurrent, refresh: () => wake.current?.abort() };
 }
 
-/** The client throws nothing else, so another error is a bug, which the console gets too. */
+/** Wraps any other error. The client throws only KevaError, so it is a bug and is also logged. */
 export function asKevaError(error: unknown): KevaError {
   if (error instanceof KevaError) return error;
   reportError(error);

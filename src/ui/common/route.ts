@@ -6,13 +6,13 @@ const VIEWS = ["cluster", "keys", "leases"] as const;
 
 export type Route = {
   readonly view: typeof VIEWS[number];
-  /** These three are keys as the command line takes them. */
+  /** `prefix`, `after` and `key` are written as on the command line, with `$'…'` for any bytes. */
   readonly prefix?: string | undefined;
   readonly after?: string | undefined;
   readonly key?: string | undefined;
   /** The revision at which `key` is shown. */
   readonly at?: string | undefined;
-  /** The beginning of the ids of leases. */
+  /** The search text for lease ids. */
   readonly lease?: string | undefined;
 };
 
@@ -26,7 +26,7 @@ export function navigate(route: Route): void {
   location.assign(linkTo(route));
 }
 
-/** Without an entry in the browser's history, as for each letter of a search. */
+/** Navigates without adding to the browser's history, for example while a search is typed. */
 export function navigateInPlace(route: Route): void {
   location.replace(linkTo(route));
 }

@@ -15,7 +15,7 @@ export function Search({ label, value, onSearch }: Props): VNode {
   const [text, setText] = useState(value);
   const latest = useRef({ onSearch, sent: value });
   latest.current.onSearch = onSearch;
-  // The text that it has reported comes back later as `value`, and must not undo what was typed since.
+  // Reported text comes back later as `value`, and must not overwrite what was typed since.
   useEffect(() => {
     if (value !== latest.current.sent) setText(latest.current.sent = value);
   }, [value]);

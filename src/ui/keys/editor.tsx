@@ -27,7 +27,7 @@ type Props = {
   /** The item as it is now. */
   readonly current: Listed | null;
   readonly initial: Lifetime & { readonly value: Uint8Array; readonly contentType: string };
-  /** Called without a key if nothing was stored. */
+  /** Called when the editor closes, with the key if it was saved. */
   readonly onEnd: (stored?: Uint8Array) => void;
   readonly onConflict?: () => void;
 };

@@ -30,11 +30,11 @@ export type Entry = (Change | { readonly kind: "gap" }) & {
 };
 
 export class ChangeFeed {
-  /** The newest first. */
+  /** The latest changes and gaps, newest first. */
   entries: readonly Entry[] = [];
   /** Why the watch was refused. */
   error: KevaError | undefined;
-  /** There are too many changes to show all. */
+  /** Whether changes arrive too fast to show them all. */
   isSampling = false;
   readonly #onChange: () => void;
   #count = 0;

@@ -17,7 +17,7 @@ type Props = { readonly reader: Reader; readonly route: Route; readonly newest: 
 
 type Found = {
   readonly versions: readonly Listed[];
-  /** Why there are no more. */
+  /** Why no earlier versions can be shown. Absent if more can be loaded. */
   readonly end?: string | KevaError;
 };
 

@@ -22,7 +22,7 @@ type Stored = Listed & { readonly value: Uint8Array };
 type Props = {
   readonly reader: Reader;
   readonly route: Route & { readonly key: string };
-  /** Changes whenever keys are known to have changed. */
+  /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
   readonly onWrite: () => void;
 };
@@ -40,14 +40,14 @@ export function Item({ reader, route, changes, onWrite }: Props): VNode {
   const then = usePoll<Stored | null>({
     subject: route.at ?? "",
     isPaused: isPaused || !isPast,
-    // The past does not change.
+    // A past revision never changes, so it is read only once.
     read: async (signal, last) =>
       last ?? await read(reader, { key, signal, revision: Number(route.at) }),
   });
   useEffect(now.refresh, [changes]);
 
   const [mode, setMode] = useState<"reading" | "editing" | "deleting">("reading");
-  // The editor has taken its draft by now. Below it is the value that saving would replace.
+  // The editor has copied the old value by now, so show the current one, which saving replaces.
   useEffect(() => {
     if (mode === "editing" && route.at !== undefined) navigateInPlace({ ...route, at: undefined });
   }, [mode, route.at]);

@@ -18,7 +18,7 @@ const KEY_CHARACTERS_MAX = 200;
 type Props = {
   readonly reader: Reader;
   readonly route: Route;
-  /** Changes whenever keys are known to have changed. */
+  /** A counter that rises when keys have changed, which triggers a new read. */
   readonly changes: number;
   readonly onNew: () => void;
 };

@@ -86,7 +86,10 @@ function partText(
   return hexDump(bytes.subarray(offset, end), { offset, columns });
 }
 
-/** The type is always that of plain bytes, so that the browser never shows it as a page of this origin. */
+/**
+ * Downloads the value as plain bytes, so that the browser never renders it as a page of this
+ * origin.
+ */
 function download(name: string, value: Uint8Array): void {
   const link = document.createElement("a");
   const blob = new Blob([value as BlobPart], { type: "application/octet-stream" });

@@ -4,11 +4,14 @@ import { fromUtf8, hex, terminalText, utf8 } from "../../base/mod.ts";
 
 /** Longer values are not indented and not edited, which would keep the browser busy. */
 export const WHOLE_BYTES_MAX = 128 * 1_024;
-/** Without a limit, nested brackets would grow to the square of their length. */
+/** The deepest indentation. Without a limit, deeply nested JSON would grow quadratically. */
 const INDENT_MAX = 20;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 
-/** Null unless the value is JSON. Works on the text, because parsing would round long numbers. */
+/**
+ * Indents JSON, or returns null for other values. It edits the text, because parsing rounds
+ * numbers.
+ */
 export function indentedJson(value: Uint8Array): string | null {
   const text = value.length <= WHOLE_BYTES_MAX ? fromUtf8(value) : null;
   if (!text?.ok || !isJson(text.value)) return null;
@@ -60,14 +63,16 @@ export function hexText(bytes: Uint8Array): string {
   return hex(bytes).replace(/..(?!$)/g, "$& ");
 }
 
-/** Null unless the text has only pairs of digits, and spaces between them. */
+/** Parses pairs of hexadecimal digits with optional spaces. Returns null for other text. */
 export function fromHexText(text: string): Uint8Array | null {
   const words = text.split(/\s+/);
   if (words.some((word) => word.length % 2 === 1 || /[^0-9a-f]/i.test(word))) return null;
   return Uint8Array.from(words.join("").match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/** Null if a text field would hide or change some of it, as it does with carriage returns. */
+/**
+ * The value as text, or null if a text field would hide or change parts, such as carriage returns.
+ */
 export function editableText(value: Uint8Array): string | null {
   const text = fromUtf8(value);
   const isKept = text.ok && !text.value.includes("\r") && terminalText(value) === text.value &&

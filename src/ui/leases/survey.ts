@@ -10,7 +10,7 @@ import { listAll, type Reader } from "../common/reader.ts";
 export const PAGE_LEASES = 20;
 /** At most this many locks are shown. */
 const LOCKS_MAX = 20;
-/** Finding the holder means reading the whole queue, so it is not done for a longer one. */
+/** The longest lock queue that is read. Finding the holder needs the whole queue. */
 const QUEUE_MAX = 1_000;
 /** A list of so many leases costs a node about as much as a request. */
 const LEASES_PER_REQUEST = 500;
@@ -29,7 +29,7 @@ export type LeasePage = {
   readonly page: number;
   readonly leases: readonly LeaseView[];
   readonly locks: readonly LockQueue[];
-  /** What it has cost the node, in requests. */
+  /** The load that reading this page put on the node, counted in requests. */
   readonly cost: number;
 };
 
@@ -66,7 +66,7 @@ export async function readLeasePage(
   return { count: ids.length, page, leases, locks, cost };
 }
 
-/** Null unless the key ends with a slash and the id of its lease. */
+/** The lock's prefix if the key ends with a slash and the id of its lease, else null. */
 function lockPrefix(key: Uint8Array, lease: string): Uint8Array | null {
   const length = key.lastIndexOf(SLASH) + 1;
   const isLock = length > 0 && parseLeaseText(latin1Text(key, length)) === parseLeaseText(lease);

@@ -1,4 +1,4 @@
-/** Where the picture of the cluster has its nodes: on a ring, on which they never overlap. */
+/** Computes the positions of the nodes in the cluster diagram: on a ring, without overlap. */
 
 export type Point = { readonly x: number; readonly y: number };
 
@@ -16,7 +16,7 @@ export type Layout = {
 /** A quadratic Bézier curve. */
 export type Curve = { readonly from: Point; readonly control: Point; readonly to: Point };
 
-/** With more nodes, the boxes are smaller, and straight lines would pass behind them. */
+/** With more nodes than this, boxes shrink and links curve, so that no link passes behind a box. */
 const SPACIOUS_MAX = 5;
 const MARGIN = 4;
 /** A phone shows this width at nearly its full size. */

@@ -15,9 +15,9 @@ const PROBLEMS: Readonly<Record<Exclude<MemberState, "healthy" | "planned">, str
 };
 
 export type ShownMember = MemberStatus & {
-  /** Its problem, or else its role. */
+  /** The member's problem, or its role if it is healthy. */
   readonly state: string;
-  /** How far it is behind. May be empty. */
+  /** How far the member is behind the leader, or the leader's term. May be empty. */
   readonly note: string;
   readonly tone: Tone;
   readonly isLeader: boolean;

@@ -1,4 +1,4 @@
-/** The view of the cluster: how it is, its picture, its plots and its nodes. */
+/** The cluster view: health summary, diagram, plots and the table of nodes. */
 
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
@@ -76,7 +76,7 @@ type FindingsProps = {
   readonly findings: readonly Finding[];
 };
 
-/** What `keva doctor` would say. */
+/** Lists the same findings as `keva doctor`. */
 function Findings({ title, source, findings }: FindingsProps): VNode | null {
   if (findings.length === 0) return null;
   return (

@@ -62,7 +62,7 @@ export function Plot({ title, source, timesMs, series }: Props): VNode {
 }
 
 function optionsOf(point: (index: number | null) => void): uPlot.Options {
-  // A canvas knows no variables, so they are looked up for each drawing.
+  // A canvas cannot use CSS variables, so the colours are looked up for each drawing.
   const colour = (name: string) => (): string =>
     getComputedStyle(document.documentElement).getPropertyValue(name);
   const axis = { stroke: colour("--quiet"), font: FONT, ticks: { show: false } };

@@ -18,7 +18,7 @@ export class Samples {
   #last: ClusterStatus | undefined;
 
   add(status: ClusterStatus, atMs: number): void {
-    // The second condition drops the future, if the clock was set back.
+    // The second condition drops samples from the future, in case the clock was set back.
     const kept = this.all.filter((old) => old.atMs >= atMs - SAMPLES_MS && old.atMs < atMs);
     const isGap = atMs - (kept.at(-1)?.atMs ?? -Infinity) > INTERVAL_MS_MAX;
     const earlier = isGap ? [] : this.#last?.members ?? [];

@@ -1,4 +1,4 @@
-/** How the cluster is, in a headline and a few figures. */
+/** The health of the cluster, as a headline and a few figures. */
 
 import type { VNode } from "preact";
 import type { BackupState, Diagnosis } from "../../diagnosis/mod.ts";
