@@ -107,9 +107,7 @@ export function parseLocation(text: string): Result<Location, string> {
   return ok({ host: peer.host, peerPort: peer.port, userPort: user.port });
 }
 
-/**
- * Whether `host` means "all interfaces". A node can listen there, but others cannot connect to it.
- */
+/** Whether `host` means "all interfaces", which works for listening but not for connecting. */
 export function isWildcard(host: string): boolean {
   return ["0.0.0.0", "::"].includes(normalizeHost(host));
 }

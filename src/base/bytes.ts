@@ -177,9 +177,7 @@ export class ByteWriter {
     return this;
   }
 
-  /**
-   * Appends a range of `bytes`. Short ranges are copied in a loop, which is faster than `subarray`.
-   */
+  /** Appends a range of `bytes`. For short ranges, a loop is faster than `subarray`. */
   part(bytes: Uint8Array, from: number, length: number): this {
     if (length > SHORT_PART) return this.raw(bytes.subarray(from, from + length));
     const at = this.#grow(length);
@@ -297,9 +295,7 @@ export class DecodeError extends Error {
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  /**
-   * The underlying buffer, set only for long input. Creating views on it is faster than `subarray`.
-   */
+  /** The buffer under a long input. Creating views on it is faster than `subarray`. */
   readonly #memory: ArrayBufferLike | null = null;
   readonly #start: number = 0;
   #offset = 0;

@@ -102,9 +102,7 @@ export const limits = {
   nodesMax: 100,
   /** How long a stopping replica tries to leave its cluster before it exits as a member. */
   replicaLeaveMs: 20_000,
-  /**
-   * An extra replica is removed when it has been absent from DNS and disconnected for this long.
-   */
+  /** An extra replica is removed after this long without a DNS entry and without a link. */
   replicaGoneMs: 30_000,
   /**
    * How long an administrative request without `Keva-As-Of` may have waited in this node. After
@@ -163,9 +161,7 @@ export const limits = {
   leasesPerCommandMax: 256,
   /** The longest time to live of a lease, as in etcd. Longer: 400, effect none. */
   leaseTtlMsMax: 9e12,
-  /**
-   * A new leader lets no lease expire for this long, or for half the lease's TTL if that is less.
-   */
+  /** A new leader lets no lease expire for this long, or for half its TTL if that is less. */
   leaseGraceMs: 10_000,
 
   /**
@@ -199,9 +195,7 @@ export const limits = {
   leaderlessMsMax: 3_000,
   /** Changes that one stream of etcd watches examines in one loop turn. */
   streamChangesPerTurnMax: 8_192,
-  /**
-   * Changes and bytes that one watch reads in one loop turn. A single larger value is still sent.
-   */
+  /** What one watch may read in one loop turn. A single larger value is still sent. */
   watchChangesPerTurnMax: 1_024,
   watchBytesPerTurnMax: 256 * KIB,
   /** Watches woken in one loop turn. The others follow in later turns, between other work. */
@@ -233,9 +227,7 @@ export const limits = {
   /** AppendEntries messages and bytes in flight to one follower before the leader waits. */
   inflightAppendsMax: 64,
   inflightAppendBytesMax: 16 * MIB,
-  /**
-   * Log entries kept after a snapshot, so that slow followers do not need the snapshot.
-   */
+  /** Log entries kept after a snapshot, so that slow followers do not need the snapshot. */
   logTailEntries: 4_096,
   logTailBytesMax: 16 * MIB,
   /**
@@ -290,9 +282,7 @@ export const limits = {
    */
   walRoomBytes: 256 * KIB,
   walRoomFrameBytesMax: 16 * KIB,
-  /**
-   * Disk space reserved for votes when the disk is full. It suffices for a few hundred elections.
-   */
+  /** Disk space reserved for votes on a full disk, enough for a few hundred elections. */
   walReserveBytes: 64 * KIB,
 
   /**

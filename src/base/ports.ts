@@ -31,10 +31,7 @@ export interface Clock {
   yield(): Promise<void>;
 }
 
-/**
- * The source of randomness. Secrets come from it, so in production it must be cryptographically
- * secure.
- */
+/** Randomness. Secrets come from it, so in production it must be cryptographically secure. */
 export interface Random {
   /** A uniform integer in [0, bound). `bound` is at most 2^32. */
   below(bound: number): number;
@@ -57,9 +54,7 @@ export interface Hash {
   /** CRC-32 (IEEE) of `bytes`, continued from the earlier result `seed`. */
   crc32(bytes: Uint8Array, seed?: number): number;
   sha256(bytes: Uint8Array): Uint8Array;
-  /**
-   * The checksum for S3 uploads. Without it, uploads have no checksum, which some buckets refuse.
-   */
+  /** The checksum for S3 uploads. Some buckets refuse uploads without one. */
   md5?(bytes: Uint8Array): Uint8Array;
   /**
    * A 32-bit hash for hash tables whose keys come from clients. It uses a secret of this process,
@@ -101,9 +96,7 @@ export interface Process {
    * opening them, so ask for many only at the start, when nothing else needs a file.
    */
   spareFiles(enough: number): number;
-  /**
-   * Schedules the return of unused memory to the system, at the cost of a full garbage collection.
-   */
+  /** Schedules a full garbage collection, and the return of unused memory to the system. */
   returnMemory?(): void;
   /** Begins a full garbage collection, which runs in small steps. */
   collectGarbage?(): void;
@@ -149,10 +142,7 @@ export type FilePermissions = {
  * directory.
  */
 export interface Disk {
-  /**
-   * Opens a file. For `read` and `write` (which also reads) it must exist; for `create` it must
-   * not.
-   */
+  /** The file must exist for `read` and `write` (which also reads), and must not for `create`. */
   open(path: string, mode: OpenMode): DiskFile;
   /** Whole content of a small file (identity, configuration). */
   read(path: string, sizeBytesMax: number): Uint8Array;
@@ -199,9 +189,7 @@ export interface BackgroundDisk {
   syncDirectory(path: string): Promise<void>;
 }
 
-/**
- * A file that is open for reading or for writing. It takes one call at a time, and must be closed.
- */
+/** A file open for reading or for writing. It takes one call at a time, and must be closed. */
 export interface BackgroundFile {
   /** Returns fewer than `lengthBytes` only at the end of the file. */
   readAt(offset: number, lengthBytes: number): Promise<Uint8Array>;

@@ -97,15 +97,11 @@ function escaped(bytes: Uint8Array): string {
 }
 
 function byteEscape(char: string): string {
-  return hex(char.charCodeAt(0));
+  return `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
 }
 
 function escape(char: string): string {
-  return SHORT_ESCAPES.get(char) ?? Array.from(utf8(char), hex).join("");
-}
-
-function hex(byte: number): string {
-  return `\\x${byte.toString(16).padStart(2, "0")}`;
+  return SHORT_ESCAPES.get(char) ?? Array.from(latin1Text(utf8(char)), byteEscape).join("");
 }
 
 /** In UTF-8 every byte of a character but its first begins with the bits 10. */
@@ -118,9 +114,7 @@ export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
 
-/**
- * Parses a lease id, also with capital letters, `0x` or fewer digits. Returns null if not valid.
- */
+/** Parses a lease id, also with capitals, `0x` or fewer digits. Returns null if not valid. */
 export function parseLeaseText(text: string): bigint | null {
   const digits = /^(?:0x)?([0-9a-f]{1,16})$/i.exec(text)?.[1];
   return digits === undefined ? null : BigInt.asIntN(64, BigInt(`0x${digits}`));

@@ -17,9 +17,7 @@ export type SignalName = keyof typeof SIGNALS;
 
 export type ProgramFailure = { readonly isMissing: boolean; readonly reason: string };
 
-/**
- * A program that must not outlive a deadline. Signals reach it and all processes that it started.
- */
+/** A program with a deadline. Signals reach it and all processes that it has started. */
 export type GuardedProgram = {
   /**
    * Starts the program with the standard streams of this process, and with these further variables.
@@ -32,9 +30,7 @@ export type GuardedProgram = {
    * `start`.
    */
   setDeadline(afterMs: number): void;
-  /**
-   * Sends a signal. Returns the ids of processes that refused it because another user owns them.
-   */
+  /** Sends a signal. Returns the ids of other users' processes, which refuse it. */
   signal(name: SignalName | "SIGKILL"): Promise<readonly number[]>;
   /**
    * Sends SIGTERM, then SIGKILL after `graceMs` or at the deadline. Resolves when nothing runs but
@@ -43,9 +39,7 @@ export type GuardedProgram = {
   stop(): Promise<void>;
 };
 
-/**
- * Prepares a program without starting it. The caller must call `stop` even if it never starts it.
- */
+/** Prepares a program. The caller must call `stop` even if it never starts the program. */
 export type PrepareProgram = (
   options: { readonly command: readonly string[]; readonly graceMs: number },
 ) => Promise<Result<GuardedProgram, string>>;

@@ -1,6 +1,4 @@
-/**
- * A text that must not be printed by accident: logs, errors and JSON show `***`.
- */
+/** A text that must not be printed by accident: logs, errors and JSON show `***`. */
 
 export class Secret {
   readonly #text: string;

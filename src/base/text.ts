@@ -1,6 +1,4 @@
-/**
- * Text for logs and terminals.
- */
+/** Text for logs and terminals. */
 
 /** Matches control, format, surrogate, private and unassigned characters, and line separators. */
 const UNPRINTABLE = /[\p{C}\p{Zl}\p{Zp}]/gu;

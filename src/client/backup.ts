@@ -64,7 +64,11 @@ async function* chunksOf(
       yield value;
     }
   } catch (cause) {
-    throw signal?.aborted ? givenUp(cause) : brokenOff(url, cause);
+    const where = url.replace(/^\w+:\/\/|\/.*$/g, "");
+    const [code, message] = signal?.aborted
+      ? ["aborted", "the backup was given up"]
+      : ["connectionLost", `the connection to ${where} broke before the backup was complete`];
+    throw new KevaError({ code, effect: "none", message, next: "Try again.", cause });
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener("abort", end);
@@ -77,21 +81,4 @@ function tooOld({ code, status, cause }: KevaError): KevaError {
   const next =
     'Save the items with "keva export --file FILE", or use the endpoint of a newer node.';
   return new KevaError({ code, effect: "none", message, next, status, cause });
-}
-
-function givenUp(cause: unknown): KevaError {
-  const message = "the backup was given up";
-  return new KevaError({ code: "aborted", effect: "none", message, next: "Try again.", cause });
-}
-
-function brokenOff(url: string, cause: unknown): KevaError {
-  const where = url.replace(/^\w+:\/\/|\/.*$/g, "");
-  const message = `the connection to ${where} broke before the backup was complete`;
-  return new KevaError({
-    code: "connectionLost",
-    effect: "none",
-    message,
-    next: "Try again.",
-    cause,
-  });
 }

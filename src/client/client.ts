@@ -8,7 +8,7 @@ import { parseEndpoint } from "./endpoint.ts";
 import { KevaError, notKevaError } from "./error.ts";
 import { base64, jsonBytes } from "./json_fields.ts";
 import { LeaseKeeper, Stopwatch } from "./kept_lease.ts";
-import { bytesParameter, keyTarget } from "./key_target.ts";
+import { bytesParameter, keyTarget, withParameters } from "./key_target.ts";
 import { currentRevision, list, readParameters, type RequestPage } from "./list.ts";
 import { acquireLock, holder, watchHolder } from "./lock.ts";
 import { NodeOrder } from "./node_order.ts";
@@ -97,6 +97,7 @@ export type KevaClientOptions = {
 };
 
 const TIMEOUT_MS = 5_000;
+const RANDOM_KEY_BYTES = 16;
 const MEMBERS = "/v1/members";
 const USER_INVITATIONS = "/v1/tokens/invitations";
 const LEASES = "/v1/leases";
@@ -391,9 +392,7 @@ export class KevaClient {
     return watchMembers(this.#transport, { timeoutMs, signal });
   }
 
-  /**
-   * Makes an invitation with which a new node can join once. Earlier invitations for the name end.
-   */
+  /** Invites one new node. This replaces any earlier invitation for the name. */
   inviteMember(name: string, options: CallOptions = {}): Promise<Invitation> {
     return this.#changeMember({ method: "POST", target: MEMBERS, name }, options);
   }
@@ -463,10 +462,7 @@ export class KevaClient {
     return await this.#json(request, options);
   }
 
-  /**
-   * Creates a secret that {@link logIn} exchanges once for a token. Earlier invitations for the
-   * name end.
-   */
+  /** Creates a one-time secret for {@link logIn}. It replaces earlier ones for the name. */
   async inviteUser(name: string, options: InviteOptions = {}): Promise<UserInvitation> {
     const sent = jsonRequest({ name, roles: options.roles, ttlMs: options.ttlMs });
     const about = { target: USER_INVITATIONS, ...sent, isRepeatable: true, asOf: new AsOfStamp() };
@@ -524,8 +520,7 @@ export class KevaClient {
   ): Promise<PolicyVerdict> {
     const keyBase64 = key && base64(bytesOf(key));
     const sent = jsonRequest({ ...question, keyBase64 });
-    const request = { method: "POST", target: "/v1/policy/test", ...sent } as const;
-    return await this.#json(request, options);
+    return await this.#json({ method: "POST", target: "/v1/policy/test", ...sent }, options);
   }
 
   /** The certificate authorities of the cluster that clients should trust. Needs no permission. */
@@ -637,8 +632,6 @@ type KeyWrite = Pick<Request, "headers" | "body"> & {
   readonly options: WriteOptions;
 };
 
-const RANDOM_KEY_BYTES = 16;
-
 function randomKey(): string {
   return hex(crypto.getRandomValues(new Uint8Array(RANDOM_KEY_BYTES)));
 }
@@ -675,14 +668,6 @@ function conditions(options: WriteOptions): Record<string, string> {
   const { ifRevision } = options;
   if (ifRevision === undefined) return {};
   return ifRevision === 0 ? { "if-none-match": "*" } : { "if-match": `"${ifRevision}"` };
-}
-
-function withParameters(target: string, parameters: Record<string, string>): string {
-  let all = target;
-  for (const [name, value] of Object.entries(parameters)) {
-    all += `${all.includes("?") ? "&" : "?"}${name}=${value}`;
-  }
-  return all;
 }
 
 function json({ response, body }: Answer): Record<string, unknown> {

@@ -1,8 +1,6 @@
 /** Time limits of calls and of their attempts. */
 
-/**
- * A time limit whose signal aborts after `timeoutMs`, or when the outer signal or deadline does.
- */
+/** A time limit. Its signal aborts after `timeoutMs`, or with the outer signal or deadline. */
 export class Deadline {
   readonly timeoutMs: number;
   readonly #endsAtMs: number;

@@ -8,21 +8,19 @@
 
 import { type Endpoint, urlOf } from "./endpoint.ts";
 
-type Fetch = typeof fetch;
-
 /** Keyed by `fetch` function, because all clients that use one function share its connections. */
-const nodes = new WeakMap<Fetch, Set<string>>();
+const nodes = new WeakMap<typeof fetch, Set<string>>();
 
-export function recordAnswer(by: Fetch, endpoint: Endpoint): void {
+export function recordAnswer(by: typeof fetch, endpoint: Endpoint): void {
   const known = nodes.get(by) ?? new Set();
   nodes.set(by, known.add(urlOf(endpoint)));
 }
 
-export function mayHaveOpenConnection(by: Fetch, endpoint: Endpoint): boolean {
+export function mayHaveOpenConnection(by: typeof fetch, endpoint: Endpoint): boolean {
   return nodes.get(by)?.has(urlOf(endpoint)) === true;
 }
 
 /** A node that refuses a connection is not running, so the old connections are closed. */
-export function recordRefusal(by: Fetch, endpoint: Endpoint): void {
+export function recordRefusal(by: typeof fetch, endpoint: Endpoint): void {
   nodes.get(by)?.delete(urlOf(endpoint));
 }

@@ -18,9 +18,7 @@ const RETRY_MS = 100;
 const TIMER_MS_MAX = 1_000;
 const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
-/**
- * Measures time on both clocks: the monotonic one stops during suspend, and wall time can go back.
- */
+/** Uses two clocks: the monotonic one stops during suspend, and wall time can go back. */
 export class Stopwatch {
   readonly #monotonicMs = performance.now();
   readonly #wallMs = Date.now();

@@ -29,3 +29,9 @@ export function bytesParameter(name: string, bytes: Bytes | undefined): Record<s
   const base64url = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   return { [`${name}64`]: base64url };
 }
+
+/** Appends query parameters, whose values must already be encoded. */
+export function withParameters(target: string, parameters: Record<string, string>): string {
+  const query = Object.entries(parameters).map(([name, value]) => `${name}=${value}`).join("&");
+  return query === "" ? target : `${target}${target.includes("?") ? "&" : "?"}${query}`;
+}

@@ -2,7 +2,7 @@
 
 import { KevaError, notKevaError } from "./error.ts";
 import { jsonBytes, lifetimeFields } from "./json_fields.ts";
-import { bytesParameter } from "./key_target.ts";
+import { bytesParameter, withParameters } from "./key_target.ts";
 import type { Listed, ListOptions } from "./types.ts";
 
 /** Requests one page. */
@@ -35,9 +35,8 @@ async function pageOf(
   requestPage: RequestPage,
   parameters: Record<string, string>,
 ): Promise<Record<string, unknown>> {
-  const query = Object.entries(parameters).map(([name, value]) => `${name}=${value}`);
   try {
-    return await requestPage(`${LIST_ROUTE}?${query.join("&")}`);
+    return await requestPage(withParameters(LIST_ROUTE, parameters));
   } catch (error) {
     // The revision may come from a node that is ahead of this one, which then has to catch up.
     const { consistency, ...linearizable } = parameters;

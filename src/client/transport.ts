@@ -128,8 +128,10 @@ export class Transport {
   }
 
   #fields(request: Request): Record<string, string> {
-    const asOf = request.asOf && { [AS_OF]: request.asOf.text };
-    return { ...request.headers, ...this.#credentials, ...keyField(request), ...asOf };
+    const { headers, idempotencyKey, asOf } = request;
+    const key = idempotencyKey !== undefined && idempotencyKey !== null &&
+      { "idempotency-key": idempotencyKey };
+    return { ...headers, ...this.#credentials, ...key, ...asOf && { [AS_OF]: asOf.text } };
   }
 
   /** Tries all endpoints again and again until one answers or the deadline is reached. */
@@ -229,10 +231,6 @@ export class Transport {
 /** Whether the request can safely be sent several times. */
 function mayRepeat({ method, idempotencyKey, isRepeatable = false }: Request): boolean {
   return method === "GET" || isRepeatable || (idempotencyKey ?? null) !== null;
-}
-
-function keyField({ idempotencyKey }: Request): Record<string, string> {
-  return (idempotencyKey ?? null) === null ? {} : { "idempotency-key": idempotencyKey as string };
 }
 
 /**

@@ -7,7 +7,6 @@ import {
   type Clock,
   type Disk,
   DiskError,
-  type DiskErrorCode,
   type DiskFile,
   type DiskLock,
   endOfTurn,
@@ -34,9 +33,8 @@ export class MemoryDisk implements Disk {
 
   open(path: string, mode: OpenMode): DiskFile {
     const name = normal(path);
-    const found = this.#entries.get(name);
     if (mode !== "create") return new MemoryFile(path, this.#file(path, "open"), this.#clock);
-    if (found !== undefined) throw failure("exists", path, "open", "file exists");
+    if (this.#entries.has(name)) throw new DiskError("exists", path, "open", "file exists");
     if (this.#entries.get(parentOf(name)) !== "directory") throw missing(path, "open");
     const inode = new MemoryInode();
     this.#entries.set(name, inode);
@@ -46,14 +44,14 @@ export class MemoryDisk implements Disk {
   read(path: string, sizeBytesMax: number): Uint8Array {
     const { bytes } = this.#file(path, "read");
     if (bytes.length <= sizeBytesMax) return bytes.slice();
-    throw failure("io", path, "read", `longer than ${sizeBytesMax} bytes`);
+    throw new DiskError("io", path, "read", `longer than ${sizeBytesMax} bytes`);
   }
 
   list(path: string): string[] {
     const name = normal(path);
     const found = this.#entries.get(name);
     if (found === undefined) return [];
-    if (found !== "directory") throw failure("io", path, "list", "not a directory");
+    if (found !== "directory") throw new DiskError("io", path, "list", "not a directory");
     const names = [...this.#entries.keys()].filter((each) => parentOf(each) === name);
     return names.filter((each) => each !== "/").map((each) => each.slice(each.lastIndexOf("/") + 1))
       .sort();
@@ -73,7 +71,9 @@ export class MemoryDisk implements Disk {
     const name = normal(path);
     if (name !== "/") this.makeDirectory(parentOf(name));
     const found = this.#entries.get(name) ?? "directory";
-    if (found !== "directory") throw failure("exists", path, "makeDirectory", "a file is there");
+    if (found !== "directory") {
+      throw new DiskError("exists", path, "makeDirectory", "a file is there");
+    }
     this.#entries.set(name, "directory");
   }
 
@@ -95,7 +95,9 @@ export class MemoryDisk implements Disk {
 
   lock(path: string): Result<DiskLock, DiskError> {
     const name = normal(path);
-    if (this.#locks.has(name)) return err(failure("busy", path, "lock", "held by another node"));
+    if (this.#locks.has(name)) {
+      return err(new DiskError("busy", path, "lock", "held by another node"));
+    }
     if (!this.#entries.has(name)) this.open(path, "create").close();
     this.#locks.add(name);
     let held = true;
@@ -113,7 +115,7 @@ export class MemoryDisk implements Disk {
   #file(path: string, operation: string): MemoryInode {
     const found = this.#entries.get(normal(path));
     if (found === undefined) throw missing(path, operation);
-    if (found === "directory") throw failure("io", path, operation, "a directory");
+    if (found === "directory") throw new DiskError("io", path, operation, "a directory");
     return found;
   }
 }
@@ -187,7 +189,7 @@ class MemoryFile implements DiskFile {
 
   #opened(operation: string): MemoryInode {
     if (this.#open) return this.#inode;
-    throw failure("io", this.path, operation, "the file is closed");
+    throw new DiskError("io", this.path, operation, "the file is closed");
   }
 }
 
@@ -201,14 +203,5 @@ function parentOf(name: string): string {
 }
 
 function missing(path: string, operation: string): DiskError {
-  return failure("missing", path, operation, "no such file or directory");
-}
-
-function failure(
-  code: DiskErrorCode,
-  path: string,
-  operation: string,
-  reason: string,
-): DiskError {
-  return new DiskError(code, path, operation, reason);
+  return new DiskError("missing", path, operation, "no such file or directory");
 }

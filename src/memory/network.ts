@@ -1,6 +1,4 @@
-/**
- * The Network port in memory. Its hosts can reach only each other.
- */
+/** The Network port in memory. Its hosts can reach only each other. */
 
 import {
   type Address,

@@ -1,6 +1,4 @@
-/**
- * One direction of a connection: bytes from one writer to one reader, with a bounded buffer.
- */
+/** One direction of a connection: bytes from one writer to one reader, with a bounded buffer. */
 
 import { type Clock, NetworkError } from "../base/mod.ts";
 

@@ -1,10 +1,9 @@
-/**
- * The Clock port on the real clocks.
- */
+/** The Clock port on the real clocks. */
 
 import { uptime } from "node:os";
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../base/mod.ts";
+import { isGranted } from "./calls.ts";
 import { createFairYield } from "./workarounds/event_loop.ts";
 
 /** `setTimeout` turns a longer delay into none at all. */
@@ -14,7 +13,7 @@ export function systemClock(): Clock {
   return {
     now: () => performance.now(),
     wallTime: () => Date.now(),
-    ...maySeeUptime() && {
+    ...isGranted({ name: "sys", kind: "osUptime" }) && {
       sleptMs: sleepMeter(() => uptime() * 1000, () => performance.now()),
     },
     after: (delayMs, run) => {
@@ -25,11 +24,6 @@ export function systemClock(): Clock {
     soon: (run) => void setImmediate(run),
     yield: createFairYield(),
   };
-}
-
-/** A program that embeds a node may have been started with fewer permissions. */
-function maySeeUptime(): boolean {
-  return Deno.permissions.querySync({ name: "sys", kind: "osUptime" }).state === "granted";
 }
 
 /** The up-time of a machine counts whole seconds, and goes on while the machine sleeps. */

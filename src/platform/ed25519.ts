@@ -1,6 +1,4 @@
-/**
- * The Ed25519 port, implemented with the runtime's native functions.
- */
+/** The Ed25519 port, implemented with the runtime's native functions. */
 
 import { Buffer } from "node:buffer";
 import { createPrivateKey, createPublicKey, sign, verify } from "node:crypto";

@@ -26,8 +26,7 @@ import { nativeDisk } from "./disk/disk.ts";
 import { ed25519 } from "./ed25519.ts";
 import { nativeHash } from "./hash.ts";
 import { network } from "./net/network.ts";
-import { secureNetwork } from "./tls/secure_network.ts";
-import { tlsNetwork } from "./tls/tls_network.ts";
+import { secureNetwork, tlsNetwork } from "./tls/tls_network.ts";
 import { systemProcess } from "./process/usage.ts";
 import { systemRandom } from "./random.ts";
 
@@ -47,7 +46,6 @@ export * from "./tls/outside.ts";
 export * from "./process/privileges.ts";
 export * from "./process/process.ts";
 export * from "./random.ts";
-export * from "./tls/secure_network.ts";
 export * from "./tls/tls_dial.ts";
 export { tlsFetch } from "./tls/tls_fetch.ts";
 export * from "./tls/tls_network.ts";

@@ -1,6 +1,4 @@
-/**
- * The Random port, implemented with the system's random number generator.
- */
+/** The Random port, implemented with the system's random number generator. */
 
 import { assert, type Random } from "../base/mod.ts";
 

@@ -14,9 +14,7 @@ import { type Sample, Samples } from "./overview/samples.ts";
 const UNSHOWN_POLL_MS = 3_000;
 /** After this time the status is asked for again, because the visitor may have got the permission. */
 const FORBIDDEN_MS = 30_000;
-/**
- * The timeout is short, because without a quorum the read blocks one of the browser's connections.
- */
+/** This is short, because without a quorum the read blocks one of the browser's connections. */
 const READ_TIMEOUT_MS = 1_000;
 
 export type NodeProblem = {

@@ -1,5 +1,6 @@
 /**
  * Layer 5: the web page, which runs in browsers. This is its entry point.
+ * `overview/`, `keys/` and `leases/` are one view each, and share only what is in `common/`.
  *
  * Duty: show the cluster and its keys, through the public API and with the visitor's permissions.
  * Invariants: users' data becomes text, never markup; data that may be out of date is marked with its

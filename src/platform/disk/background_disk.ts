@@ -1,7 +1,7 @@
 /** The BackgroundDisk port, implemented with file threads. */
 
 import { type BackgroundDisk, type BackgroundFile, DiskError } from "../../base/mod.ts";
-import { diskError } from "./disk_errors.ts";
+import { diskError, guardAsync } from "./disk_errors.ts";
 import { type FileThread, FileThreads } from "./file_threads.ts";
 import { isStandardInput } from "./standard_input.ts";
 
@@ -10,9 +10,7 @@ const threads = new FileThreads();
 
 /** `pipes` caches the content of pipes by path, because a pipe can be read only once. */
 export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
-  /**
-   * Paths that were regular files. Reading a pipe that replaced one could block a thread for ever.
-   */
+  /** Paths that were regular files. A pipe in their place could block a thread for ever. */
   const files = new Set<string>();
   const read = async (thread: FileThread, path: string, sizeBytesMax: number) => {
     const isPipe = isStandardInput(path) || await thread.call("isPipe", path);
@@ -47,7 +45,7 @@ export function backgroundDisk(pipes: Map<string, Uint8Array>): BackgroundDisk {
 
 /** Opens a file on a thread that is reserved for it until it is closed. */
 async function open(path: string, mode: "read" | "create"): Promise<BackgroundFile> {
-  const thread = await translated(path, "open", threads.take());
+  const thread = await guardAsync(path, "open", () => threads.take());
   try {
     await thread.call("open", mode === "read" ? pathOrInput(path) : path, mode);
   } catch (error) {
@@ -56,7 +54,11 @@ async function open(path: string, mode: "read" | "create"): Promise<BackgroundFi
   }
   let isOpen = true;
   const use = <T>(operation: string, call: () => Promise<T>): Promise<T> =>
-    translated(path, operation, isOpen ? call() : Promise.reject(new Error("the file is closed")));
+    guardAsync(
+      path,
+      operation,
+      () => isOpen ? call() : Promise.reject(new Error("the file is closed")),
+    );
   return {
     readAt: async (offset, lengthBytes) =>
       new Uint8Array(await use("read", () => thread.call("readAt", offset, lengthBytes))),
@@ -71,17 +73,15 @@ async function open(path: string, mode: "read" | "create"): Promise<BackgroundFi
   };
 }
 
-async function run<T>(
+function run<T>(
   path: string,
   operation: string,
   calls: (thread: FileThread) => Promise<T>,
 ): Promise<T> {
-  const thread = await translated(path, operation, threads.take());
-  return await translated(path, operation, calls(thread).finally(() => threads.giveBack(thread)));
-}
-
-function translated<T>(path: string, operation: string, work: Promise<T>): Promise<T> {
-  return work.catch((error) => Promise.reject(diskError(path, operation, error)));
+  return guardAsync(path, operation, async () => {
+    const thread = await threads.take();
+    return await calls(thread).finally(() => threads.giveBack(thread));
+  });
 }
 
 function ifMissing<T>(value: T): (error: unknown) => T {

@@ -1,6 +1,4 @@
-/**
- * The Disk port, implemented with the files of the operating system.
- */
+/** The Disk port, implemented with the files of the operating system. */
 
 import { lchownSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
@@ -15,8 +13,9 @@ import {
   type OpenMode,
   type Result,
 } from "../../base/mod.ts";
+import { tryOrUndefined } from "../calls.ts";
 import { backgroundDisk } from "./background_disk.ts";
-import { diskError, isReadOnly } from "./disk_errors.ts";
+import { diskError, guardAsync, isReadOnly } from "./disk_errors.ts";
 import { OpenPath } from "./open_path.ts";
 import { ownerCalls } from "./owner.ts";
 import { SpaceReclaimer } from "./space_reclaimer.ts";
@@ -42,12 +41,13 @@ export function nativeDisk(): Disk {
     open: openAny,
     read(path, sizeBytesMax) {
       const bytes = pipes.get(path) ?? readWhole(path, sizeBytesMax);
-      if (pipes.has(path) || !isPipe(path)) return bytes;
-      pipes.set(path, bytes);
+      if (!pipes.has(path) && isPipe(path)) pipes.set(path, bytes);
       return bytes;
     },
-    list,
-    exists,
+    list: (path) =>
+      unlessMissing(path, "list", () => [...Deno.readDirSync(path)])?.map(({ name }) => name)
+        .sort() ?? [],
+    exists: (path) => unlessMissing(path, "stat", () => Deno.lstatSync(path)) !== undefined,
     permissions: (path) => guard(path, "stat", () => permissions(path)),
     makeDirectory(path) {
       guard(path, "make directory", () => {
@@ -55,7 +55,7 @@ export function nativeDisk(): Disk {
       });
     },
     rename: (from, to) => guard(from, "rename", () => Deno.renameSync(from, to)),
-    remove: (path) => remove(path, reclaimer),
+    remove: (path) => unlessMissing(path, "remove", () => remove(path, reclaimer)),
     freed: () => reclaimer.freed,
     syncDirectory,
     lock,
@@ -106,9 +106,8 @@ class NativeFile implements DiskFile {
     guard(this.path, "read", () => this.#moveTo(offset));
     let filled = 0;
     while (filled < buffer.length) {
-      const count = await this.#file.read(buffer.subarray(filled)).catch((error) => {
-        throw diskError(this.path, "read", error);
-      });
+      const rest = buffer.subarray(filled);
+      const count = await guardAsync(this.path, "read", () => this.#file.read(rest));
       if (count === null || count === 0) break;
       filled += count;
     }
@@ -133,9 +132,8 @@ class NativeFile implements DiskFile {
   async writeInBackground(offset: number, bytes: Uint8Array): Promise<void> {
     guard(this.path, "write", () => this.#moveTo(offset));
     for (let written = 0; written < bytes.length;) {
-      const count = await this.#file.write(bytes.subarray(written)).catch((error) => {
-        throw diskError(this.path, "write", error);
-      });
+      const rest = bytes.subarray(written);
+      const count = await guardAsync(this.path, "write", () => this.#file.write(rest));
       if (count === 0) throw new DiskError("full", this.path, "write", "nothing was written");
       written += count;
     }
@@ -150,12 +148,8 @@ class NativeFile implements DiskFile {
     guard(this.path, "truncate", () => this.#file.truncateSync(sizeBytes));
   }
 
-  async sync(): Promise<void> {
-    try {
-      await this.#file.syncData();
-    } catch (error) {
-      throw diskError(this.path, "sync", error);
-    }
+  sync(): Promise<void> {
+    return guardAsync(this.path, "sync", () => this.#file.syncData());
   }
 
   isAtPath(): boolean {
@@ -220,61 +214,24 @@ function readUnsized(file: DiskFile, sizeBytesMax: number): Uint8Array {
   throw new DiskError("io", file.path, "read", `more than the ${sizeBytesMax} bytes expected`);
 }
 
-function list(path: string): string[] {
-  try {
-    return guard(path, "list", () => Array.from(Deno.readDirSync(path), ({ name }) => name).sort());
-  } catch (error) {
-    if (error instanceof DiskError && error.code === "missing") return [];
-    throw error;
-  }
-}
-
-function exists(path: string): boolean {
-  try {
-    guard(path, "stat", () => Deno.lstatSync(path));
-    return true;
-  } catch (error) {
-    if (error instanceof DiskError && error.code === "missing") return false;
-    throw error;
-  }
-}
-
 function remove(path: string, reclaimer: SpaceReclaimer): void {
+  const file = openLarge(path);
   try {
-    guard(path, "remove", () => {
-      const file = openLarge(path);
-      try {
-        Deno.removeSync(path);
-      } finally {
-        if (file !== null) reclaimer.add(file);
-      }
-    });
-  } catch (error) {
-    if (!(error instanceof DiskError && error.code === "missing")) throw error;
+    Deno.removeSync(path);
+  } finally {
+    if (file !== null) reclaimer.add(file);
   }
 }
 
-/**
- * Opens a large file so that its space can be freed gradually. Null if it is small or read-only.
- */
+/** Opens a large file, so that its space can be freed gradually. Null if small or read-only. */
 function openLarge(path: string): Deno.FsFile | null {
   if (Deno.lstatSync(path).size < LARGE_FILE_BYTES) return null;
-  try {
-    return Deno.openSync(path, { write: true });
-  } catch {
-    return null;
-  }
+  return tryOrUndefined(() => Deno.openSync(path, { write: true })) ?? null;
 }
 
 async function syncDirectory(path: string): Promise<void> {
   const directory = openFile(path, "read");
-  try {
-    await directory.sync();
-  } catch (error) {
-    throw diskError(path, "sync directory", error);
-  } finally {
-    directory.close();
-  }
+  await guardAsync(path, "sync directory", () => directory.sync()).finally(() => directory.close());
 }
 
 function lock(path: string): Result<DiskLock, DiskError> {
@@ -312,5 +269,15 @@ function guard<T>(path: string, operation: string, run: () => T): T {
     return run();
   } catch (error) {
     throw diskError(path, operation, error);
+  }
+}
+
+/** Like `guard`, but returns undefined if the file does not exist. */
+function unlessMissing<T>(path: string, operation: string, run: () => T): T | undefined {
+  try {
+    return guard(path, operation, run);
+  } catch (error) {
+    if (error instanceof DiskError && error.code === "missing") return undefined;
+    throw error;
   }
 }

@@ -25,6 +25,11 @@ export function diskError(path: string, operation: string, error: unknown): Disk
   return new DiskError(code, path, operation, reasonOf(error as SystemError));
 }
 
+/** Runs an asynchronous file call, and turns its failure into a {@link DiskError}. */
+export function guardAsync<T>(path: string, operation: string, run: () => Promise<T>): Promise<T> {
+  return Promise.try(run).catch((error) => Promise.reject(diskError(path, operation, error)));
+}
+
 export function isReadOnly(error: unknown): boolean {
   return (error as SystemError).code === "EROFS";
 }

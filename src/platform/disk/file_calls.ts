@@ -32,9 +32,7 @@ export function fileCalls({ createFor, permissions }: OwnerCalls): FileCalls {
   /** The current file position, or -1 if unknown. It saves seeks, which pipes do not support. */
   let position = 0;
 
-  /**
-   * Reads up to `lengthBytes` into a buffer that starts at `expectedBytes` and doubles as needed.
-   */
+  /** Reads up to `lengthBytes`. The buffer starts at `expectedBytes` and doubles as needed. */
   function readOn(lengthBytes: number, expectedBytes: number): ArrayBuffer {
     let bytes = new Uint8Array(Math.min(lengthBytes, expectedBytes));
     let filled = 0;

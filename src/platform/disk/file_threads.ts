@@ -72,9 +72,7 @@ export class FileThread {
   readonly #pending: ((answer: Answer) => void)[] = [];
   #failure: Answer | null = null;
 
-  /**
-   * The idle timer runs in the worker, because test runners report timers left on the main thread.
-   */
+  /** The idle timer runs in the worker, because test runners would report it as a leak here. */
   constructor(onIdle: () => void) {
     // The program is passed as text, because a program that embeds a node may bundle this module in any way.
     const calls = `(${fileCalls})((${ownerCalls})(require("node:fs"), require("node:path")))`;
@@ -96,10 +94,7 @@ export class FileThread {
     return this.#failure !== null;
   }
 
-  /**
-   * Runs a call on the thread, transferring the buffers in `args`. Rejects with {@link
-   * SystemError}.
-   */
+  /** Runs a call on the thread, and transfers buffers to it. Rejects with a `SystemError`. */
   call<Name extends keyof FileCalls>(
     name: Name,
     ...args: Parameters<FileCalls[Name]>

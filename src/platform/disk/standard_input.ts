@@ -1,6 +1,4 @@
-/**
- * Standard input as a file, because the runtime refuses to open paths like `/dev/stdin`.
- */
+/** Standard input as a file, because the runtime refuses to open paths like `/dev/stdin`. */
 
 import { DiskError, type DiskFile } from "../../base/mod.ts";
 

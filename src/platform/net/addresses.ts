@@ -4,6 +4,7 @@
  */
 
 import { type Address, NetworkError } from "../../base/mod.ts";
+import { withTimeout } from "../calls.ts";
 
 export type DialOne<T> = (address: Address, timeoutMs: number) => Promise<T>;
 type Lookup = (host: string) => Promise<readonly string[]>;
@@ -29,7 +30,11 @@ export async function dialEach<T>(
   const { host, port } = address;
   if (isLiteral(host)) return await dialOne(address, timeoutMs);
   const deadline = performance.now() + timeoutMs;
-  const hosts = await before(timeoutMs, host, lookup(host));
+  const hosts = await withTimeout(
+    lookup(host),
+    timeoutMs,
+    `${host}: its address was not found in time`,
+  );
   const failures: NetworkError[] = [];
   for (let left = hosts.length; left > 0; left--) {
     const restMs = deadline - performance.now();
@@ -67,19 +72,6 @@ export async function resolveSrv(name: string): Promise<Address[]> {
   } catch (error) {
     const { message } = error as Error;
     throw new NetworkError("unreachable", `${name}: no SRV record is known for it (${message})`);
-  }
-}
-
-async function before<T>(timeoutMs: number, host: string, found: Promise<T>): Promise<T> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const error = new NetworkError("timeout", `${host}: its address was not found in time`);
-    timer = setTimeout(() => reject(error), timeoutMs);
-  });
-  try {
-    return await Promise.race([found, late]);
-  } finally {
-    clearTimeout(timer);
   }
 }
 

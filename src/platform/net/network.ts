@@ -1,11 +1,10 @@
-/**
- * The Network port, implemented with TCP.
- */
+/** The Network port, implemented with TCP. */
 
 import type { Server } from "node:net";
 import {
   type Address,
   type Connection,
+  hostAndPort,
   type Listener,
   type Network,
   NetworkError,
@@ -42,7 +41,11 @@ const NODE_NAMES: Readonly<Record<string, string>> = {
 export const network: Network = {
   listen,
   dial: (address, timeoutMs) =>
-    dialEach(address, timeoutMs, (one, ms) => mapErrors(one, () => dial(one, ms))),
+    dialEach(
+      address,
+      timeoutMs,
+      (one, ms) => mapErrors(one, async () => new TcpConnection(await dialTcp(one, ms))),
+    ),
   resolve: resolveHost,
   resolveService: resolveSrv,
   ownAddresses: () =>
@@ -84,18 +87,17 @@ export async function listenOn(server: Server, address: Address): Promise<Listen
   };
 }
 
-async function dial(address: Address, timeoutMs: number): Promise<Connection> {
-  return new TcpConnection(await dialTcp(address, timeoutMs));
-}
-
 export async function dialTcp(address: Address, timeoutMs: number): Promise<Deno.TcpConn> {
+  const { host, port } = address;
   const signal = AbortSignal.timeout(timeoutMs);
   try {
-    const { host: hostname, port } = address;
-    return await Deno.connect({ hostname, port, signal });
+    return await Deno.connect({ hostname: host, port, signal });
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new NetworkError("timeout", `${show(address)}: no answer within ${timeoutMs} ms`);
+    throw new NetworkError(
+      "timeout",
+      `${hostAndPort(host, port)}: no answer within ${timeoutMs} ms`,
+    );
   }
 }
 
@@ -139,7 +141,12 @@ export class TcpConnection implements Connection {
   }
 
   close(): void {
-    closeQuietly(this.#tcp);
+    try {
+      this.#tcp.close();
+    } catch (error) {
+      // The Connection interface allows a second close.
+      if (!(error instanceof Deno.errors.BadResource)) throw error;
+    }
   }
 }
 
@@ -164,23 +171,10 @@ function mapped(error: unknown, where: Address): unknown {
   if (error instanceof NetworkError || !(error instanceof Error)) return error;
   const name = NODE_NAMES[(error as { code?: string }).code ?? ""] ?? error.name;
   const [code, says] = FAILURES[name] ?? unnamed(error);
-  return new NetworkError(code, `${show(where)}: ${says}`);
+  return new NetworkError(code, `${hostAndPort(where.host, where.port)}: ${says}`);
 }
 
 /** Classifies errors for which the runtime has no class, by their message. */
 function unnamed({ message }: Error): [code: NetworkError["code"], says: string] {
   return [/unreachable|lookup/i.test(message) ? "unreachable" : "other", message];
-}
-
-function show({ host, port }: Address): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-/** Ignores a second close, which the Connection interface allows. */
-function closeQuietly(resource: { close(): void }): void {
-  try {
-    resource.close();
-  } catch (error) {
-    if (!(error instanceof Deno.errors.BadResource)) throw error;
-  }
 }

@@ -3,12 +3,11 @@
  * the browser gets the name of a private file that redirects to the URL.
  */
 
+import { tryOrUndefined } from "../calls.ts";
 import { variablesOfUser } from "./launcher.ts";
 import { revokeSpawnPermissions } from "./process.ts";
 
-/**
- * Opens the URL. Returns a function that deletes the redirect file, or null if no browser starts.
- */
+/** Returns a function that deletes the redirect file, or null if no browser could be started. */
 export type OpenBrowser = (url: string) => Promise<(() => void) | null>;
 
 /** Variables that may hold credentials, and so are not passed to the browser. */
@@ -30,11 +29,7 @@ function open(url: string, env: Record<string, string>): (() => void) | null {
   if (program === undefined) return null;
   let directory: string | undefined;
   const remove = (): void => {
-    try {
-      if (directory !== undefined) Deno.removeSync(directory, { recursive: true });
-    } catch {
-      // It is gone already.
-    }
+    tryOrUndefined(() => directory && Deno.removeSync(directory, { recursive: true }));
   };
   try {
     directory = Deno.makeTempDirSync({ prefix: "keva-ui-", ...placeForFile(env) });
@@ -61,9 +56,7 @@ function openerOf(os: string, env: Record<string, string>): string[] {
 
 /** A browser from a snap package, as on Ubuntu, has its own /tmp, but can read the home directory. */
 function placeForFile({ HOME: home }: Record<string, string>): { dir?: string } {
-  try {
-    return home && Deno.statSync(`${home}/snap`).isDirectory ? { dir: home } : {};
-  } catch {
-    return {};
-  }
+  return home && tryOrUndefined(() => Deno.statSync(`${home}/snap`).isDirectory)
+    ? { dir: home }
+    : {};
 }

@@ -1,6 +1,6 @@
 /** The limits on memory of this process's control group on Linux, and of the groups above it. */
 
-import { tryOrUndefined } from "../attempt.ts";
+import { isGranted, tryOrUndefined } from "../calls.ts";
 
 const ROOT = "/sys/fs/cgroup";
 
@@ -35,8 +35,7 @@ export function controlGroupLimits(): number[] {
 }
 
 function openFiles(): Deno.FsFile[] {
-  // A program that embeds a node may lack this permission, and a prompt for it would stop the node.
-  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return [];
+  if (!isGranted({ name: "read" })) return [];
   const groups = tryOrUndefined(() => Deno.readTextFileSync("/proc/self/cgroup")) ?? "";
   return VERSIONS.flatMap(({ line, root, names }) => {
     const parts = line.exec(groups)?.[1]?.replace(/\/$/, "").split("/") ?? [];

@@ -110,7 +110,7 @@ class Program implements GuardedProgram {
     if (this.#pid !== undefined) {
       this.#deadline = new Countdown(Math.min(this.#deadline.leftMs, this.#options.graceMs));
       this.#tellGuard(true);
-      await end(this.#pid, { deadline: this.#deadline, isStopping: false });
+      await new ProcessFamily(this.#pid).terminate(() => this.#deadline.leftMs);
     }
     // Kill the guard. If its input just ended, it would signal a pid that may have been reused.
     await Promise.try(() => this.#guard.kill("SIGKILL")).catch(() => {});
@@ -149,25 +149,14 @@ export async function guardIfAsked(): Promise<void> {
   while (!isAlone && !isDue()) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   if (last !== undefined) {
     const deadline = new Countdown(Math.min(last.deadline.leftMs, last.graceMs));
-    await end(last.pid, { deadline, isStopping: last.isStopping });
+    const family = new ProcessFamily(last.pid);
+    const leftMs = () => deadline.leftMs;
+    await (last.isStopping ? family.endWithin(leftMs) : family.terminate(leftMs));
   }
   Deno.exit(0);
 }
 
-async function end(
-  pid: number,
-  { deadline, isStopping }: { readonly deadline: Countdown; readonly isStopping: boolean },
-): Promise<void> {
-  const family = new ProcessFamily(pid);
-  await Promise.all([
-    isStopping || family.signal("SIGTERM"),
-    family.endWithin(() => deadline.leftMs),
-  ]);
-}
-
-/**
- * Counts down on both clocks: the monotonic one stops during suspend, and wall time can go back.
- */
+/** Uses two clocks: the monotonic one stops during suspend, and wall time can go back. */
 class Countdown {
   readonly #endsAtMs: number;
   readonly #endsAtWallMs: number;

@@ -52,8 +52,9 @@ async function runProgram(
   writer.write(input as Uint8Array<ArrayBuffer>).then(() => writer.close()).catch(() => {});
   let stopped: Promise<unknown> | undefined;
   const stop = (): void => {
+    const killAtMs = performance.now() + graceMs;
     stopped = hasGroups
-      ? endFamily(child.pid, graceMs)
+      ? new ProcessFamily(child.pid).terminate(() => killAtMs - performance.now())
       : Promise.try(() => child.kill()).catch(() => {});
   };
   signal.addEventListener("abort", stop);
@@ -61,13 +62,4 @@ async function runProgram(
   signal.removeEventListener("abort", stop);
   await stopped;
   return ok(code);
-}
-
-function endFamily(pid: number, graceMs: number): Promise<unknown> {
-  const family = new ProcessFamily(pid);
-  const killAtMs = performance.now() + graceMs;
-  return Promise.all([
-    family.signal("SIGTERM"),
-    family.endWithin(() => killAtMs - performance.now()),
-  ]);
 }

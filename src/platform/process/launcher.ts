@@ -10,9 +10,7 @@ const VARIABLE = "KEVA_LAUNCHER";
 /** The variable in which launchers pass the flags of `deno run`, which a process cannot query. */
 const FLAGS_VARIABLE = "_KEVA_DENO_FLAGS";
 
-/**
- * Variables with this prefix hold values that a launcher replaced (`tools/npm/deno_options.js`).
- */
+/** Prefixes variables whose values a launcher has saved; see `tools/npm/deno_options.js`. */
 const FORMER_PREFIX = "_KEVA_FORMER_";
 
 const POLL_MS = 500;

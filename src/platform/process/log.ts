@@ -1,6 +1,4 @@
-/**
- * The Log port: writes one line per event, as text or as JSON.
- */
+/** The Log port: writes one line per event, as text or as JSON. */
 
 import { type Log, type LogFields, printableText } from "../../base/mod.ts";
 
@@ -28,11 +26,8 @@ type Event = {
 
 const COLOURS: Record<LogLevel, string> = { debug: "90", info: "36", warn: "33", error: "31" };
 
-export function createLog(options: LogOptions): Log {
-  return logWith(options, {});
-}
-
-function logWith(options: LogOptions, common: LogFields): Log {
+/** Every line of the log carries the fields in `common`. */
+export function createLog(options: LogOptions, common: LogFields = {}): Log {
   const lowest = LOG_LEVELS.indexOf(options.level);
   const at = (level: LogLevel) => (name: string, fields: LogFields = {}): void => {
     if (LOG_LEVELS.indexOf(level) < lowest) return;
@@ -44,7 +39,7 @@ function logWith(options: LogOptions, common: LogFields): Log {
     info: at("info"),
     warn: at("warn"),
     error: at("error"),
-    with: (fields) => logWith(options, { ...common, ...fields }),
+    with: (fields) => createLog(options, { ...common, ...fields }),
   };
 }
 

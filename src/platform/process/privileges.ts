@@ -1,6 +1,4 @@
-/**
- * Setup that needs all of Deno's permissions. A node runs it first, and then revokes some of them.
- */
+/** Setup that needs all of Deno's permissions. A node runs it before it revokes some of them. */
 
 import { keepControlGroupOpen } from "./control_group.ts";
 

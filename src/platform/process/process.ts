@@ -1,10 +1,9 @@
-/**
- * This process and its children: arguments, environment, standard streams, signals and exit.
- */
+/** This process and its children: arguments, environment, standard streams, signals and exit. */
 
 import { hostname, setPriority } from "node:os";
 import nodeProcess from "node:process";
 import { type Log, type Output, OutputError, type SignalName } from "../../base/mod.ts";
+import { tryOrUndefined } from "../calls.ts";
 import { Launcher, thisProgram } from "./launcher.ts";
 import { createLog, type LogLevel, type LogSettings, textAsLogLines } from "./log.ts";
 import { LogLines, sleepSync } from "./log_lines.ts";
@@ -110,7 +109,8 @@ export function thisProcess(): ThisProcess {
     stderr,
     onSignal: (name, run) => onSignal(name, run, launcher),
     onCrash,
-    lowerPriority,
+    // The call fails if the priority is lower already.
+    lowerPriority: () => tryOrUndefined(() => setPriority(LOW_PRIORITY)),
     notifyReady,
     spawn,
     openLog: (settings) => {
@@ -134,14 +134,6 @@ export function thisProcess(): ThisProcess {
       return Deno.exit(code);
     },
   };
-}
-
-function lowerPriority(): void {
-  try {
-    setPriority(LOW_PRIORITY);
-  } catch {
-    // It is lower already.
-  }
 }
 
 function stateDirectory(): string | undefined {
@@ -304,13 +296,7 @@ function spawn(options: SpawnOptions): Child {
   return {
     pid: process.pid,
     done: Promise.all([process.status, read]).then(([status]) => status),
-    kill: (signal) => {
-      try {
-        process.kill(signal);
-      } catch {
-        // It has already ended.
-      }
-    },
+    kill: (signal) => tryOrUndefined(() => process.kill(signal)), // the child may have ended
   };
 }
 

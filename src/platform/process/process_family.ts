@@ -4,7 +4,7 @@
  * A daemon leaves the session, and escapes. Processes of another user, as under `sudo`, refuse signals.
  */
 
-import { tryOrUndefined } from "../attempt.ts";
+import { tryOrUndefined } from "../calls.ts";
 
 const POLL_MS = 20;
 /** A process that waits for a disk may outlast SIGKILL, but runs none of its code any more. */
@@ -37,6 +37,11 @@ export class ProcessFamily {
       isReceived: results.some(({ result }) => result === "sent"),
       refusedBy: results.filter(({ result }) => result === "refused").map(({ pid }) => pid),
     };
+  }
+
+  /** Sends SIGTERM and waits for the end of all processes, with SIGKILL once `leftMs` returns 0. */
+  async terminate(leftMs: () => number): Promise<void> {
+    await Promise.all([this.signal("SIGTERM"), this.endWithin(leftMs)]);
   }
 
   /** Waits until all processes have ended, and sends SIGKILL once `leftMs` returns 0. */
@@ -77,9 +82,7 @@ async function membersOf(leader: number): Promise<Member[]> {
     .map((pid) => ({ pid, isInGroup: group.includes(pid), hasEnded: false }));
 }
 
-/**
- * Lists the session's processes. Zombies count as ended, because a container may never reap them.
- */
+/** Lists a session's processes. Zombies count as ended, since a container may never reap them. */
 function membersInProc(leader: number): Member[] {
   const members: Member[] = [];
   for (const { name } of tryOrUndefined(() => [...Deno.readDirSync("/proc")]) ?? []) {

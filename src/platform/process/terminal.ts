@@ -1,6 +1,4 @@
-/**
- * Reads lines from a terminal, with history and completion.
- */
+/** Reads lines from a terminal, with history and completion. */
 
 export type LineRequest = {
   readonly prompt: string;

@@ -1,9 +1,8 @@
-/**
- * The Process port, implemented with the operating system.
- */
+/** The Process port, implemented with the operating system. */
 
 import process, { cpuUsage } from "node:process";
 import type { Process } from "../../base/mod.ts";
+import { isGranted, tryOrUndefined } from "../calls.ts";
 import { controlGroupLimits } from "./control_group.ts";
 import { beginCollection, returnMemory } from "../workarounds/memory.ts";
 
@@ -57,20 +56,13 @@ function tryFiles(enough: number): { readonly count: number; readonly error?: un
   }
 }
 
-/** A program that embeds a node may lack a permission. A prompt for it would stop the node. */
-function isGranted(permission: Deno.PermissionDescriptor): boolean {
-  return Deno.permissions.querySync(permission).state === "granted";
-}
-
 function countOpenFiles(): number | undefined {
   if (!isGranted({ name: "read", path: "/proc/self/fd" })) return undefined;
-  try {
+  return tryOrUndefined(() => {
     // Since Linux 6.2 this is their number, which saves listing thousands of connections.
     const { size } = Deno.statSync("/proc/self/fd");
     if (size > 0) return size;
     // One of them is the directory itself, which is open for this call.
     return [...Deno.readDirSync("/proc/self/fd")].length - 1;
-  } catch {
-    return undefined;
-  }
+  });
 }

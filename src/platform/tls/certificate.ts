@@ -152,10 +152,7 @@ export type ChainLink = {
   /** How many intermediate authorities may follow this certificate in a chain. */
   readonly pathLengthMax: number;
   readonly constrainsNames: boolean;
-  /**
-   * The certificate is X.509 v3, allows client authentication, and has no unknown critical
-   * extension.
-   */
+  /** True for X.509 v3 with client authentication allowed and no unknown critical extension. */
   readonly isForClients: boolean;
   /** Verifies the signature. Returns "unknown" if the issuer's key is too long for Web Crypto. */
   isSignedBy(issuer: ChainLink): Promise<boolean | "unknown">;
@@ -164,9 +161,7 @@ export type ChainLink = {
 const BASIC_CONSTRAINTS = "2.5.29.19";
 const NAME_CONSTRAINTS = "2.5.29.30";
 const PURPOSES = "2.5.29.37";
-/**
- * The OIDs of key usage, alternative names, basic and name constraints, CRLs and extended usage.
- */
+/** The OIDs of key usage, alternative names, both constraints, CRLs and extended key usage. */
 const KNOWN_EXTENSION = /^2\.5\.29\.(15|17|19|30|31|37)$/;
 const RSA_BITS = { min: 2_048, max: 4_096 };
 

@@ -9,9 +9,7 @@ type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 export type StoreAccess = {
   /** `fetch` with the public certificate authorities, which the program otherwise does not trust. */
   readonly web: WebFetch;
-  /**
-   * Returns a `fetch` that trusts only the authorities in this PEM text, or why they are invalid.
-   */
+  /** Returns a `fetch` that trusts only these authorities (PEM), or why they are invalid. */
   readonly webTrusting: (authorities: string) => Result<WebFetch, string>;
   readonly variables: Readonly<Record<string, string>>;
   readonly home: string | undefined;

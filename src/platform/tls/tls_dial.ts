@@ -9,6 +9,7 @@ import {
   type Result,
   type TlsTrust,
 } from "../../base/mod.ts";
+import { withTimeout } from "../calls.ts";
 import { mapErrors, TcpConnection } from "../net/network.ts";
 import { type DenoTlsOptions, denoTlsOptions } from "./tls_fetch.ts";
 
@@ -21,9 +22,7 @@ const TLS_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/corrupt message/, "it does not speak TLS"],
 ];
 
-/**
- * Returns a function that dials with TLS, or an error that names the invalid certificate or key.
- */
+/** Returns a function that dials with TLS, or which certificate or key is invalid. */
 export function tlsDialer(
   trust: TlsTrust & { readonly authorities: string },
 ): Result<Network["dial"], string> {
@@ -37,21 +36,20 @@ async function dial(address: Address, timeoutMs: number, tls: DenoTlsOptions): P
   // `Deno.startTls` takes no client certificate, and `Deno.connectTls` takes no abort signal.
   const { host: hostname, port } = address;
   const dialing = Deno.connectTls({ hostname, port, alpnProtocols: ["h2"], ...tls });
-  const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
-    late.reject(new NetworkError("timeout", `no answer within ${timeoutMs / 1000} s`));
-    dialing.then((connection) => connection.close(), () => {});
-  }, timeoutMs);
   try {
-    return new TcpConnection(await Promise.race([dialing, late.promise]), reworded);
-  } finally {
-    clearTimeout(timer);
+    const connection = await withTimeout(
+      dialing,
+      timeoutMs,
+      `no answer within ${timeoutMs / 1000} s`,
+    );
+    return new TcpConnection(connection, reworded);
+  } catch (error) {
+    dialing.then((late) => late.close(), () => {});
+    throw error;
   }
 }
 
-/**
- * Explains TLS errors here, because the default text in `network.ts` is about the keys of nodes.
- */
+/** Explains TLS errors, because the default text in `network.ts` is about the keys of nodes. */
 function reworded(error: unknown): unknown {
   if (!(error instanceof Deno.errors.InvalidData)) return error;
   const [, says] = TLS_FAILURES.find(([pattern]) => pattern.test(error.message)) ?? [];

@@ -1,6 +1,4 @@
-/**
- * `fetch` with TLS, for given authorities and with an optional client certificate.
- */
+/** `fetch` with TLS, for given authorities and with an optional client certificate. */
 
 import { err, ok, type Result, type TlsTrust } from "../../base/mod.ts";
 import {
@@ -17,9 +15,7 @@ export type DenoTlsOptions = {
   readonly key?: string;
 };
 
-/**
- * Returns a `fetch` with these TLS settings, or an error that names the invalid certificate or key.
- */
+/** Returns a `fetch` with these TLS settings, or which certificate or key is invalid. */
 export function tlsFetch(trust: TlsTrust): Result<typeof fetch, string> {
   const tls = denoTlsOptions(trust);
   if (!tls.ok) return tls;

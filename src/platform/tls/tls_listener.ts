@@ -109,10 +109,7 @@ function trustOf({ issued, clientAuthorities }: TlsCredentials, before?: Trust):
   };
 }
 
-/**
- * Tries `issued` first, so that a revoked certificate stays revoked if its authority is in both
- * sets.
- */
+/** Tries `issued` first, so that revocation also holds if an authority is in both sets. */
 async function verify(
   { issued, others }: Trust,
   own: ChainLink,

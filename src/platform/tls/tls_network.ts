@@ -1,9 +1,10 @@
 /**
- * The TlsNetwork port. The code for listening and for `faults` is loaded on demand. Commands, and
- * nodes without TLS, save the memory and the time.
+ * The two ports for TLS: TlsNetwork for clients, who check the server's name, and SecureNetwork for
+ * links between nodes, which check one pinned key. Most of their code is loaded on demand, which
+ * saves commands and nodes without TLS the memory and the time.
  */
 
-import { err, type TlsNetwork } from "../../base/mod.ts";
+import { err, type SecureNetwork, type TlsNetwork } from "../../base/mod.ts";
 import { checkAuthorities, checkPair } from "./tls_credentials.ts";
 
 export const tlsNetwork: TlsNetwork = {
@@ -21,5 +22,18 @@ export const tlsNetwork: TlsNetwork = {
   listen: async (address, options) => {
     const { listenForClients } = await import("./tls_listener.ts");
     return await listenForClients(address, options);
+  },
+};
+
+export const secureNetwork: SecureNetwork = {
+  as: (privateKeyPem) => {
+    const endpoint = import("./tls_endpoint.ts").then(({ TlsEndpoint }) =>
+      new TlsEndpoint(privateKeyPem)
+    );
+    return {
+      listen: async (address, options) => (await endpoint).listen(address, options),
+      use: async (pem) => (await endpoint).use(pem),
+      dial: async (address, timeoutMs, key) => (await endpoint).dial(address, timeoutMs, key),
+    };
   },
 };

@@ -39,10 +39,7 @@ export function keepAccepting(server: Server): () => void {
   return () => clearInterval(retries);
 }
 
-/**
- * Makes it safe to destroy `socket` at any time. If `waits` returns true, that is delayed by a
- * turn.
- */
+/** Makes `socket` safe to destroy at any time. If `waits` returns true, that waits a turn. */
 export function guardSocket(socket: Socket, waits?: () => boolean): void {
   const { destroy } = socket;
   const destroyNow: Socket["destroy"] = (error) => {

@@ -1,8 +1,7 @@
-/**
- * Workarounds for `Deno.startTls`, which cannot cancel a handshake or show the peer's certificate.
- */
+/** `Deno.startTls` can neither cancel a handshake nor show the peer's certificate. */
 
 import { type Address, NetworkError } from "../../base/mod.ts";
+import { withTimeout } from "../calls.ts";
 import { guardSocket } from "./sockets.ts";
 
 /**
@@ -15,15 +14,11 @@ export async function probeTls({ host, port }: Address, timeoutMs: number): Prom
   const { connect } = await import("node:tls");
   const socket = connect({ host, port, rejectUnauthorized: false });
   guardSocket(socket);
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const late = () => reject(new NetworkError("timeout", `no answer within ${timeoutMs} ms`));
-  const timer = setTimeout(late, timeoutMs);
   // After any other failure, the real attempt finds out what is wrong.
-  socket.on("secureConnect", resolve).on("close", () => resolve());
-  await promise.finally(() => {
-    clearTimeout(timer);
-    socket.destroy();
-  });
+  const ended = new Promise((resolve) => socket.on("secureConnect", resolve).on("close", resolve));
+  await withTimeout(ended, timeoutMs, `no answer within ${timeoutMs} ms`).finally(() =>
+    socket.destroy()
+  );
 }
 
 /** The certificate of the other side, as DER. The runtime has no public function for this. */

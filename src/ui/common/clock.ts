@@ -2,8 +2,13 @@
 
 import { useEffect, useReducer } from "preact/hooks";
 
+/** Returns a counter, and a function that raises it and so renders the component again. */
+export function useCounter(): [number, () => void] {
+  return useReducer<number, void>((count) => count + 1, 0);
+}
+
 export function useIsVisible(): boolean {
-  const [, update] = useReducer<number, unknown>((count) => count + 1, 0);
+  const [, update] = useCounter();
   useEffect(() => {
     document.addEventListener("visibilitychange", update);
     return () => document.removeEventListener("visibilitychange", update);
@@ -13,7 +18,7 @@ export function useIsVisible(): boolean {
 
 /** Renders the component every second. The wall clock also counts while the machine sleeps. */
 export function useNowMs(): number {
-  const [, update] = useReducer<number, unknown>((count) => count + 1, 0);
+  const [, update] = useCounter();
   const isVisible = useIsVisible();
   useEffect(() => {
     if (!isVisible) return;

@@ -99,3 +99,11 @@ export function useFocus<T extends HTMLElement>(): { current: T | null } {
   useEffect(() => element.current?.focus(), []);
   return element;
 }
+
+export function TableHead({ names }: { readonly names: readonly string[] }): VNode {
+  return (
+    <thead>
+      <tr>{names.map((name) => <th key={name} scope="col">{name}</th>)}</tr>
+    </thead>
+  );
+}

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect, useMemo, useReducer, useRef } from "preact/hooks";
 import { printedKey } from "../../base/mod.ts";
-import { useIsVisible } from "../common/clock.ts";
+import { useCounter, useIsVisible } from "../common/clock.ts";
 import { keyText, parseTypedKey } from "../common/key_text.ts";
 import { Card, ErrorNotice } from "../common/parts.tsx";
 import { POLL_MS } from "../common/poll.ts";
@@ -23,7 +23,7 @@ type Props = {
 
 export function Changes({ reader, route, onChange }: Props): VNode {
   const { prefix = "" } = route;
-  const [, render] = useReducer<number, void>((count) => count + 1, 0);
+  const [, render] = useCounter();
   const [isHeld, toggleHeld] = useReducer<boolean, unknown>((is) => !is, false);
   const feed = useMemo(() => new ChangeFeed(render), [prefix]);
   const canWatch = useIsVisible() && !reader.isPaused && reader.consistency !== "stale";

@@ -1,8 +1,9 @@
 /** The key browser: the list, the chosen key, and the latest changes. */
 
 import type { VNode } from "preact";
-import { useEffect, useReducer, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { EMPTY, printedKey } from "../../base/mod.ts";
+import { useCounter } from "../common/clock.ts";
 import { Card } from "../common/parts.tsx";
 import { navigate, type Route } from "../common/route.ts";
 import { Changes } from "./changes.tsx";
@@ -12,7 +13,7 @@ import { KeyList } from "./list.tsx";
 import type { Reader } from "../common/reader.ts";
 
 export function Keys({ reader, route }: { readonly reader: Reader; readonly route: Route }): VNode {
-  const [changes, noteChange] = useReducer<number, void>((count) => count + 1, 0);
+  const [changes, noteChange] = useCounter();
   const [isCreating, setIsCreating] = useState(false);
   const { key } = route;
   useEffect(() => setIsCreating(false), [key]);

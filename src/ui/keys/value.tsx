@@ -86,10 +86,7 @@ function partText(
   return hexDump(bytes.subarray(offset, end), { offset, columns });
 }
 
-/**
- * Downloads the value as plain bytes, so that the browser never renders it as a page of this
- * origin.
- */
+/** Downloads as plain bytes, so that the browser never renders the value as a web page. */
 function download(name: string, value: Uint8Array): void {
   const link = document.createElement("a");
   const blob = new Blob([value as BlobPart], { type: "application/octet-stream" });

@@ -8,10 +8,7 @@ export const WHOLE_BYTES_MAX = 128 * 1_024;
 const INDENT_MAX = 20;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 
-/**
- * Indents JSON, or returns null for other values. It edits the text, because parsing rounds
- * numbers.
- */
+/** Indents JSON as text, because parsing would round numbers. Returns null for other values. */
 export function indentedJson(value: Uint8Array): string | null {
   const text = value.length <= WHOLE_BYTES_MAX ? fromUtf8(value) : null;
   if (!text?.ok || !isJson(text.value)) return null;
@@ -70,9 +67,7 @@ export function fromHexText(text: string): Uint8Array | null {
   return Uint8Array.from(words.join("").match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/**
- * The value as text, or null if a text field would hide or change parts, such as carriage returns.
- */
+/** The value as text, or null if a text field would hide or change any part of it. */
 export function editableText(value: Uint8Array): string | null {
   const text = fromUtf8(value);
   const isKept = text.ok && !text.value.includes("\r") && terminalText(value) === text.value &&

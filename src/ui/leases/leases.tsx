@@ -6,7 +6,7 @@ import { printedKey } from "../../base/mod.ts";
 import type { LeaseView } from "../../client/mod.ts";
 import { countText, durationText, pluralText } from "../common/format.ts";
 import { keyText } from "../common/key_text.ts";
-import { Card, ErrorNotice } from "../common/parts.tsx";
+import { Card, ErrorNotice, TableHead } from "../common/parts.tsx";
 import { usePoll } from "../common/poll.ts";
 import { READ_PAUSE_MS, type Reader } from "../common/reader.ts";
 import { linkTo, navigateInPlace, type Route } from "../common/route.ts";
@@ -57,13 +57,7 @@ export function Leases(
         )}
         {value !== undefined && value.leases.length > 0 && (
           <table>
-            <thead>
-              <tr>
-                <th scope="col">Lease</th>
-                <th scope="col">Time left</th>
-                <th scope="col">Keys</th>
-              </tr>
-            </thead>
+            <TableHead names={["Lease", "Time left", "Keys"]} />
             <tbody>{value.leases.map((lease) => <LeaseRow key={lease.id} lease={lease} />)}</tbody>
           </table>
         )}
@@ -95,14 +89,7 @@ export function Leases(
         {value?.locks.length === 0 && <p class="quiet">None is held.</p>}
         {value !== undefined && value.locks.length > 0 && (
           <table>
-            <thead>
-              <tr>
-                <th scope="col">Lock</th>
-                <th scope="col">Held by lease</th>
-                <th scope="col">Fencing token</th>
-                <th scope="col">Waiting</th>
-              </tr>
-            </thead>
+            <TableHead names={["Lock", "Held by lease", "Fencing token", "Waiting"]} />
             <tbody>
               {value.locks.map((lock) => <LockRow key={printedKey(lock.prefix)} lock={lock} />)}
             </tbody>

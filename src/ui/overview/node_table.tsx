@@ -3,7 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { bytesText } from "../../base/mod.ts";
 import { countText, durationText, roundedText } from "../common/format.ts";
-import { StatusIcon } from "../common/parts.tsx";
+import { StatusIcon, TableHead } from "../common/parts.tsx";
 import type { ShownMember } from "./members.ts";
 
 /** Nodes that are down or older report nothing for some columns. */
@@ -27,11 +27,7 @@ const COLUMNS: Readonly<Record<string, (member: ShownMember) => ComponentChildre
 export function NodeTable({ members }: { readonly members: readonly ShownMember[] }): VNode {
   return (
     <table>
-      <thead>
-        <tr>
-          {["Node", ...Object.keys(COLUMNS)].map((name) => <th key={name} scope="col">{name}</th>)}
-        </tr>
-      </thead>
+      <TableHead names={["Node", ...Object.keys(COLUMNS)]} />
       <tbody>
         {members.map((member) => (
           <tr key={member.id}>
