@@ -120,3 +120,11 @@ testWith("the lowest limit counts, also of groups further up, and may change lat
     }
   }
 });
+
+Deno.test("systemProcess reports the size of buffers beyond 4 GiB", () => {
+  // Buffers that are never written take no memory.
+  const buffers = Array.from({ length: 66 }, () => new ArrayBuffer(2 ** 26));
+  const { bufferBytes } = systemProcess.usage();
+  for (const buffer of buffers) buffer.transfer(0);
+  assert.ok(bufferBytes >= 66 * 2 ** 26, `${bufferBytes} bytes`);
+});

@@ -10,7 +10,7 @@ import tls from "node:tls";
 import { Authority, LOCAL_NAMES } from "../../support/certificates.ts";
 import { pause } from "../../support/wait.ts";
 
-declare const gc: () => void;
+declare const gc: (options?: { type: "minor" }) => void;
 
 const hostname = "127.0.0.1";
 const MIB = 2 ** 20;
@@ -118,6 +118,39 @@ const DEFECTS: Record<string, () => boolean | Promise<boolean>> = {
     gc();
     await pause(1_000);
     return Deno.memoryUsage().rss - before > buffers.length * MIB / 128;
+  },
+  async readsGetNewBuffers() {
+    const server = net.createServer();
+    const accepted = once(server, "connection");
+    const client = await Deno.connect(await listen(server));
+    const [socket] = await accepted;
+    const reads: Uint8Array[] = [];
+    while (reads.length < 20) {
+      const [[bytes]] = await Promise.all([once(socket, "data"), client.write(new Uint8Array(9))]);
+      reads.push(bytes);
+    }
+    // A pooled buffer would be longer than its read, appear twice, or be detached by now.
+    const own = reads.filter(({ buffer, length }) => length > 0 && length === buffer.byteLength);
+    return new Set(own.map(({ buffer }) => buffer)).size === reads.length;
+  },
+  async closedSocketsAreKept() {
+    const server = net.createServer((socket) => socket.pause().destroy());
+    const address = await listen(server);
+    const nativeBytes = () => Deno.memoryUsage().rss - Deno.memoryUsage().heapTotal;
+    const growthPerSocket = async (collect: () => void): Promise<number> => {
+      const before = nativeBytes();
+      for (let closed = 1; closed <= 2_000; closed++) {
+        const ended = once(server, "connection").then(([socket]) => once(socket, "close"));
+        const [client] = await Promise.all([Deno.connect(address), ended]);
+        client.close();
+        if (closed % 200 === 0) collect();
+      }
+      return (nativeBytes() - before) / 2_000;
+    };
+    for (let warmUp = 0; warmUp < 2; warmUp++) await growthPerSocket(() => gc());
+    const withFull = await growthPerSocket(() => gc());
+    const withMinor = await growthPerSocket(() => gc({ type: "minor" }));
+    return withMinor - withFull > 500; // the difference is more than 1,000 bytes on this version
   },
   async abortIsLost() {
     const head = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n";

@@ -15,6 +15,8 @@ const WORKAROUNDS = {
   handshakeCannotBeClosed: "probeTls() in start_tls.ts",
   peerCertificateIsPrivate: "peerCertificateOf() in start_tls.ts",
   freedMemoryIsKept: "the worker of returnMemory() in memory.ts",
+  readsGetNewBuffers: "freeReadBuffer() in memory.ts",
+  closedSocketsAreKept: "socketClosed() in memory.ts",
   emptyWritePanics: "the check for empty writes in net/socket_connection.ts",
   abortIsLost: "base/abortable_body.ts",
   datagramsAreUnstable: "--unstable-net in tools/npm/deno_options.js",
