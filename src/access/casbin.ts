@@ -32,7 +32,7 @@ export async function loadRuleEvaluator(): Promise<RuleEvaluator> {
   return new RuleEvaluator(await import("casbin"));
 }
 
-/** For long prefixes, this takes a fifth of the time of `startsWith`. */
+/** Does what `startsWith` does, in a fifth of the time for long prefixes. */
 export function hasTextPrefix(key: string, prefix: string): boolean {
   return key.slice(0, prefix.length) === prefix;
 }
@@ -52,7 +52,7 @@ export function casbinRowsOf(rules: readonly Rule[]): CasbinRow[] {
   });
 }
 
-/** The caller as a subject. No name of a caller or role has quotes. */
+/** The subject that stands for the caller. It is unique, because no name has quotes. */
 const CALLER = '"caller"';
 
 export class RuleEvaluator {
@@ -78,7 +78,7 @@ export class RuleEvaluator {
       .map((rules) => this.explain(rules, "", "read").allowed);
   }
 
-  /** The decision if matching rules allow, deny, do both or neither. */
+  /** Returns Casbin's decision, given whether any matching rule allows and whether any denies. */
   readonly decide = (isAllowed: boolean, isDenied: boolean): boolean =>
     this.#decisions[(isAllowed ? 1 : 0) + (isDenied ? 2 : 0)] as boolean;
 

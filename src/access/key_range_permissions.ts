@@ -12,13 +12,13 @@
 import { latin1Bytes, partitionPoint } from "../base/mod.ts";
 import { hasTextPrefix } from "./casbin.ts";
 
-/** The keys from `start` up to `end`, without `end` itself. Null: up to the last key. */
+/** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper limit. */
 export type AllowedRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
 /** The prefixes of all rules for the caller and the action. */
 type Prefixes = { readonly allow: readonly string[]; readonly deny: readonly string[] };
 
-/** Whether a key is allowed, if rules allow it, deny it, do both or neither. */
+/** Decides on a key, given whether any matching rule allows it and whether any denies it. */
 type Decide = (isAllowed: boolean, isDenied: boolean) => boolean;
 
 export class KeyRangePermissions {
@@ -38,9 +38,7 @@ export class KeyRangePermissions {
     return this.#decide(this.#allow.has(key), this.#deny.has(key));
   }
 
-  /**
-   * Whether all keys from `start` up to `end` are allowed, without `end`. Null: up to the last key.
-   */
+  /** Whether all keys from `start` up to, but without, `end` are allowed. A null `end` is no limit. */
   allowsAll(start: string, end: string | null): boolean {
     const { bounds } = this;
     const first = boundAt(start);
@@ -49,7 +47,7 @@ export class KeyRangePermissions {
       (next === undefined || end !== null && compare(boundAt(end), next) <= 0);
   }
 
-  /** The allowed ranges, in order. They do not touch. */
+  /** The allowed ranges in ascending order. Adjacent ranges are merged. */
   get ranges(): readonly AllowedRange[] {
     return this.#ranges ??= this.bounds.flatMap((start, at) =>
       at % 2 === 1 ? [] : [new BoundedRange(start, this.bounds[at + 1])]
@@ -57,8 +55,8 @@ export class KeyRangePermissions {
   }
 
   /**
-   * Boundaries between ranges. The first starts an allowed range, the second ends it, and so on. They
-   * are equal if and only if the allowed keys are.
+   * The boundaries of the allowed ranges: the first starts a range, the second ends it, and so on.
+   * Two callers have equal boundaries exactly if they are allowed the same keys.
    */
   get bounds(): readonly KeyBoundary[] {
     return this.#bounds ??= this.#findBounds();
@@ -71,7 +69,7 @@ export class KeyRangePermissions {
     for (let at: KeyBoundary | undefined = boundAt(""); at !== undefined;) {
       while (isUpTo(allow[allowAt], at)) allowAt++;
       while (isUpTo(deny[denyAt], at)) denyAt++;
-      // After an odd number of ends, a key is within a prefix.
+      // A key that follows an odd number of starts and ends is within a prefix.
       const isAllowed = this.#decide(allowAt % 2 === 1, denyAt % 2 === 1);
       if (isAllowed !== (bounds.length % 2 === 1)) bounds.push(at);
       const [a, b]: (KeyBoundary | undefined)[] = [allow[allowAt], deny[denyAt]];
@@ -82,8 +80,8 @@ export class KeyRangePermissions {
 }
 
 /**
- * A key without its last character, and the code of that character; -1 for the empty key. So the end
- * of a prefix is not a copy of it.
+ * A key, split into its last character code (-1 for the empty key) and the text before it. This
+ * form can express the end of a prefix without copying the prefix.
  */
 export type KeyBoundary = { readonly head: string; readonly last: number };
 
@@ -93,7 +91,7 @@ function boundAt(key: string): KeyBoundary {
     : { head: key.slice(0, -1), last: key.charCodeAt(key.length - 1) };
 }
 
-/** The first key after all that begin with `prefix`. Null: there is none. */
+/** The first key after all keys that begin with `prefix`, or null if there is none. */
 function endOf(prefix: string): KeyBoundary | null {
   let at = prefix.length - 1;
   while (at >= 0 && prefix.charCodeAt(at) === 0xff) at--;
@@ -119,7 +117,7 @@ export function sameBounds(a: readonly KeyBoundary[], b: readonly KeyBoundary[])
       a.every(({ head, last }, at) => last === b[at]?.last && head === b[at]?.head);
 }
 
-/** Converts its bounds to bytes when they are needed. */
+/** A range that converts its boundaries to bytes only when they are needed. */
 class BoundedRange implements AllowedRange {
   readonly #bounds: readonly [start: KeyBoundary, end: KeyBoundary | undefined];
   #start: Uint8Array | undefined;

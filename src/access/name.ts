@@ -1,6 +1,6 @@
 /**
- * The names of callers. That of a certificate can be almost any text, so it has one spelling, which
- * rules, logs and errors all use: whatever separates fields or cannot be seen is escaped as in a URL,
+ * The names of callers. The name in a certificate can be almost any text, so it gets one canonical
+ * spelling for rules, logs and errors: separators and invisible characters are escaped as in a URL,
  * as in `Doe%2C Jane`.
  *
  * Invariant: different common names have different spellings. So they are not normalised, which would
@@ -11,11 +11,11 @@ import { err, limits, ok, type Result, utf8 } from "../base/mod.ts";
 
 /** Names of tokens and roles. They need no escape in logs and on command lines. */
 const PLAIN = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/;
-/** Roles and the operator, also with the mistakes that people make when they mean a role. */
+/** Matches the names reserved for roles and the operator, including likely typos of `role:`. */
 const RESERVED = /^((role|keva) *:|operator of )/i;
 const CONTROL = /[\p{Cc}\p{Cs}\u2028\u2029]/u;
 const INVISIBLE = /(?! )[\p{Cf}\p{Z}]/u;
-/** A single `*` would look like a rule for everybody. */
+/** The characters to escape. A lone `*` is escaped because it would look like a wildcard. */
 const ESCAPED = /[%,;"]|(?! )[\p{C}\p{Z}]|^ | $|^\*$/gu;
 const NOT_ASCII = /[^ -~]+/g;
 
@@ -24,14 +24,14 @@ export function isPlainName(text: string): boolean {
   return PLAIN.test(text);
 }
 
-/** Whether `text` is the spelling of some caller's name. */
+/** Whether `text` is a caller's name in its canonical spelling. */
 export function isCallerName(text: string): boolean {
   if (isPlainName(text)) return true;
   const parsed = parseCallerName(text);
   return parsed.ok && parsed.value === text;
 }
 
-/** The spelling of a common name, or a clause that says why it cannot be a caller's. */
+/** The canonical spelling of a certificate's common name, or why it is not a valid name. */
 export function callerName(commonName: string): Result<string, string> {
   if (commonName === "") return err("it is empty");
   if (CONTROL.test(commonName)) return err("it has a line break or another control character");
@@ -67,7 +67,7 @@ export function parseCallerName(text: string): Result<string, string> {
 
 function spelling(name: string): string {
   const text = name.replace(ESCAPED, escaped);
-  // Otherwise it would look like the name in normal form.
+  // Unescaped, a name that is not in Unicode's normal form would look like the name that is.
   return text === text.normalize() ? text : text.replace(NOT_ASCII, escaped);
 }
 

@@ -4,6 +4,9 @@
  * Rules apply to prefixes, so the matching rules are found by search, among those for the caller's
  * name and roles. Casbin is asked once for each combination: rules allow, deny, do both or neither.
  * To explain a decision, it is asked again with the matching rules.
+ *
+ * One decision of Casbin takes 18 µs with ten rules, and 1 ms with a thousand, so results are
+ * cached. A change of the policy replaces this object, and so clears the cache.
  */
 
 import { latin1Text, limits } from "../base/mod.ts";
@@ -23,16 +26,13 @@ type Rows = ReadonlyMap<string, readonly CasbinRow[]>;
 export class Permissions {
   readonly #evaluator: RuleEvaluator;
   readonly #rows: readonly CasbinRow[];
-  /** The rows by subject. */
+  /** The rules in Casbin's form, grouped by the name or role that they apply to. */
   readonly #rowsOf: Rows;
   /** The role subjects that rules give to each name. */
   readonly #rolesOf: ReadonlyMap<string, readonly string[]>;
-  /**
-   * Permissions by the caller's subjects. Many callers have the same roles and no rules of their
-   * own.
-   */
+  /** Caches permissions by names and roles, because many callers have only roles, and the same ones. */
   readonly #known = new Map<string, CallerPermissions>();
-  /** The same by the caller's object, which is mostly reused. */
+  /** Caches permissions by the caller object, which most requests reuse. */
   readonly #ofCaller = new WeakMap<CallerNames, CallerPermissions>();
 
   constructor(evaluator: RuleEvaluator, rules: readonly Rule[]) {
@@ -86,7 +86,8 @@ export class Permissions {
 
   /** The subjects that have rules and apply to the caller, sorted and without duplicates. */
   #subjectsOf({ name, roles }: CallerNames): string[] {
-    // Other text could be equal to another subject, such as a role.
+    // A name that is not in canonical spelling could be mistaken for another subject, such as a
+    // role.
     const own = name !== null && isCallerName(name) ? [name, ...this.#rolesOf.get(name) ?? []] : [];
     const all = new Set([...own, ...roles.filter(isPlainName).map(roleSubject)]);
     return [...all].filter((subject) => this.#rowsOf.has(subject)).sort();
@@ -109,9 +110,7 @@ class CallerPermissions {
     return this.#of(action).allows(key === undefined ? "" : latin1Text(key));
   }
 
-  /**
-   * Whether all keys from `start` up to `end` are allowed, without `end`. Null: up to the last key.
-   */
+  /** Whether all keys from `start` up to, but without, `end` are allowed. A null `end` is no limit. */
   allowsAll(action: Action, start: Uint8Array, end: Uint8Array | null): boolean {
     return this.#of(action).allowsAll(latin1Text(start), end === null ? null : latin1Text(end));
   }
@@ -121,7 +120,7 @@ class CallerPermissions {
     return this.#of(action).ranges;
   }
 
-  /** The boundaries of these ranges; see {@link sameBounds}. */
+  /** The boundaries of the allowed ranges, which {@link sameBounds} compares. */
   bounds(action: Action): readonly KeyBoundary[] {
     return this.#of(action).bounds;
   }

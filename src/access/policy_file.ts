@@ -6,16 +6,16 @@
 import { decodeTextFile, type Disk, DiskError, err, limits, ok, type Result } from "../base/mod.ts";
 import { parseRule, type Rule, ruleFields, ruleText } from "./rule.ts";
 
-/** A rule and its place, such as `policy.csv:3`. */
+/** A rule and where it was defined, such as `policy.csv:3`. */
 export type SourcedRule = { readonly rule: Rule; readonly source: string };
 
-/** After so many errors, the others are probably of the same kind. */
+/** Parsing stops after this many errors, because the others are probably of the same kind. */
 const ERRORS_SHOWN_MAX = 10;
 
 /** Column names of Casbin, of its database adapters, and common ones. None of them is an action. */
 const COLUMN =
   /^(p|p_?type|type|kind|v\d|sub|subject|user|name|obj|object|key|prefix|path|resource|act|action|permission|eft|effect)$/i;
-/** Tells Excel which separator the file uses. */
+/** Matches a line such as `sep=;`, which tells Excel the separator of the file. */
 const SEPARATOR_LINE = /^"?sep=.?"?$/i;
 
 /** All rules, or the errors: one sentence on each line, with file and line number. */

@@ -35,9 +35,9 @@ export type Rule =
   | {
     readonly kind: "permission";
     readonly subject: string;
-    /** One character per byte. Empty: all keys. */
+    /** The key prefix, with one character per byte. The empty prefix matches all keys. */
     readonly prefix: string;
-    /** The word as it was written. */
+    /** The action as it was written in the rule, such as `consume`. */
     readonly word: string;
     readonly actions: readonly Action[];
     readonly effect: Effect;
@@ -55,12 +55,12 @@ export function hasPlainNames(rule: Rule): boolean {
     : rule.subject.startsWith(ROLE) || isPlainName(rule.subject);
 }
 
-/** The subject for a role. */
+/** How a role is written in rules: `role:NAME`. */
 export function roleSubject(role: string): string {
   return ROLE + role;
 }
 
-/** The rule on one line, or one sentence that says what is wrong. */
+/** Parses one line of a policy. An error is one sentence that says what is wrong. */
 export function parseRule(line: string): Result<Rule, string> {
   if (line.length > limits.policyRuleBytesMax) {
     return err(`a rule has at most ${limits.policyRuleBytesMax} characters`);
@@ -164,7 +164,7 @@ function parsePrefix(text: string): Result<string, string> {
     : err(`a key prefix has at most ${limits.keyBytesMax} bytes`);
 }
 
-/** The rule as one line. Equal for rules with equal fields. */
+/** Formats a rule as one line. Rules with equal fields give the same text. */
 export function ruleText(rule: Rule): string {
   if (rule.kind === "role") return `g, ${rule.name}, ${roleSubject(rule.role)}`;
   const { subject, prefix, word, effect } = rule;

@@ -8,7 +8,7 @@
 import { err, ok, type Result } from "../base/mod.ts";
 import { parsePublicKey, type PublicKey } from "./public_key.ts";
 
-/** The largest file that is read. */
+/** The size limit for a file of authorised keys. */
 export const AUTHORISED_KEYS_BYTES_MAX = 1024 * 1024;
 
 export type AuthorisedKey = {
@@ -43,12 +43,12 @@ export function parseAuthorisedKeys(
   return errors.length === 0 ? ok([...keys.values()]) : err(errors);
 }
 
-/** The first word of the comment. The rest is free text. */
+/** The node's identity is the first word of the key's comment. The rest is free text. */
 function nodeOf({ comment }: PublicKey): string {
   return comment.split(/\s/, 1)[0] as string;
 }
 
-/** `before` is an earlier line with the same key, if there is one. */
+/** Returns why a key is refused, or null. `before` is an earlier line with the same key. */
 function objection(key: PublicKey, before: AuthorisedKey | undefined): string | null {
   if (key.comment === "") return "the identity of the node is missing after the key";
   if (before === undefined || before.node === nodeOf(key)) return null;

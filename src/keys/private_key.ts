@@ -6,10 +6,10 @@
 import { concat, err, hex, ok, parsePem, pemText, type Result } from "../base/mod.ts";
 import { ED25519, KEY_BYTES, SshReader } from "./ssh_wire.ts";
 
-/** The largest file that is read. */
+/** The size limit for a file with a private key. */
 export const PRIVATE_KEY_BYTES_MAX = 16 * 1024;
 
-/** OneAsymmetricKey, version 1 or 2, algorithm 1.3.101.112, and the seed in two OCTET STRINGs. */
+/** Matches an Ed25519 key in PKCS#8 (version 1 or 2) as hexadecimal DER, and captures its seed. */
 const PKCS8 = /^30[0-9a-f]{2}02010[01]300506032b657004220420([0-9a-f]{64})/;
 const PKCS8_HEAD = Uint8Array.fromHex("302e020100300506032b657004220420");
 const OPENSSH_MAGIC = "openssh-key-v1\0";
@@ -18,7 +18,7 @@ export function privateKeyPem(seed: Uint8Array): string {
   return pemText({ label: "PRIVATE KEY", bytes: concat([PKCS8_HEAD, seed]), encrypted: false });
 }
 
-/** The seed, or an error, which never contains a part of the file. */
+/** Returns the 32-byte seed of the key. An error never quotes the file, which is secret. */
 export function parsePrivateKey(text: string): Result<Uint8Array, string> {
   const blocks = parsePem(text);
   if (!blocks.ok) return blocks;

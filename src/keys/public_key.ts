@@ -13,7 +13,7 @@ import {
 import { ED25519, KEY_BYTES, SshReader, sshString } from "./ssh_wire.ts";
 
 export type PublicKey = {
-  /** 32 bytes. */
+  /** The raw Ed25519 key, which has 32 bytes. */
   readonly bytes: Uint8Array;
   /** The text after the key, which may be empty. In a list of authorised keys it names the node. */
   readonly comment: string;

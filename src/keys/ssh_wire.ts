@@ -15,7 +15,7 @@ export class SshReader {
     return this.#at === this.#bytes.length;
   }
 
-  /** Undefined when fewer than `length` bytes are left. */
+  /** Reads the next `length` bytes. Returns undefined if fewer are left. */
   take(length: number): Uint8Array | undefined {
     if (length > this.#bytes.length - this.#at) return undefined;
     this.#at += length;

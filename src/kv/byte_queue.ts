@@ -3,19 +3,20 @@
  * shared chunks, because an object per element would take more memory than its bytes, and time in
  * garbage collection. There is nothing between two elements, so many can be copied at once.
  *
- * Invariant S6 holds here too: written bytes never change, so views and frozen queues stay valid.
+ * Invariant S6 of `items/slabs.ts` holds here too: written bytes never change, so views and frozen
+ * queues stay valid.
  */
 
 import { assert } from "../base/mod.ts";
 
 const CHUNK_BYTES = 64 * 1024;
-/** The length of the element that begins at `at`. */
+/** Returns the length of the element that begins at offset `at` of `bytes`. */
 export type LengthAt = (bytes: Uint8Array, at: number) => number;
 
 /** Consecutive elements, as views of the chunks that contain them. */
 export type ElementBatch = { readonly count: number; readonly parts: readonly Uint8Array[] };
 
-/** The position of an element. Positions increase and are never reused. */
+/** The position of an element in the queue. Positions increase and are never reused. */
 export type QueuePosition = number;
 
 type Chunk = { readonly bytes: Uint8Array; used: number };
@@ -82,8 +83,8 @@ export class ByteQueue {
   }
 
   /**
-   * All present elements, in runs of at most `bytesMax` or one element. Later changes of the queue
-   * do not affect them. Where a run ends depends on the elements only, not on the chunks, so that
+   * Returns all present elements, in batches of at most `bytesMax` or a single larger element.
+   * Later changes of the queue do not affect them. The batches do not depend on the chunks, so that
    * all nodes write the same snapshot.
    */
   frozen(bytesMax: number): Iterable<ElementBatch> {

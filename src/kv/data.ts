@@ -1,6 +1,6 @@
 /**
  * The replicated data: items with their expiry times, leases, records, and remembered requests.
- * `store.ts` changes it by applying commands, and `snapshot/loader.ts` fills it from snapshot data.
+ * `store.ts` changes it by applying commands, and `snapshot/loader.ts` fills it from a snapshot.
  */
 
 import { type Hash, invariant, limits } from "../base/mod.ts";
@@ -17,7 +17,10 @@ import { NO_SLOT, type Slot } from "./items/slots.ts";
 import type { Item, LeaseId } from "./types.ts";
 import { Views } from "./items/views.ts";
 
-/** The digest of all data. Items and expiry times are given by their digests, as snapshot data is checked without them. */
+/**
+ * The digest of the whole state. Items and expiry times are passed as digests, because a snapshot
+ * is checked without loading them.
+ */
 export function digestOf(
   data: Pick<
     ReplicatedData,
@@ -44,7 +47,7 @@ export class ReplicatedData {
   timeMs = 0;
   /** Clients of etcd's API cannot read or watch revisions before this one. */
   compacted = 0;
-  /** Whether `put` counts the writes of an item. Otherwise it stores the counts that it is given. */
+  /** Whether `put` increments the version of an item. Otherwise it stores the version that it gets. */
   isCounting = false;
   /** Items and expiry times can be read here. Only the methods of this class may change them. */
   readonly items: Pick<Items, "sizeBytes" | "unusedBytes" | "range" | "count" | "deferOrder">;
@@ -55,7 +58,7 @@ export class ReplicatedData {
   readonly leases: Leases;
   /** Called when an item was stored or deleted. */
   onChange: (item: StoredItem | null, previous: StoredItem | null) => void = () => {};
-  /** The number of items that only snapshot data of level 3 can contain. */
+  /** The number of items with a version above 1 or a lease, which need the format of level 3. */
   #countedItems = 0;
   #usedBytes = 0;
   readonly #hash: Hash;
@@ -79,7 +82,7 @@ export class ReplicatedData {
     return this.#items.size;
   }
 
-  /** What the items count towards the quota. Unlike `sizeBytes`, it is the same on all nodes. */
+  /** The bytes that count towards the quota. Unlike the memory in use, all nodes agree on them. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
@@ -89,7 +92,10 @@ export class ReplicatedData {
     return slot === NO_SLOT ? undefined : this.#items.at(slot);
   }
 
-  /** Returns whether the key had an item. The value must not change any more. */
+  /**
+   * Stores an item, and returns whether the key had one. The caller must not change the value
+   * later.
+   */
   put(key: Uint8Array, item: Item): boolean {
     const { value, contentType, revision, lease } = item;
     const keyCheck = this.#hash.crc32(key);
@@ -110,7 +116,7 @@ export class ReplicatedData {
     return previous !== null;
   }
 
-  /** Returns whether the key had an item. */
+  /** Deletes the item under `key`, and returns whether there was one. */
   delete(key: Uint8Array): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT) return false;
@@ -121,7 +127,7 @@ export class ReplicatedData {
     return true;
   }
 
-  /** See {@link Expiries.beyond}. Change no item while reading them. */
+  /** The items in the order of {@link Expiries.beyond}. Change no item while iterating. */
   *expiringBeyond(timeMs: number, isAscending: boolean): Generator<StoredItem> {
     for (const slot of this.#expiries.beyond(timeMs, isAscending)) yield this.#items.at(slot);
   }
@@ -133,12 +139,12 @@ export class ReplicatedData {
     this.#setLifetime(slot, key, moved(this.#items.expiresMs(slot)), undefined);
   }
 
-  /** 16 hexadecimal digits over all data. All nodes have the same digest at the same index. */
+  /** A checksum of the state, in 16 hexadecimal digits. It is equal on all nodes at the same index. */
   digest(): string {
     return digestOf(this, this.#digest, this.#expiries);
   }
 
-  /** Snapshot data of the present state. Later changes do not affect it, and only they cost memory. */
+  /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
   freeze(): SnapshotData {
     return new SnapshotData({
       applied: this.applied,
@@ -156,7 +162,7 @@ export class ReplicatedData {
     });
   }
 
-  /** Begins to load snapshot data. */
+  /** Sets the applied index and the time of an empty state, as the first step of loading a snapshot. */
   restoreCounters(applied: number, timeMs: number): void {
     invariant("S2", this.applied === 0 && this.size === 0, () => "restoring into a used state");
     this.applied = applied;
@@ -164,7 +170,10 @@ export class ReplicatedData {
     this.records.version = this.records.deletedAt = applied;
   }
 
-  /** Sets the expiry time of a loaded item. False when the item is missing or already has a lifetime. */
+  /**
+   * Sets the expiry time of a loaded item. Returns false if it is missing or has a lifetime
+   * already.
+   */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     const slot = this.#items.find(key);
     if (slot === NO_SLOT || this.#items.expiresMs(slot) !== 0) return false;

@@ -37,9 +37,9 @@ export function levelRecord(level: number, revision: number): StateRecord {
   return LEVEL.toRecord(level, revision);
 }
 
-/** The level that an encoded command sets with {@link raiseLevelCommand}; 0 when it sets none. */
+/** The level that an encoded command raises the cluster to, or 0 for any other command. */
 export function levelSetBy(command: Uint8Array): number {
-  // Decoding all commands is slow.
+  // Decoding every command would be slow, so two bytes rule out most of them.
   if (command[0] !== WRITE || command[FIRST_CHECK_OFFSET] !== RECORD_CHECK) return 0;
   const decoded = decodeCommand(command);
   if (!decoded.ok || !("mutations" in decoded.value)) return 0;

@@ -1,11 +1,11 @@
 /**
  * Layer 1: the replicated state machine.
  *
- * Duty: apply commands (writes and transactions) to an ordered map of items and to records. Items
- * can expire, alone or with a lease, and requests with an idempotency key are applied once. Also
- * the data for snapshots, and the history of changes for watches and for reads of the past.
- * Invariants: pure and deterministic; numbered S1… in the files
- * that maintain them. May import: base.
+ * Duty: apply commands to an ordered map of items, and to records (the cluster's own data, such as
+ * tokens). Items can expire, alone or with a lease, and requests with an idempotency key are
+ * applied once. The folder also writes and loads snapshots, and keeps the history of changes for
+ * watches and for reads of earlier revisions. Invariants: pure and deterministic; numbered S1… in
+ * the files that maintain them. May import: base.
  */
 
 export { actionBytes, forEachStep } from "./commands/action_codec.ts";

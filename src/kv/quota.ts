@@ -7,8 +7,8 @@
  * quota/DIRECTORY  level 4: the quota u64 (bytes) of one member
  * ```
  *
- * The smallest one applies. Records and measure are part of the state, so all nodes refuse the same
- * commands, however much memory they really use.
+ * The smallest quota applies. The quotas and the count of used bytes are part of the state, so all
+ * nodes refuse the same commands, however much memory they really use.
  */
 
 import { latin1Text, limits, utf8 } from "../base/mod.ts";
@@ -19,7 +19,7 @@ import type { Mutation, RecordSource, Write } from "./types.ts";
 export const QUOTA_LEVEL = 3;
 const OWN_RECORDS_LEVEL = 4;
 
-/** In bytes, by data directory. */
+/** The quota of each member in bytes, by the id of its data directory. */
 export type MemberQuotas = ReadonlyMap<string, number>;
 
 type Source = RecordSource & { readonly level: number };
@@ -45,11 +45,11 @@ const OWN = new RecordTable<{ readonly directory: string; readonly bytes: number
   ignoresMalformed: true,
 });
 
-/** For an item's slot and its place in the indexes. Part of the format: all nodes must count alike. */
+/** The overhead that each item counts towards the quota. It is fixed, as all nodes must count alike. */
 const ITEM_BYTES = 64;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
-/** What an item counts towards the quota. */
+/** The bytes that an item counts towards the quota. */
 export function usedBytesOf({ keyBytes, typeBytes, length }: StoredItem): number {
   return ITEM_BYTES + keyBytes + typeBytes + length;
 }
@@ -89,14 +89,14 @@ function growthOf(data: Data, mutations: readonly Mutation[]): number {
   return growth;
 }
 
-/** The shared record stays valid at level 4, until the next change replaces it. */
+/** The quotas of all members. Level 3's shared record counts at level 4 too, until it is replaced. */
 export function memberQuotas(source: Source): MemberQuotas {
   return new Map([...SHARED.get(source) ?? [], ...ownQuotas(source)]);
 }
 
 /**
- * Replaces the quotas that `source` has; null if that would change nothing. The command fails if another
- * one was faster.
+ * A command that replaces the stored quotas, or null if they are equal already. The command has no
+ * effect if another one changes them first.
  */
 export function setQuotasCommand(source: Source, quotas: MemberQuotas): Write | null {
   const isShared = source.level < OWN_RECORDS_LEVEL;

@@ -18,16 +18,16 @@ import type {
 export type Stored<T> = T & { readonly revision: Revision };
 
 type Codec<T> = {
-  /** `name` is that of the record, without the prefix of its table. */
+  /** Decodes the body of a record. `name` is the record's name without the prefix of its table. */
   readonly read: (reader: ByteReader, name: string) => T;
   readonly write: (writer: ByteWriter, value: T) => void;
-  /** A record that cannot be decoded counts as missing. Otherwise it fails an assertion. */
+  /** If true, a record that cannot be decoded counts as missing. Otherwise it fails an assertion. */
   readonly ignoresMalformed?: boolean;
 };
 
 type TableOptions<T> = Codec<T> & {
   readonly kind: RecordKind;
-  /** Keeps the table apart from others of its kind. Its methods take and give names without it. */
+  /** A name prefix that separates tables of the same kind. Methods take and return names without it. */
   readonly prefix?: string;
   readonly nameOf: (value: T) => string;
 };
@@ -36,7 +36,7 @@ export class RecordTable<T extends object> {
   readonly #options: TableOptions<T>;
   readonly #kind: RecordKind;
   readonly #prefix: string;
-  /** A write replaces the object of a record, so an entry is never out of date. */
+  /** Caches decoded records. A write replaces the record's object, so no entry is ever out of date. */
   readonly #decoded = new WeakMap<StateRecord, Stored<T>>();
 
   constructor(options: TableOptions<T>) {
@@ -45,7 +45,7 @@ export class RecordTable<T extends object> {
     this.#prefix = options.prefix ?? "";
   }
 
-  /** Returns the same object until the record is written again. */
+  /** The decoded record `name`. The same object is returned until the record is written again. */
   get(state: RecordSource, name: string): Stored<T> | undefined {
     const record = state.record(this.#kind, this.#prefix + name);
     return record && this.#decode(record);
@@ -61,7 +61,7 @@ export class RecordTable<T extends object> {
     return this.#records(state).map(({ name }) => name.slice(this.#prefix.length));
   }
 
-  /** Returns 0 if there is no such record. */
+  /** The revision at which the record `name` was last written, or 0 if it does not exist. */
   revision(state: RecordSource, name: string): Revision {
     return state.record(this.#kind, this.#prefix + name)?.revision ?? 0;
   }
@@ -71,7 +71,7 @@ export class RecordTable<T extends object> {
     return { kind: "record", of: this.#kind, name: this.#prefix + name, revision };
   }
 
-  /** A check that holds while the record is as in `state`, or still missing. */
+  /** A check that fails if the record was written, created or deleted since `state`. */
   unchanged(state: RecordSource, name: string): Check {
     return this.isAt(name, this.revision(state, name));
   }

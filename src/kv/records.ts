@@ -1,6 +1,6 @@
 /**
  * The records of the cluster, such as tokens and policy rules, and their binary encoding in
- * commands and snapshot data. They are few and small, so a plain map is enough.
+ * commands and snapshots. They are few and small, so a plain map is enough.
  *
  * Invariant S8: there are at most `limits.recordsMax`.
  */
@@ -28,11 +28,11 @@ const KINDS: readonly RecordKind[] = [
 ];
 const KIND_TAGS = KINDS.map((_, at) => at + 1);
 
-/** What a record takes on the heap besides its body. */
+/** The heap memory that one record takes in addition to its body. */
 const MEMORY_BYTES = 512;
 
 export class Records {
-  /** The index of the last change. */
+  /** The log index at which any record was last written or deleted. */
   version = 0;
   /** No record was deleted after this index. */
   deletedAt = 0;
@@ -94,7 +94,7 @@ export class Records {
     return existed;
   }
 
-  /** The part for the digest of the whole state. */
+  /** The numbers that the records contribute to the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, ...this.#digest.sums];
   }

@@ -27,27 +27,27 @@ import {
 import { ByteQueue, type ElementBatch, type QueuePosition } from "./byte_queue.ts";
 import { type Digestible, ItemsDigest } from "./items/digest.ts";
 
-/** The length before a name. */
+/** The size of the length field before the name of an encoded request. */
 const LENGTH_BYTES = 2;
-/** The time (u64) and the proof (u32) between name and outcome. */
+/** The size of the time (u64) and the checksum (u32) between the name and the outcome. */
 const TIME_AND_PROOF_BYTES = 12;
 const OUTCOME_LENGTH_BYTES = 4;
-/** What a request takes in the maps that find it. */
+/** The memory that one request takes in the lookup maps. */
 const INDEX_BYTES = 48;
 
 export type StoredRequest = {
   /** A checksum of the command, to detect another request with the same name. */
   readonly proof: number;
-  /** Encoded by `writeOutcome`; a view. */
+  /** The outcome as `writeOutcome` encodes it. This is a view, not a copy. */
   readonly outcome: Uint8Array;
-  /** When it was applied, in cluster time. */
+  /** When the request was applied, in cluster time. */
   readonly timeMs: number;
 };
 
 export class Requests {
   readonly #hash: Hash;
   readonly #digest: ItemsDigest;
-  /** Each request is encoded as in snapshot data, in about 70 bytes. */
+  /** The requests, oldest first. Each is encoded as in a snapshot, in about 70 bytes. */
   readonly #queue = new ByteQueue(lengthAt);
   /** The newest request for each CRC-32 of a name. */
   readonly #newest = new Map<number, QueuePosition>();
@@ -81,20 +81,20 @@ export class Requests {
     return this.#forgottenMs;
   }
 
-  /** `name` in UTF-8, here and below. */
+  /** Looks up a request by its name. All methods take names in UTF-8. */
   get(name: Uint8Array): StoredRequest | undefined {
     const request = this.#find(this.#hash.crc32(name), name);
     return request && readKept(request);
   }
 
-  /** All present requests, encoded as in snapshot data, oldest first, in runs of about `bytesMax`. */
+  /** All present requests as a snapshot encodes them, oldest first, in batches of about `bytesMax`. */
   frozen(bytesMax: number): Iterable<ElementBatch> {
     return this.#queue.frozen(bytesMax);
   }
 
   /**
-   * `command` is without its name. A CRC is enough, because this only detects mistakes of clients.
-   * A client that forges a checksum can only mislead itself.
+   * The checksum of a command without its idempotency key. A CRC is enough, because it only detects
+   * mistakes: a client that forges it can only mislead itself.
    */
   proofOf(command: Uint8Array): number {
     return this.#hash.crc32(command, command.length);
@@ -126,7 +126,7 @@ export class Requests {
     this.#forgottenMs = forgottenMs;
   }
 
-  /** Adds the next request from snapshot data. */
+  /** Appends an encoded request, such as one from a snapshot. */
   restore(request: Uint8Array): void {
     const name = nameOf(request);
     const check = this.#hash.crc32(name);
@@ -143,7 +143,7 @@ export class Requests {
     this.#forgottenMs = timeMs;
   }
 
-  /** The part for the digest of the whole state. */
+  /** The numbers that the requests contribute to the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, this.#forgottenMs, ...this.#digest.sums];
   }
@@ -178,9 +178,7 @@ export class Requests {
     if (this.size > 0) this.#oldestMs = timeMsOf(this.#queue.at(this.#queue.first));
   }
 
-  /**
-   * Removes the oldest request from the chain of those with the same CRC-32, of which it is last.
-   */
+  /** Removes the oldest request from the end of the chain of names with the same CRC-32. */
   #unlink(check: number, oldest: QueuePosition): void {
     let place = this.#newest.get(check) as QueuePosition;
     if (place === oldest) {
@@ -223,7 +221,7 @@ export function writeRequestName(writer: ByteWriter, name: string): void {
   writer.text(name);
 }
 
-/** The name as a view in UTF-8, because its text is not needed to apply a command. */
+/** Reads the name of a request as UTF-8 bytes, because applying a command does not need its text. */
 export function readRequestName(reader: ByteReader): Uint8Array {
   const name = reader.raw(reader.u16());
   if (name.length === 0 || name.length > limits.requestNameBytesMax) {

@@ -1,6 +1,6 @@
 /**
- * The snapshot data: all replicated data as a sequence of blocks. Snapshots store it, and other nodes load
- * it. Every block begins with its kind, so that new kinds can be added.
+ * The content of a snapshot: the replicated state as a sequence of blocks. Every block begins with
+ * its kind, so that new kinds can be added.
  *
  * ```
  * header   kind u8 (1), format u8 (1), applied u64, time u64 (ms), items u64
@@ -21,7 +21,7 @@
  * A lease comes before its items, and an item before its expiry time. Empty kinds are left out. Keys,
  * values, bodies and outcomes are preceded by their length (u32).
  *
- * Invariant S5: snapshot data can be loaded only if the result has the digest of the original state.
+ * Invariant S5: a snapshot can be loaded only if the result has the digest of the original state.
  */
 
 import { ByteWriter, latin1Text, limits } from "../base/mod.ts";
@@ -44,7 +44,7 @@ export const LEASES = 8;
 export const COMPACTED = 9;
 export const FORMAT = 1;
 
-/** The kind of a block, and the number of its elements. */
+/** The size of a block's head, which has its kind (u8) and the number of its elements (u32). */
 export const HEAD_BYTES = 5;
 
 type Frozen = {
@@ -56,7 +56,7 @@ type Frozen = {
   readonly compacted: number;
   readonly leases: Iterable<Lease>;
   readonly items: View;
-  /** Whether any item has a lease, or counts of its writes. */
+  /** Whether any item has a lease, or a version above 1. */
   readonly hasCounts: boolean;
   readonly records: readonly StateRecord[];
   readonly requests: Iterable<ElementBatch>;
@@ -70,7 +70,7 @@ type Frozen = {
 export class SnapshotData {
   readonly applied: number;
   readonly digest: string;
-  /** The level of the cluster, and so of this snapshot data. */
+  /** The level (format version) of the cluster when the state was frozen. */
   readonly level: number;
   readonly #frozen: Frozen;
 
@@ -81,7 +81,7 @@ export class SnapshotData {
     this.#frozen = frozen;
   }
 
-  /** The memory for old versions of the items that have changed since it was frozen. */
+  /** The memory for old versions of the items that have changed since the state was frozen. */
   get keptBytes(): number {
     return this.#frozen.items.keptBytes;
   }
@@ -91,8 +91,9 @@ export class SnapshotData {
   }
 
   /**
-   * Each block has at most `limits.imageBlockBytes`, unless a single item is larger. It consists of
-   * pieces, because long values are not copied. They are valid until the next block.
+   * Encodes the state. A block has at most `limits.snapshotBlockBytes`, unless a single item is
+   * larger. It comes in pieces, so that long values are not copied. The pieces are valid until the
+   * next block.
    */
   *blocks(): Generator<readonly Uint8Array[], void, undefined> {
     const { timeMs, size, compacted, leases, items, hasCounts, records } = this.#frozen;
@@ -126,7 +127,7 @@ export class SnapshotData {
 type Block = readonly Uint8Array[];
 type Expiry = readonly [keyText: string, expiresMs: number];
 
-/** The expiry times of the items that were written last. Keeping all until the end would copy every key. */
+/** Buffers the expiry times of the latest items. Buffering all until the end would copy every key. */
 class WaitingExpiries {
   bytes = 0;
   #expiries: Expiry[] = [];
@@ -137,7 +138,10 @@ class WaitingExpiries {
     this.bytes += expiryBytes(expiry);
   }
 
-  /** Takes the waiting times out as blocks. They are sorted, because they load fastest that way. */
+  /**
+   * Encodes and clears the buffered expiry times. They are sorted, because they load fastest that
+   * way.
+   */
   blocks(): Iterable<Block> {
     const expiries = this.#expiries.sort((a, b) => a[1] - b[1]);
     [this.#expiries, this.bytes] = [[], 0];
@@ -176,7 +180,7 @@ export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterab
   );
 }
 
-/** The header block `bytes` with another `applied`. */
+/** A copy of the header block `bytes`, with its applied index replaced by `applied`. */
 export function headerWithApplied(applied: number, bytes: Uint8Array): Uint8Array {
   const start = 2;
   return new ByteWriter().raw(bytes.subarray(0, start)).u64(applied)

@@ -77,7 +77,7 @@ const NO_LEASES = ok({ kind: "leases", leases: [] } as const);
 export class KvState {
   readonly history: History;
   readonly #data: ReplicatedData;
-  /** Reused, because its content is copied immediately. */
+  /** One writer serves for all outcomes, because its content is copied immediately. */
   readonly #outcomeWriter = new ByteWriter();
   readonly #revisionViews: RevisionViews;
   #work = 0;
@@ -87,7 +87,7 @@ export class KvState {
   /** The number of changes in the history for the entry at `applied`. */
   #changesOfEntry = 0;
 
-  /** `data`: loaded from snapshot data; by default empty. */
+  /** Pass `data` to start from a loaded snapshot. By default the state is empty. */
   constructor(hash: Hash, data = new ReplicatedData(hash)) {
     this.#data = data;
     this.history = new History(data.applied);
@@ -118,7 +118,7 @@ export class KvState {
     return this.#timeSetting;
   }
 
-  /** The level of the cluster: what its nodes write in the log, files and messages. */
+  /** The level of the cluster: the format version of its log, files and messages. */
   get level(): number {
     return levelOf(this.#data.records);
   }
@@ -129,8 +129,9 @@ export class KvState {
   }
 
   /**
-   * The work done for all entries so far: one unit per item accessed and per 4 KiB read or written.
-   * The length of an entry does not show how long it takes to apply.
+   * The work done for all entries so far: one unit per item accessed, and per 4 KiB read or
+   * written. The length of an entry says nothing about its cost, so the applier uses this to decide
+   * when to pause.
    */
   get work(): number {
     return this.#work;
@@ -151,28 +152,28 @@ export class KvState {
     return this.#data.items.unusedBytes;
   }
 
-  /** What the items count towards the quota. */
+  /** The bytes that the items count towards the quota. */
   get usedBytes(): number {
     return this.#data.usedBytes;
   }
 
-  /** Commands that add data beyond it are refused. Infinity when there is no quota. */
+  /** The quota in bytes, or Infinity if there is none. Commands that would exceed it are refused. */
   get quotaBytes(): number {
     return this.#quotaBytes;
   }
 
-  /** What the members have announced. `quotaBytes` is the smallest of them. */
+  /** The quota that each member has announced. `quotaBytes` is the smallest of them. */
   get quotas(): MemberQuotas {
     return this.#quotas;
   }
 
-  /** About the memory for leases, records and remembered requests, which the quota does not count. */
+  /** Estimates the memory for leases, records and remembered requests, which the quota leaves out. */
   get uncountedBytes(): number {
     const { leases, records, requests } = this.#data;
     return leases.sizeBytes + records.sizeBytes + requests.sizeBytes;
   }
 
-  /** Frees what the last entry keeps in the history beyond its limit. */
+  /** Trims the history to its limit, which the newest entry may have exceeded. */
   tidyHistory(): void {
     this.history.tidy();
     this.#revisionViews.dropStaleIndex();
@@ -222,8 +223,8 @@ export class KvState {
   }
 
   /**
-   * The index at which records last changed, or that of the loaded snapshot data. If it is the same as
-   * before, so are the records.
+   * The index at which records last changed, or else that of the loaded snapshot. Callers compare
+   * it to find out whether their caches of records are still valid.
    */
   get recordsVersion(): number {
     return this.#data.records.version;
@@ -240,17 +241,17 @@ export class KvState {
     return kept && { outcome: outcomeOf(kept), timeMs: kept.timeMs };
   }
 
-  /** Requests that were applied up to this time may be forgotten; 0 when none is. */
+  /** Requests that were applied up to this time may have been forgotten. It is 0 if none was. */
   get requestsForgottenMs(): number {
     return this.#data.requests.forgottenMs;
   }
 
-  /** 16 hexadecimal digits over all data. All nodes have the same digest at the same index. */
+  /** A checksum of the state, in 16 hexadecimal digits. It is equal on all nodes at the same index. */
   digest(): string {
     return this.#data.digest();
   }
 
-  /** Snapshot data of the present state. Later changes do not affect it, and only they cost memory. */
+  /** Freezes the present state for a snapshot. Nothing is copied until an item changes. */
   freeze(): SnapshotData {
     return this.#data.freeze();
   }
@@ -285,15 +286,15 @@ export class KvState {
   }
 
   /**
-   * A starting node says that entries of this size will follow the next one without a pause. They are
-   * applied faster then. The replicated data does not depend on it.
+   * Announces that `bytes` of log follow the next entry without a pause, as when a node starts.
+   * They are then applied faster, with the same result.
    */
   expect(bytes: number): void {
     this.#data.items.deferOrder(bytes > 0);
     this.history.expect(bytes);
   }
 
-  /** Counts the entry at `index`, which is not a command. */
+  /** Advances past the log entry at `index`, which is not a command. */
   applyOther(index: number): void {
     this.#advance(index);
   }
@@ -442,8 +443,8 @@ export class KvState {
   }
 
   /**
-   * All nodes begin to count writes with the entry that raises the level. Earlier revisions would show
-   * wrong counts, so they are compacted, unless the cluster is still empty.
+   * Starts to count the versions of items once the level allows it. Earlier revisions would show
+   * wrong versions, so they are marked as compacted, unless the cluster is still empty.
    */
   #followLevel(): void {
     const isCounting = this.level >= ACTIONS_LEVEL;

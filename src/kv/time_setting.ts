@@ -20,8 +20,8 @@ import type { RecordSource, Revision, Write } from "./types.ts";
 export const TIME_LEVEL = 4;
 
 /**
- * The clocks have moved cluster time on: at a start of all nodes after the entry at `revision`, or by a
- * correction. Then `revision` is 0, because all expiry times have moved with it.
+ * A forward jump of cluster time. It happened when all nodes restarted after the entry `revision`.
+ * If a correction caused it, `revision` is 0, because all expiry times have moved with it.
  */
 export type TimeJump = {
   readonly revision: Revision;
@@ -30,16 +30,17 @@ export type TimeJump = {
 };
 
 /**
- * A correction moves expiry times by `byMs`, so that lifetimes keep their length. It leaves out what is
- * older than the jump that it undoes, which gets its original lifetime back.
+ * The progress of shifting expiry times by `byMs` after a correction, so that lifetimes keep their
+ * length. Items older than the jump that is undone are not shifted: they get their original
+ * lifetime back.
  */
 type Move = {
   readonly byMs: number;
   readonly afterRevision: Revision;
   readonly sinceMs: number;
-  /** The revision of the correction; 0 in its command. */
+  /** The revision of the correction. It is 0 in the command, and is set when that is applied. */
   readonly untilRevision: Revision;
-  /** Items are moved in batches, in the order of their expiry times. The last one had this time. */
+  /** The expiry time of the last item shifted. Items are shifted in batches, in the order of expiry. */
   readonly reachedMs: number;
 };
 
@@ -49,7 +50,7 @@ export type TimeSetting = {
   readonly setBackMs: number;
   /** The jumps that were not undone, oldest first. */
   readonly jumps: readonly TimeJump[];
-  /** Null when all items are moved. No item expires before that. */
+  /** The shift of expiry times that is under way, or null. No item expires until it is complete. */
   readonly move: Move | null;
 };
 
@@ -61,7 +62,7 @@ const TIME = new SettingRecord<TimeSetting>({
 });
 
 const JUMPS_MAX = 16;
-/** The items that a correction moves at once. Commands that expire items move the others. */
+/** How many items a correction shifts at once. The commands that expire items shift the others. */
 const FIRST_BATCH_ITEMS = 1_000;
 const NEVER_SET: TimeSetting = { correctionMs: 0, setBackMs: 0, jumps: [], move: null };
 
@@ -75,8 +76,9 @@ export function recordTimeJumpCommand(state: RecordSource, jump: TimeJump): Writ
 }
 
 /**
- * Moves cluster time from `nowMs`. Forward, this is a new jump. Back, it undoes the last jump or a part of
- * it, if there is one, and must not go much further. No move may be under way.
+ * A command that moves cluster time from `nowMs` by `byMs`. Moving forward records a new jump.
+ * Moving back undoes all or part of the last jump, if there is one, and must not go much further.
+ * The previous correction must be complete.
  */
 export function correctTimeCommand(state: RecordSource, nowMs: number, byMs: number): Write {
   const old = timeSettingOf(state);
@@ -127,14 +129,14 @@ export function followTimeSetting(data: ReplicatedData, setting: TimeSetting): T
   return moveItems(data, { ...setting, move }, FIRST_BATCH_ITEMS);
 }
 
-/** Looks at about `count` more items, and returns the setting after it. */
+/** Shifts the expiry times of about `count` more items, and returns the updated setting. */
 export function moveItems(data: ReplicatedData, setting: TimeSetting, count: number): TimeSetting {
   if (setting.move === null) return setting;
   const { byMs, afterRevision, untilRevision } = setting.move;
   let { reachedMs } = setting.move;
   let isDone = true;
   const keys: Uint8Array[] = [];
-  // They move towards those that were passed, so none is found twice.
+  // Shifted items land among those already visited, so no item is shifted twice.
   for (const { key, created, revision, expiresMs } of data.expiringBeyond(reachedMs, byMs < 0)) {
     isDone = count-- > 0 || expiresMs === reachedMs;
     if (!isDone) break;

@@ -10,15 +10,15 @@ export type Revision = number;
 
 export type Item = {
   readonly value: Uint8Array;
-  /** Stored and returned unchanged. */
+  /** The content type that the writer gave. It is stored and returned unchanged. */
   readonly contentType: string;
-  /** When the item was last written. */
+  /** The revision at which the item was last written. */
   readonly revision: Revision;
   /** When the item expires, in milliseconds of cluster time. Absent: it does not expire. */
   readonly expiresMs?: number | undefined;
   /**
-   * The revision of its first write, and the number of its writes. Both are absent if it was written
-   * once. Writes are counted from level 3 on.
+   * The revision of the item's first write, and the number of its writes. Both are absent if it was
+   * written only once. Writes are counted from level 3 on.
    */
   readonly created?: Revision | undefined;
   readonly version?: number | undefined;
@@ -28,10 +28,13 @@ export type Item = {
 
 export type KeyValue = { readonly key: Uint8Array; readonly item: Item };
 
-/** A signed 64-bit number, which clients of etcd may choose. 0 is no lease. */
+/** The id of a lease: a signed 64-bit number, which clients of etcd may choose. 0 means no lease. */
 export type LeaseId = bigint;
 
-/** Ends at `expiresMs` in cluster time, unless it is renewed for another `ttlMs`. */
+/**
+ * A time to live that several items share. It ends at `expiresMs` in cluster time, unless it is
+ * renewed for another `ttlMs`, which writes none of its items.
+ */
 export type Lease = { readonly id: LeaseId; readonly ttlMs: number; readonly expiresMs: number };
 
 /**
@@ -43,7 +46,7 @@ export type Lifetime =
   | { readonly atMs: number }
   | { readonly lease: LeaseId };
 
-/** The keys from `start` up to, but without, `end`. `end` null: up to the last key. */
+/** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper limit. */
 export type KeyRange = { readonly start: Uint8Array; readonly end: Uint8Array | null };
 
 /** One key, or a range of them. */
@@ -58,10 +61,10 @@ export type RecordKind = "token" | "policy" | "setting" | "member" | "invitation
  */
 export type StateRecord = {
   readonly kind: RecordKind;
-  /** Unique within the kind. */
+  /** The name is unique among the records of the same kind. */
   readonly name: string;
   readonly body: Uint8Array;
-  /** When it was last written. */
+  /** The revision at which the record was last written. */
   readonly revision: Revision;
 };
 
@@ -69,12 +72,12 @@ export type RecordName = { readonly of: RecordKind; readonly name: string };
 
 /** A condition on one key or record. It is checked when the command is applied. */
 export type Check =
-  /** The item has this revision; 0: there is no item. */
+  /** The item must have this revision. With revision 0, the item must not exist. */
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: Revision }
   | { readonly kind: "exists"; readonly key: Uint8Array }
   /** The item exists and has this value. */
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
-  /** The record has this revision; 0: there is no record. */
+  /** The record must have this revision. With revision 0, the record must not exist. */
   | { readonly kind: "record"; readonly revision: Revision } & RecordName;
 
 /** What a put stores. */
@@ -92,7 +95,10 @@ export type PutRequest = {
 export type Mutation =
   | { readonly kind: "put" } & PutRequest
   | { readonly kind: "delete"; readonly key: Uint8Array }
-  /** Deletes expired items, at most `countMax`. After a correction of the time, it first moves them. */
+  /**
+   * Deletes at most `countMax` expired items. After a time correction, it shifts expiry times
+   * instead.
+   */
   | { readonly kind: "expire"; readonly countMax: number }
   | { readonly kind: "setRecord"; readonly body: Uint8Array } & RecordName
   | { readonly kind: "deleteRecord" } & RecordName;
@@ -127,8 +133,8 @@ export type Step =
     readonly bytesMax: number;
   }
   /**
-   * From level 2 on. Like sum, min and max, but for the numbers of `binary_numbers.ts`, with `value` as
-   * the operand. The item no longer expires.
+   * Like sum, min and max, but for the binary numbers of Deno KV, with `value` as the operand. The
+   * item loses its expiry time. It needs level 2.
    */
   | {
     readonly kind: "combine";
@@ -137,7 +143,7 @@ export type Step =
     readonly value: Uint8Array;
     readonly contentType: string;
   }
-  /** From level 2 on. A put whose key gets the versionstamp of the transaction at its end. */
+  /** A put that appends the versionstamp of the transaction to its key. It needs level 2. */
   | { readonly kind: "putStamped" } & PutRequest;
 
 /**
@@ -166,18 +172,18 @@ export type NumberRange = readonly [min: number, max: number];
 
 export type RangeQuery = {
   readonly keys: Keys;
-  /** 0: all items. */
+  /** The most items to return, or 0 for no limit. */
   readonly limit: number;
   readonly sortBy: "key" | "version" | "created" | "revision" | "value";
   readonly descending: boolean;
   readonly returns: "items" | "keys" | "count";
-  /** Items outside of these bounds are counted, but not returned. */
+  /** Items whose last or creation revision is outside of these ranges are counted, but not returned. */
   readonly revisions: NumberRange;
   readonly created: NumberRange;
 };
 
 /**
- * One step of a transaction as etcd has them. It sees the changes of the steps before it, but all
+ * One step of a transaction of etcd's API. It sees the changes of the steps before it, but all
  * checks see the state before the whole transaction.
  */
 export type ActionStep =
@@ -198,21 +204,27 @@ export type ActionStep =
     readonly elseSteps: readonly ActionStep[];
   };
 
-/** The commands of level 3. */
+/** The commands for etcd's API and for leases. They need level 3. */
 export type Action =
   | ActionStep
-  /** With the id 0, the state machine chooses one. */
+  /** Creates a lease. If `id` is 0, the state machine chooses the id. */
   | { readonly kind: "grant"; readonly id: LeaseId; readonly ttlMs: number }
   | { readonly kind: "renew"; readonly ids: readonly LeaseId[] }
-  /** Refused if one of its items was written after `asOf`. */
+  /** Ends a lease and deletes its items. It is refused if one of them was written after `asOf`. */
   | { readonly kind: "revoke"; readonly id: LeaseId; readonly asOf: Revision }
-  /** Ends those of the leases that have expired. */
+  /**
+   * Ends those of the named leases that have expired. The leader names them, because it spares
+   * leases for a while after an interruption.
+   */
   | { readonly kind: "expireLeases"; readonly ids: readonly LeaseId[] }
   /** Clients of etcd's API can no longer read or watch revisions before this one. */
   | { readonly kind: "compact"; readonly revision: Revision };
 
 export type ActionStepResult<Items = readonly KeyValue[]> =
-  /** For range; for put and delete, the previous items. `more`: the limit has left some out. */
+  /**
+   * The items that a range found, or that a put or delete replaced. `more` is true if the limit has
+   * left some out.
+   */
   | {
     readonly kind: "items";
     readonly items: Items;
@@ -236,14 +248,14 @@ export type Refusal =
   | "itemMissing"
   | "leaseMissing"
   | "leaseExists"
-  /** It would have more than `limits.leaseItemsMax` items. */
+  /** The lease would have more than `limits.leaseItemsMax` items. */
   | "leaseFull"
-  /** There would be more than `limits.leasesMax`. */
+  /** The cluster would have more than `limits.leasesMax` leases. */
   | "leasesFull"
   | "leaseChanged"
   | "compacted"
   | "futureRevision"
-  /** It would add data beyond the quota. */
+  /** The command would add data beyond the quota. */
   | "quotaExceeded";
 
 export type Command = (Write | Transaction | { readonly action: Action }) & {
@@ -253,7 +265,7 @@ export type Command = (Write | Transaction | { readonly action: Action }) & {
 
 /** The result of one step. */
 export type StepResult =
-  /** For get. */
+  /** The item that a get has found, or null. */
   | { readonly kind: "got"; readonly item: Item | null }
   /** For puts, delete and combine: whether there was an item before. */
   | { readonly kind: "changed"; readonly existed: boolean }
@@ -290,7 +302,7 @@ export type Outcome =
     readonly kind: "checkFailed";
     /** The position of the first failed check. */
     readonly check: number;
-    /** The revision of its item or record; 0 when there is none. */
+    /** The revision of the checked item or record, or 0 if it does not exist. */
     readonly revision: Revision;
   }
   | {
@@ -303,7 +315,7 @@ export type Outcome =
   /** Nothing was changed, because this step of the transaction is not possible. */
   | {
     readonly kind: "stepFailed";
-    /** Whether it is one of the `elseSteps`. */
+    /** Whether the failed step is one of the `elseSteps`. */
     readonly isElse: boolean;
     readonly step: number;
     readonly reason: StepFailure;
@@ -318,10 +330,10 @@ export type Outcome =
   /** Nothing was changed, because another request with the same name was applied before. */
   | { readonly kind: "requestReused" };
 
-/** The outcome of a command that is not about an earlier request. */
+/** The outcome of a command that is applied for the first time, and is not a repeated request. */
 export type FirstOutcome = Exclude<Outcome, { kind: "repeated" } | { kind: "requestReused" }>;
 
-/** The records of a state, or of snapshot data that was only checked. */
+/** Read access to the records of a state, or of a snapshot that was checked without loading it. */
 export type RecordSource = {
   record(kind: RecordKind, name: string): StateRecord | undefined;
   /** All records of one kind, ordered by name. */

@@ -10,15 +10,18 @@ import type { ServiceError } from "./errors.ts";
 
 /** The authenticated sender of a request. */
 export type Caller = {
-  /** The name in the token or client certificate, as rules spell it; null: it had neither. */
+  /**
+   * The name in the token or client certificate, as rules spell it. It is null if there was
+   * neither.
+   */
   readonly name: string | null;
-  /** Stands for a name that is too long to be stored with an idempotency key. */
+  /** A hash that replaces the name if that is too long to be stored with an idempotency key. */
   readonly shortName?: string;
   /** The roles of the token. */
   readonly roles: readonly string[];
   /** The id of the token. */
   readonly token?: string;
-  /** The fingerprint of its client certificate, if the cluster has issued that. */
+  /** The fingerprint of the caller's client certificate, if the cluster has issued that certificate. */
   readonly fingerprint?: string;
 };
 
@@ -34,7 +37,7 @@ export const OPERATOR_ROLE = "keva:operator";
 export type Credentials = {
   /** The common name of the verified client certificate of the connection. */
   readonly certified?: string | undefined;
-  /** The fingerprint of that certificate, if the cluster has issued it. */
+  /** The fingerprint of the client certificate, if the cluster has issued it. */
   readonly fingerprint?: string | undefined;
   /** The header `Authorization`. */
   readonly authorization: string | null;
@@ -42,24 +45,22 @@ export type Credentials = {
 
 /** The keys that a caller may read or watch. */
 export type VisibleKeys = {
-  /** Null: it includes every key. */
+  /** Tests whether a key is visible. It is null if all keys are. */
   readonly includes: KeyFilter | null;
-  /** The same keys as ranges that are sorted and do not overlap. */
+  /** The visible keys as ranges that are sorted and do not overlap. */
   ranges(): readonly KeyRange[];
-  /** Equal bounds mean equal keys. Null: every key, because there are no rules. */
+  /** The boundaries of the ranges, for a quick comparison. They are null if no rules apply. */
   readonly bounds: readonly KeyBoundary[] | null;
 };
 
 export type KeyFilter = (key: Uint8Array) => boolean;
 
 export interface Access {
-  /** False: every client may do everything, without credentials. */
+  /** Whether access is controlled. If not, every client may do everything without credentials. */
   readonly guarded: boolean;
-  /** Credentials that are not valid are an error, even where none are required. */
+  /** Finds out who sent a request. Invalid credentials are an error, even where none are required. */
   identify(credentials: Credentials): Result<Caller, ServiceError>;
-  /**
-   * The reason why `caller` may not do `action`, or null. `key` is absent if it is not about a key.
-   */
+  /** Returns why `caller` may not do `action`, or null. Actions such as `admin` take no `key`. */
   check(caller: Caller, action: Action, key?: Uint8Array): ServiceError | null;
   /**
    * The reason why `caller` may not do `action` to every key in `range`, or null. It does not
@@ -67,12 +68,12 @@ export interface Access {
    */
   checkRange(caller: Caller, action: Action, range: KeyRange): ServiceError | null;
   /**
-   * For requests about many keys: the answer leaves out the others, because an error would reveal
-   * that they exist. An error here means that the token was revoked or that the policy is not
+   * The keys for which `caller` may do `action`. Lists and watches leave out other keys, because an
+   * error would reveal that they exist. It fails if the token was revoked, or the policy is not
    * loaded yet.
    */
   readable(caller: Caller, action: "read" | "watch" | "write"): Result<VisibleKeys, ServiceError>;
-  /** Increases when `readable` may return something else for any caller; `changes` then notifies its listeners. */
+  /** Increases whenever tokens or rules may have changed. `changes` then notifies its listeners. */
   readonly version: number;
   readonly changes: ChangeNotifier;
 }
@@ -117,7 +118,7 @@ export const openAccess: Access = {
   checkRange: () => null,
   readable: () => ok(EVERY_KEY),
   version: 0,
-  // It never notifies. A shared one would keep the listeners of closed nodes in memory.
+  // Each call creates a notifier, because a shared one would keep closed nodes in memory.
   get changes(): ChangeNotifier {
     return new ChangeNotifier();
   },

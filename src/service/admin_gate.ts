@@ -1,11 +1,14 @@
 /**
- * What every administrative action passes: it needs the permission admin, is logged with its caller,
- * and does not act on things that came into being after it was sent.
+ * The checks that every administrative action passes: it needs the permission `admin`, is logged
+ * with its caller, and does not act on anything that was created after it was sent.
  *
- * A request can wait for any time in a proxy or in the socket of a frozen node, while its caller has
- * long repeated it elsewhere and gone on. So a client first asks for a stamp of the present, and sends
- * it with the change. For clients that do not, this node makes the stamp when the request arrives, and
- * refuses requests that may have waited here.
+ * A request can wait for any time in a proxy or in the socket of a frozen node, while its caller
+ * has long repeated it elsewhere and gone on. So a client first asks for a stamp, which names the
+ * present revision, and sends it with the change (`Keva-As-Of`). For clients that do not, this node
+ * makes the stamp when the request arrives, and refuses requests that may have waited here.
+ *
+ * An idempotency key would not be enough. It does not stop a late request whose caller has given up
+ * and typed the command again.
  */
 
 import { type Clock, err, limits, type Log, type Result } from "../base/mod.ts";
@@ -21,7 +24,7 @@ export type AdminGateOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly access: Access;
-  /** Absent: actions are not logged. */
+  /** The audit log. Without it, actions are not logged. */
   readonly log?: Log | undefined;
   /** When a request that begins now times out, on the scale of Clock.now(). */
   readonly deadline: (options?: RequestOptions) => number;
@@ -34,14 +37,14 @@ export type AdminParts = Omit<AdminGateOptions, "log"> & {
 };
 
 export type AdminOptions = RequestOptions & {
-  /** A stamp from an error `outdated`. Any other text asks for one. */
+  /** The stamp from an earlier `outdated` error. Any other text causes that error, with a new stamp. */
   readonly asOf?: string | undefined;
 };
 
-/** The log names the command, and what it is about. */
+/** An action as the log shows it: the command, and what it applies to. */
 export type AdminAction = { readonly action: string; readonly subject?: string };
 
-/** What the gate tells a change that it lets through. */
+/** What the gate passes to a change that it has admitted. */
 export type AdminChangeContext = {
   /** The caller knew the cluster up to this revision. */
   readonly asOf: Revision;
@@ -53,12 +56,15 @@ const TOO_OLD = refusal(
   "This node has hung, so the request may be old, and was not carried out.",
 );
 
-/** A late change that adds something gets this. The caller may send it again with a new stamp. */
+/**
+ * The error for a change that is older than the state it would affect. The caller may send the
+ * change again with a new stamp.
+ */
 export const OUTDATED = refusal("outdated", "The cluster has changed since the request was made.");
 
 export class AdminGate {
   readonly #options: AdminGateOptions;
-  /** Stamps of an earlier process do not count. */
+  /** Identifies this process in stamps, so that stamps from before a restart are refused. */
   readonly #localScope: string;
   #localChanges = 0;
 
@@ -121,7 +127,7 @@ export class AdminGate {
     }
   }
 
-  /** Makes a change of this node alone. Every such change outdates the stamps before it. */
+  /** Makes a change that affects only this node. Each such change invalidates all earlier stamps. */
   async changeNode<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
@@ -139,7 +145,7 @@ export class AdminGate {
     return await this.#logged(caller, request, counted);
   }
 
-  /** Strangers are not logged, so that they cannot fill the log. */
+  /** Logs denied callers, but not unauthenticated ones, which could otherwise fill the log. */
   #checkPermission(caller: Caller, action: AdminAction): ServiceError | null {
     const { access, log } = this.#options;
     const refused = access.check(caller, "admin");
@@ -147,7 +153,7 @@ export class AdminGate {
     return refused;
   }
 
-  /** Logs first, so that the end of the process cannot leave an action without its caller. */
+  /** Logs the action before it runs, so that a crash cannot leave an action without a log entry. */
   async #logged<T>(caller: Caller, action: AdminAction, act: () => Answer<T>): Answer<T> {
     const { log } = this.#options;
     const fields = fieldsOf(caller, action);
@@ -160,7 +166,7 @@ export class AdminGate {
   }
 }
 
-/** The number in a stamp, or undefined if the stamp is not of this scope. */
+/** Parses a stamp of the form `SCOPE.NUMBER`. Returns undefined if it has another scope. */
 function countIn(stamp: string, scope: string): number | undefined {
   const [, given, count] = /^(.*)\.(\d{1,16})$/.exec(stamp) ?? [];
   return given === scope ? Number(count) : undefined;

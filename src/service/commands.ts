@@ -1,4 +1,4 @@
-/** Passes commands to the replica, and turns what they have in common into answers. */
+/** Sends commands to the replica, with deadlines and idempotency keys, and converts their errors. */
 
 import { assert, type Clock, err, limits, ok, sleep } from "../base/mod.ts";
 import {
@@ -26,7 +26,7 @@ import { checkIdempotencyKey } from "./validation.ts";
 export type CommandsOptions = {
   readonly replica: Replica;
   readonly clock: Clock;
-  /** For requests without a timeout of their own. */
+  /** The timeout of requests that specify none. */
   readonly requestTimeoutMs?: number;
 };
 
@@ -69,7 +69,10 @@ export class Commands {
     return this.#clock.now() + Math.min(options.timeoutMs ?? this.#timeoutMs, this.timeoutMsMax);
   }
 
-  /** The same options for a further step of a request, which has to end at `deadlineAt`. */
+  /**
+   * Copies `options` for a further step of a request, with the time that is left until
+   * `deadlineAt`.
+   */
   until<T extends RequestOptions>(deadlineAt: number, options: T): T {
     return { ...options, timeoutMs: deadlineAt - this.#clock.now() };
   }
@@ -129,7 +132,10 @@ export class Commands {
     return ok({ outcome, replayed });
   }
 
-  /** Sends the action again after an election, if that is safe, because clients of etcd do not. */
+  /**
+   * Executes an action. After a change of leader it retries if that is safe, as etcd's clients do
+   * not.
+   */
   async act(
     permission: PermissionCheck,
     action: Action,
@@ -165,8 +171,9 @@ export class Commands {
 }
 
 /**
- * Includes the caller, so that one cannot read the result of another's request. Names have no line
- * break, so two callers cannot have the same request name.
+ * The name under which a request's outcome is stored. It includes the caller, so that no caller can
+ * read the outcome of another. The line break is a safe separator, because no caller's name has
+ * one.
  */
 export function requestName({ name, shortName }: Caller, idempotencyKey: string): string {
   return `${shortName ?? name ?? ""}\n${idempotencyKey}`;

@@ -12,8 +12,8 @@ import type { Refusal, Revision } from "../kv/mod.ts";
 import type { Action } from "../access/mod.ts";
 
 /**
- * Every error, and after how many seconds the same request may succeed; null: it would fail again.
- * A write whose effect is unknown must not be sent again, whatever this table says.
+ * For each error code, the seconds after which the same request may succeed, or null if it would
+ * fail again. A write whose effect is unknown must not be sent again, whatever this table says.
  */
 export const retryAfterSeconds = {
   // The request is not valid, or does not fit what is stored.
@@ -74,13 +74,16 @@ export const retryAfterSeconds = {
 
 export type ErrorCode = keyof typeof retryAfterSeconds;
 
-/** `unknown`: the write may have happened, or may still happen. */
+/**
+ * Whether a failed request has changed anything. With `unknown`, a write may have happened, or
+ * still may.
+ */
 export type Effect = "none" | "unknown";
 
 export type ServiceError = {
   readonly code: ErrorCode;
   readonly effect: Effect;
-  /** One sentence about this request. */
+  /** One sentence that says what went wrong with this request. */
   readonly detail: string;
   /** The leader, if this node knows it. */
   readonly leader?: string;
@@ -88,7 +91,10 @@ export type ServiceError = {
   readonly revision?: Revision;
   /** The request was sent before with the same idempotency key, and this was the answer then. */
   readonly replayed?: true;
-  /** With `outdated`: the stamp of the present, with which the request can be sent again. */
+  /**
+   * With the code `outdated`: a stamp of the present revision, with which to send the request
+   * again.
+   */
   readonly asOf?: string;
   /** With `forbidden`: the permission that the caller lacks. */
   readonly permission?: Action;

@@ -6,7 +6,7 @@ import type { Failure, Replica } from "../node/mod.ts";
 import { OUTDATED } from "./admin_gate.ts";
 import { type Answer, refusal, type ServiceError, writeFailure } from "./errors.ts";
 
-export type RecordChange = {
+type RecordChange = {
   readonly revision: Revision;
   /**
    * Members that had not applied the change within `limits.recordChangeWaitMs`, or did not answer.
@@ -14,11 +14,11 @@ export type RecordChange = {
   readonly pending: readonly string[];
 };
 
-/** How often the members are asked whether they have applied a change. */
+/** The interval at which the members are asked whether they have applied a change. */
 const POLL_MS = 20;
 
 export type RecordUpdate = Write & {
-  /** The error for the first check that fails. Absent: it is {@link OUTDATED} for all checks. */
+  /** Gives the error for the first check that fails. The default is {@link OUTDATED}. */
   readonly conflict?: (check: Check) => ServiceError;
 };
 

@@ -94,9 +94,9 @@ export type ServiceOptions =
     readonly valueBytesMax?: number;
     /** The timeout of requests that have none of their own. */
     readonly requestTimeoutMs?: number;
-    /** Absent: everybody may do everything. */
+    /** The access control. Without it, everybody may do everything. */
     readonly access?: Access | undefined;
-    /** Absent: `Service.auth` must not be used. */
+    /** What managing tokens and the policy needs. Without it, `Service.auth` must not be used. */
     readonly auth?: Omit<TokensOptions & PoliciesOptions, keyof AdminParts>;
   };
 
@@ -106,7 +106,10 @@ type AuthServices = {
   readonly policies: Policies;
 };
 
-/** etcd's Go client makes 100 attempts, so together they outlast an election. */
+/**
+ * How long a request waits for a leader. The 100 attempts of etcd's Go client then outlast an
+ * election.
+ */
 const LEADER_WAIT_MS = 250;
 const LEADER_POLL_MS = 20;
 const CUT_OFF = refusal("noLeader", "This node reaches no leader; use another one.");
@@ -166,7 +169,10 @@ export class Service {
     return this.#auth;
   }
 
-  /** Whether this node serves no clients although it runs. `outages` tells about changes. */
+  /**
+   * Whether this node runs but serves no clients: it is joining, leaving or drained, or has wrong
+   * data. `outages` notifies its listeners when this changes.
+   */
   get isOut(): boolean {
     return this.#replica.outage !== null;
   }
@@ -190,7 +196,7 @@ export class Service {
     return this.#access.identify(credentials);
   }
 
-  /** False: `identify` always returns `nobody`, so a protocol need not call it. */
+  /** Whether access is controlled. If not, protocols need not call `identify`. */
   get guarded(): boolean {
     return this.#access.guarded;
   }
@@ -200,12 +206,12 @@ export class Service {
     return !this.#access.readable(nobody, "read").ok;
   }
 
-  /** The level of the cluster; see `base/levels.ts`. */
+  /** The level (format version) of the cluster; see `base/levels.ts`. */
   get level(): number {
     return this.#replica.state.level;
   }
 
-  /** What every answer of etcd's API says about the node. It reveals nothing about keys. */
+  /** The fields for the header of each response of etcd's API. They reveal nothing about keys. */
   get position(): Pick<Replica, "id" | "origin" | "term"> & { readonly revision: Revision } {
     const { id, origin, term } = this.#replica;
     return { id, origin, term, revision: this.#commands.known };
@@ -314,7 +320,7 @@ export class Service {
     );
   }
 
-  /** Does all steps of one branch, as one revision, or none. */
+  /** Executes a transaction: either all steps of one branch are applied as one revision, or none is. */
   async transact(
     caller: Caller,
     request: TransactRequest,
@@ -354,8 +360,8 @@ export class Service {
   }
 
   /**
-   * Unless `request.after` is set, a linearizable watch begins after all writes acknowledged before
-   * the call.
+   * Starts a watch of a prefix. Without `request.after`, a linearizable watch begins after all
+   * writes that were acknowledged before the call.
    */
   async watch(caller: Caller, request: WatchRequest, options: RequestOptions = {}): Answer<Watch> {
     const { prefix, consistency = "linearizable" } = request;
@@ -378,7 +384,10 @@ export class Service {
     });
   }
 
-  /** Begins with the items as of all writes acknowledged before the call. */
+  /**
+   * Starts a watch of single keys. Its first result reflects all writes acknowledged before the
+   * call.
+   */
   async watchKeys(caller: Caller, keys: readonly Uint8Array[]): Answer<KeyWatch> {
     const [replica, access] = [this.#replica, this.#access];
     const confirm = () => linearize(replica, this.#commands.deadline());

@@ -9,22 +9,22 @@ import type { Item, Revision } from "../kv/mod.ts";
 export type Consistency = "linearizable" | "stale";
 
 export type RequestOptions = {
-  /** Absent: the configured timeout. Limited to the maximum. */
+  /** Replaces the configured timeout for this request. It is capped at the node's maximum. */
   readonly timeoutMs?: number;
 };
 
 export type ReadOptions = RequestOptions & { readonly consistency: Consistency };
 
 export type RevisionReadOptions = ReadOptions & {
-  /** The items as of this revision, if the node still has the changes since then. Absent: the newest. */
+  /** Reads this earlier revision instead of the newest one, if the node's history still has it. */
   readonly revision?: Revision | undefined;
 };
 
 /** Conditions on the existing item; all must hold. */
 export type WriteConditions = {
-  /** The item has this revision. */
+  /** The item must have this revision. */
   readonly revision?: Revision;
-  /** There is an item, or there is none. */
+  /** If true, the item must exist. If false, it must not. */
   readonly exists?: boolean;
 };
 
@@ -37,16 +37,14 @@ export type WriteOptions = CommandOptions & { readonly conditions?: WriteConditi
 
 /** The result of a request that was sent with an idempotency key. */
 export type RequestView =
-  /** It was executed or refused. If it is sent again, it gets the same answer. */
+  /** The request was executed or refused. If it is sent again, it gets the same answer. */
   | { readonly state: "done"; readonly atMs: number; readonly revision: Revision }
   | { readonly state: "refused"; readonly atMs: number }
-  /**
-   * It has not been executed, unless that was before `forgottenMs`: older requests are forgotten.
-   */
+  /** The request was not executed, unless that was before `forgottenMs` and is forgotten by now. */
   | { readonly state: "notSeen"; readonly forgottenMs: number };
 
 export type ReadAnswer = { readonly item: Item | null; readonly consistency: Consistency };
-/** `replayed`: the request was sent before, and this is its first answer again. */
+/** The answer to a write. `replayed` marks the stored answer to a request that was sent before. */
 export type WriteAnswer = { readonly revision: Revision; readonly replayed?: true };
 export type PutAnswer = WriteAnswer & { readonly created: boolean };
 export type DeleteAnswer = WriteAnswer & { readonly existed: boolean };

@@ -26,7 +26,7 @@ export function checkKey(key: Uint8Array): ServiceError | null {
   return null;
 }
 
-/** A range may begin after the longest key. */
+/** The bounds of a range may be one byte longer than a key, so that it can begin after any key. */
 export function checkKeys(keys: Keys): ServiceError | null {
   if (keys instanceof Uint8Array) return checkKey(keys);
   const long = [keys.start, keys.end].find((bound) =>
@@ -61,7 +61,7 @@ export function checkContentType(contentType: string): ServiceError | null {
   return null;
 }
 
-/** `count` has the checks and the steps of both branches. */
+/** Limits the size of a transaction. `count` includes the checks and the steps of both branches. */
 export function checkOperationCount(
   count: number,
   countMax: number = limits.operationsPerCommandMax,
@@ -83,7 +83,7 @@ export function checkCommandSize(what: string, bytes: number): ServiceError | nu
 
 const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
 
-/** Visible ASCII without spaces. */
+/** An idempotency key consists of visible ASCII characters without spaces. */
 export function checkIdempotencyKey(key: string): ServiceError | null {
   const { idempotencyKeyBytesMax: max } = limits;
   if (IDEMPOTENCY_KEY.test(key) && key.length <= max) return null;

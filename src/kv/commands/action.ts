@@ -1,4 +1,4 @@
-/** Plans the steps of an action, which is a transaction as etcd has them, before anything is changed. */
+/** Plans an action (a transaction of etcd's API) on a draft, before the state is changed. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
 import { KEY_VALUE_BYTES } from "./action_codec.ts";
@@ -113,7 +113,7 @@ function oneOrNone(key: Uint8Array, item: Item | null): KeyValue[] {
   return item === null ? [] : [{ key, item }];
 }
 
-/** Counts the items, and keeps only what the outcome of an action can contain. */
+/** Counts the items towards the size of the result, and drops the fields that it cannot encode. */
 function returned(items: readonly KeyValue[], draft: Draft): KeyValue[] {
   return items.map(({ key, item: { value, revision, created, version, lease } }) => {
     draft.countReturned(KEY_VALUE_BYTES + key.length + value.length);

@@ -22,7 +22,7 @@
  *             3 leases         count u16, then leases
  * ```
  *
- * Counts and leases are as in snapshot data.
+ * Counts and leases are as in a snapshot.
  */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
@@ -71,17 +71,17 @@ const RETURNS = ["items", "keys", "count"] as const;
 const RELATIONS = ["equal", "greater", "less", "notEqual"] as const;
 const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 
-/** The most that a step or its result takes besides keys and values. */
+/** An upper bound for the encoded size of a step or its result, without keys and values. */
 const STEP_BYTES = 64;
-/** The most that an item in a result takes besides its key and value. */
+/** An upper bound for the encoded size of an item in a result, without its key and value. */
 export const KEY_VALUE_BYTES = 16 + COUNTS_BYTES_MAX;
 
-/** The steps and checks that a command may still have. This also bounds their depth. */
+/** How many more steps and checks the decoder accepts. This also bounds their nesting. */
 type Budget = { left: number };
 
 // --- Actions -------------------------------------------------------------------------------------
 
-/** Calls `visit` for `step` and for those in both of its branches. */
+/** Calls `visit` for `step`, and for all steps that are nested in its two branches. */
 export function forEachStep(step: ActionStep, visit: (one: ActionStep) => void): void {
   visit(step);
   if (step.kind !== "if") return;
@@ -94,7 +94,7 @@ export function isStep(action: Action): action is ActionStep {
   return kind === "if" || kind === "put" || kind === "delete" || kind === "range";
 }
 
-/** At least the length of the encoded action. */
+/** An upper bound for the length of the encoded action. */
 export function actionBytes(action: Action): number {
   if (!isStep(action)) return STEP_BYTES + ("ids" in action ? 8 * action.ids.length : 0);
   let bytes = 0;
@@ -111,7 +111,7 @@ export function actionBytes(action: Action): number {
   return bytes;
 }
 
-/** The largest possible result of `action`. */
+/** An upper bound for the length of the encoded result of `action`. */
 export function resultBytesMax(action: Action): number {
   if (!isStep(action)) return LEASE_BYTES * ("ids" in action ? action.ids.length : 1);
   let [bytes, hasItems] = [0, false];
@@ -238,7 +238,7 @@ function writeKeys(writer: ByteWriter, keys: Keys): void {
   else writeRange(writer.u8(1), keys);
 }
 
-/** A range may begin after the longest key. */
+/** The bounds of a range may be one byte longer than a key, so that it can begin after any key. */
 function readKeys(reader: ByteReader): Keys {
   return readBoolean(reader) ? readRange(reader, limits.keyBytesMax + 1) : readKey(reader);
 }

@@ -26,9 +26,9 @@ type Typed = Pick<Item, "value" | "contentType">;
 const VERSION_TAG = 0xff;
 const VERSION = 15;
 const [INT32, UINT32, DOUBLE, BIGINT] = [0x49, 0x55, 0x4e, 0x5a];
-/** With longer bigints, a thousand sums would block the node. */
+/** The size limit for a number. With longer bigints, a thousand sums would block the node. */
 const NUMBER_BYTES_MAX = 1_024;
-/** Processors differ in the bits of the NaN that they compute. */
+/** Every NaN is stored with these bits, because processors differ in the NaN that they compute. */
 const NAN_BITS = 0x7ff8n << 48n;
 
 export function combineValues(

@@ -151,10 +151,10 @@ const REFUSALS: readonly Refusal[] = [
   "quotaExceeded",
 ];
 const REFUSAL_TAGS = REFUSALS.map((_, at) => at + 1);
-/** Kinds of outcomes that are not about a repeated request. */
+/** The kinds of outcome that a command can have when it is applied for the first time. */
 const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
 
-/** The steps on numbers, in the order of their kinds, which begin at `FIRST_NUMBER`. */
+/** The arithmetic steps. Their kinds are numbered in this order, starting at `FIRST_NUMBER`. */
 const NUMBERS = ["sum", "min", "max"] as const;
 const FIRST_NUMBER = 5;
 const COMBINE = 9;
@@ -164,9 +164,9 @@ const STEPS = [...KEY_MUTATIONS, 3, 4, 5, 6, 7, 8, COMBINE, PUT_STAMPED];
 const ABSENT = 0;
 const PRESENT = 1;
 const EXPIRING = 2;
-/** More than all results of a transaction without gets. */
+/** An upper bound for the encoded results of a transaction that has no `get` step. */
 const PLAIN_RESULTS_BYTES_MAX = 4 * 1024;
-/** In a long command, values from this length on are copied after everything else. */
+/** `encodeLongCommand` copies values of at least this length last, over several turns. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
 // --- Commands ------------------------------------------------------------------------------------
@@ -177,21 +177,17 @@ export type StampedCommand = Command & {
   readonly named?: NamedRequest;
 };
 
-/**
- * A request with an idempotency key: its name in UTF-8, and the command without it. Both are views.
- */
+/** The idempotency key of a request in UTF-8, and the encoded command without it. Both are views. */
 export type NamedRequest = { readonly name: Uint8Array; readonly plain: Uint8Array };
 
-/** Only the decoder knows the limits, so the result needs `checkCommand` before it enters a log. */
+/** Encodes without checking limits, so the result must pass `checkCommand` before it is logged. */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter(pooledBytes(64 + commandBytes(command)));
   writeCommand(writer, command);
   return writer.finish();
 }
 
-/**
- * Does the same for a long command, in several turns of the event loop or without copying its value.
- */
+/** Like `encodeCommand`, but avoids copying a long value, or copies it over several turns. */
 export async function encodeLongCommand(
   command: Command,
   clock: Pick<Clock, "yield">,
@@ -206,7 +202,10 @@ export async function encodeLongCommand(
   return encoded;
 }
 
-/** Completes a command that ends with its long value in the buffer of the value, if it has room. */
+/**
+ * Avoids copying a long value, by writing the rest of the command into the unused bytes before it.
+ * Returns null if that is not possible.
+ */
 function besideValue(
   command: Command,
   [head, value, ...more]: readonly Uint8Array[],
@@ -220,7 +219,7 @@ function besideValue(
   return whole;
 }
 
-/** About the length of the encoded command. */
+/** An estimate of the length of the encoded command. */
 export function commandBytes(command: Command): number {
   if ("action" in command) return actionBytes(command.action);
   if ("mutations" in command) return sizeOf(command.checks) + sizeOf(command.mutations);
@@ -240,7 +239,7 @@ function writeCommand(writer: ByteWriter, command: Command): void {
   }
 }
 
-/** The largest possible outcome of `command`; 0 when it is only a few bytes. */
+/** An upper bound for the encoded outcome of `command`, or 0 if that is only a few bytes. */
 export function outcomeBytesMax(command: Command): number {
   if ("mutations" in command) return 0;
   if ("action" in command) return resultBytesMax(command.action);
@@ -248,7 +247,7 @@ export function outcomeBytesMax(command: Command): number {
   return PLAIN_RESULTS_BYTES_MAX + (gets ? limits.transactionResultBytesMax : 0);
 }
 
-/** Keys and values are views of the input. */
+/** The keys and values of the decoded command are views of `bytes`, not copies. */
 export function decodeCommand(bytes: Uint8Array): Result<StampedCommand, string> {
   if (bytes.length > limits.commandBytesMax) return err(`command of ${bytes.length} bytes`);
   return decode(bytes, readCommand);
@@ -326,7 +325,7 @@ export function decodeOutcome(bytes: Uint8Array): Result<Outcome, string> {
   });
 }
 
-/** Decodes an outcome that is not about a repeated request. */
+/** Decodes the outcome that a command had when it was applied for the first time. */
 export function decodeFirstOutcome(bytes: Uint8Array): Result<FirstOutcome, string> {
   return decode<FirstOutcome>(bytes, readFirstOutcome);
 }
@@ -385,9 +384,7 @@ function readCommand(reader: ByteReader): StampedCommand {
   return { ...readPlain(reader, named, timeMs), named: { name, plain } };
 }
 
-/**
- * Reads a command after its kind and time. Takes the time, to avoid copying the result to add it.
- */
+/** Reads a command after its kind and time. `timeMs` is passed in to avoid copying the result. */
 function readPlain(reader: ByteReader, kind: number, timeMs: number): StampedCommand {
   if (kind === ACTION) return { timeMs, action: readAction(reader) };
   const checks = readList(reader, readCheck);
@@ -541,7 +538,7 @@ function writeLifetime(writer: ByteWriter, lifetime: Lifetime | undefined): void
   writer.u8(kind).u64(ms);
 }
 
-/** Reads a mutation after its `kind`. */
+/** Reads a put or delete whose `kind` has been read already. */
 function readKeyMutation(reader: ByteReader, kind: number): KeyMutation {
   if (kind === DELETE) return { kind: "delete", key: readKey(reader) };
   const lifetime = kind === PUT ? {} : { lifetime: readLifetime(reader, kind) };

@@ -1,4 +1,10 @@
-/** The items as a transaction sees them while it is planned. The state itself is not changed yet. */
+/**
+ * The items as a transaction sees them while it is planned. The state itself is not changed yet.
+ *
+ * The steps of a transaction are applied to a draft. If one is impossible, the draft is dropped.
+ * Otherwise it becomes plain puts and deletes, which are all that digest, snapshots and history
+ * know.
+ */
 
 import { latin1Bytes, latin1Text, limits } from "../../base/mod.ts";
 import { countsAfterRewrite } from "../items/items.ts";
@@ -32,9 +38,9 @@ export class Draft {
   #bytesRead = 0;
   #bytesWritten = 0;
   #bytesCompared = 0;
-  /** Changed items by the text of their key; null when deleted. */
+  /** The changed items by their key as Latin-1 text. A deleted item is null. */
   readonly #changed = new Map<string, Item | null>();
-  /** The items of the last deleted range. They go into `#changed` only if a later step reads. */
+  /** The items of the last deleted range. To save time, they enter `#changed` only on a later read. */
   #deleted: readonly KeyValue[] = [];
 
   constructor(before: StateBefore, revision: Revision) {
@@ -68,7 +74,7 @@ export class Draft {
     this.#bytesCompared += bytes;
   }
 
-  /** Counts bytes of the result. */
+  /** Counts bytes towards the size limit of the result. */
   countReturned(bytes: number): void {
     this.#bytesRead += bytes;
   }
@@ -80,7 +86,7 @@ export class Draft {
     return changed === undefined ? this.before.get(key) ?? null : changed;
   }
 
-  /** The items in `range`, in order. If they are too many, only so many that the limit is exceeded. */
+  /** The items in `range`, in order. It stops early once the transaction's item limit is exceeded. */
   range(range: KeyRange): KeyValue[] {
     this.#noteDeleted();
     const texts = new Set<string>();
@@ -139,7 +145,7 @@ export class Draft {
     return previous;
   }
 
-  /** Returns the previous items. */
+  /** Plans to delete all items in `range`, and returns them. */
   deleteRange(range: KeyRange): readonly KeyValue[] {
     this.#deleted = this.range(range);
     for (const { key } of this.#deleted) this.mutations.push({ kind: "delete", key });

@@ -1,4 +1,4 @@
-/** What the checks and range queries of actions mean. Reads and transactions use the same functions. */
+/** Evaluates the checks and range queries of etcd's API, for reads and for transactions alike. */
 
 import { compareBytes, EMPTY, successor } from "../../base/mod.ts";
 import type { ActionCheck, Item, KeyRange, Keys, KeyValue, RangeQuery } from "../types.ts";
@@ -7,7 +7,7 @@ export function rangeOfKeys(keys: Keys): KeyRange {
   return keys instanceof Uint8Array ? { start: keys, end: successor(keys) } : keys;
 }
 
-/** `item` is null if there is none in the keys of the check. */
+/** Whether `item` meets the check. Pass null if no item exists under the keys of the check. */
 export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
   let order: number;
   if (check.target === "value") {
@@ -34,7 +34,7 @@ export function satisfiesCheck(check: ActionCheck, item: Item | null): boolean {
   }
 }
 
-/** How many bytes of `item` a request compares or sorts. Only ranges count towards that limit. */
+/** How many bytes of `item` a request compares or sorts. Requests for a single key count as 0. */
 export function comparedBytes(of: ActionCheck | RangeQuery, { value }: Item): number {
   if (of.keys instanceof Uint8Array) return 0;
   if ("sortBy" in of) return of.sortBy === "value" ? value.length : 0;
@@ -46,14 +46,14 @@ export function numericFieldOf(item: Item, name: "version" | "created" | "revisi
   return name === "created" ? item.created ?? item.revision : item.revision;
 }
 
-/** Whether the query returns the item, unless there are too many. */
+/** Whether the item passes the query's filters on its last and its creation revision. */
 export function isWithinBounds({ revisions, created }: RangeQuery, item: Item): boolean {
   const first = numericFieldOf(item, "created");
   return item.revision >= revisions[0] && item.revision <= revisions[1] &&
     first >= created[0] && first <= created[1];
 }
 
-/** Sorts `items` as the query wants. Equal ones are in the order of their keys. */
+/** Sorts `items` in place, in the order that the query asks for. Ties are ordered by key. */
 export function sortItems({ sortBy, descending }: RangeQuery, items: KeyValue[]): KeyValue[] {
   const sign = descending ? -1 : 1;
   return items.sort((a, b) => {

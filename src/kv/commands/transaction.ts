@@ -64,7 +64,7 @@ function planStep(step: Step, draft: Draft): Planned {
   }
 }
 
-/** Returns only the properties that the outcome of a transaction can contain. */
+/** Reads an item for a `get` step, without the fields that the outcome cannot encode. */
 function read(key: Uint8Array, draft: Draft): Item | null {
   const item = draft.get(key);
   if (item === null) return null;

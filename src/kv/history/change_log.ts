@@ -3,9 +3,9 @@
  * in their order. They are kept in tables, because with an object for each of them garbage collection
  * would take longer.
  *
- * A new item stays in the slab of the state, next to the items that were written with it. A replaced
- * item is copied, because it may be the last one that is needed of its slab. So is the key of a deleted
- * one, which may be needed longer than its value.
+ * A new item is not copied: it stays in the state's slab, next to the items that were written with
+ * it. A replaced item is copied, because it might otherwise keep a whole slab in memory. The key of
+ * a deleted item is copied too, because it may be needed longer than the value.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -14,11 +14,11 @@ import { ItemCopies, type Slab } from "../items/slabs.ts";
 import { PAGE_SLOTS, type Slot, Slots } from "../items/slots.ts";
 import type { KeyRange, Revision } from "../types.ts";
 
-/** A change has two slots: for the new item, or the key of the deleted one, and for the previous item. */
+/** A change has two slots: one for the new item or the deleted key, and one for the previous item. */
 const PAGE_CHANGES = PAGE_SLOTS / 2;
-/** What a change takes in the tables, and in the index of `revision_view.ts`. */
+/** The memory that one change takes in these tables and in the index of `revision_view.ts`. */
 const CHANGE_BYTES = 256;
-/** That index has a copy of each key, of which `CHANGE_BYTES` covers this much. */
+/** The index of `revision_view.ts` copies each key. `CHANGE_BYTES` includes keys up to this length. */
 const INDEXED_KEY_BYTES = 96;
 const TYPES = new ContentTypes();
 
@@ -27,7 +27,7 @@ class Page {
   readonly slabs = new Array<Slab | undefined>(PAGE_SLOTS).fill(undefined);
   readonly positions = new Uint32Array(PAGE_CHANGES);
   readonly deletions = new Uint8Array(PAGE_CHANGES);
-  /** The memory of each slot. */
+  /** The bytes that each slot counts towards the size of the log. */
   readonly costs = new Uint32Array(PAGE_SLOTS);
 
   constructor() {
@@ -55,14 +55,14 @@ export class ChangeLog {
   /** The log has the changes from `head` up to, but without, `end`. */
   head = 0;
   end = 0;
-  /** Changes before this one have lost their previous items. */
+  /** The number of the oldest change whose previous item is still kept. */
   pastHead = 0;
   sizeBytes = 0;
   /** The part of `sizeBytes` that `releasePrevious` would free. */
   previousSizeBytes = 0;
   readonly #pages: Page[] = [];
   #pagesGone = 0;
-  /** Saves getting new memory while the log keeps its size. */
+  /** The last page that was removed. It is reused, so a log of constant size allocates no pages. */
   #sparePage: Page | undefined;
   readonly #items = new SlabSequence();
   readonly #previousItems = new SlabSequence();
@@ -148,7 +148,10 @@ export class ChangeLog {
     return (slabs[slot] as Slab).part(slots.offset(slot), slots.keyBytes(slot));
   }
 
-  /** Whether the key is in the range. This is faster than comparing `key`, which makes a view. */
+  /**
+   * Whether the key of change `at` is in the range. It is faster than `key`, which allocates a
+   * view.
+   */
   isIn(at: number, { start, end }: KeyRange): boolean {
     const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
     const slab = slabs[slot] as Slab;
@@ -157,7 +160,7 @@ export class ChangeLog {
       (end === null || slab.compare(end, offset, length) > 0);
   }
 
-  /** The new item. Of a deletion, only its key may be used. */
+  /** The item that change `at` has written. For a deletion, only its key is valid. */
   item(at: number): StoredItem {
     const [{ slots, slabs }, slot] = [this.#page(at), slotOf(at)];
     return new StoredItem(slots, slabs[slot] as Slab, slot, TYPES);
@@ -190,7 +193,7 @@ class SlabSequence {
   #slab: Slab | undefined;
   #used = 0;
 
-  /** The bytes that the next item adds, which is in `slab`. */
+  /** Returns how much memory the next item of the sequence adds, given the slab that it is in. */
   added(slab: Slab): number {
     if (!slab.isShared) return slab.sizeBytes;
     const rest = slab === this.#slab ? 0 : this.#slab?.sizeBytes ?? 0;

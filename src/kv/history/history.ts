@@ -1,7 +1,10 @@
 /**
- * The latest changes of items, each with the item before it, for watches and for reads of earlier
- * revisions. The history is not replicated: each node has the changes since its start, or since the
- * last snapshot that it received. So applying an entry never reads it.
+ * The latest changes of items, each with the item that it replaced. All watches and all reads of
+ * earlier revisions share this history.
+ *
+ * The history is not replicated, because nodes would have to agree on its size, and snapshots would
+ * contain it. Each node has the changes since its start, or since the last snapshot that it
+ * received. So applying an entry must never read the history.
  *
  * Invariants:
  * - S9 no change after `floor` is missing. The oldest changes are removed first, and all changes of
@@ -14,7 +17,10 @@ import { ChangeLog } from "./change_log.ts";
 import type { StoredItem } from "../items/items.ts";
 import type { Item, KeyRange, Revision } from "../types.ts";
 
-/** The position after change `position` of entry `revision`; Infinity: after all of its changes. */
+/**
+ * A position in the history, just after the change with number `position` of the log entry
+ * `revision`. The position Infinity is after all changes of that entry.
+ */
 export type Cursor = { readonly revision: Revision; readonly position: number };
 
 export type ChangeQuery = {
@@ -22,7 +28,7 @@ export type ChangeQuery = {
   readonly countMax: number;
   /** The most bytes of keys and values to return. A single larger change is returned anyway. */
   readonly bytesMax: number;
-  /** Absent: all keys. */
+  /** Only changes of keys with this prefix are returned. By default, all changes are. */
   readonly prefix?: Uint8Array;
 };
 
@@ -34,7 +40,7 @@ export type ChangeBatch = {
   readonly more: boolean;
 };
 
-/** As a `ChangeQuery`, but the limits are exceeded to complete an entry. */
+/** A query for whole log entries. Its limits are exceeded if that is needed to complete an entry. */
 export type EntryQuery = Omit<ChangeQuery, "prefix"> & {
   readonly range: KeyRange;
   /** The last entry to examine. */
@@ -61,7 +67,7 @@ export class Change {
   readonly #stored: StoredItem;
   readonly #previous: StoredItem | null;
 
-  /** The effect of the changes `first` and `last` of one key, and of those between them. */
+  /** Combines the changes `first` to `last` of one key into their net effect. */
   constructor(log: ChangeLog, last: number, first = last) {
     this.#stored = log.item(last).lent();
     this.#previous = log.previous(first)?.lent() ?? null;
@@ -71,7 +77,7 @@ export class Change {
     this.key = this.#stored.key;
   }
 
-  /** The new item. Do not use it for a deletion. */
+  /** The item after the change. It is not valid for a deletion. */
   get item(): Item {
     return this.#stored.item;
   }
@@ -94,17 +100,17 @@ export class History {
   /** Changes before this revision are kept only within the smaller default limit. */
   #neededFrom: Revision = 0;
 
-  /** Begins after the entry `floor`. */
+  /** Creates an empty history, which will have the changes after the log entry `floor`. */
   constructor(floor: Revision) {
     this.#floor = this.#pastFloor = floor;
   }
 
-  /** The last entry whose changes are not here. */
+  /** The last log entry whose changes are no longer in the history. */
   get floor(): Revision {
     return this.#floor;
   }
 
-  /** The last entry whose previous items are not here, and so the first revision that can be read. */
+  /** The oldest revision that can be read. The items replaced up to this entry are no longer kept. */
   get pastFloor(): Revision {
     return this.#pastFloor;
   }
@@ -114,7 +120,7 @@ export class History {
     return this.log.sizeBytes;
   }
 
-  /** From now on the larger default limit applies, because clients of etcd expect minutes. */
+  /** Switches to the larger default size limit, because clients of etcd expect minutes of history. */
   extend(): void {
     this.#isExtended = true;
   }
@@ -125,7 +131,10 @@ export class History {
     this.#trim(revision);
   }
 
-  /** `add` keeps the last entry even if it exceeds the limit. Call this once watches have had it. */
+  /**
+   * Trims the newest entry too, which `add` keeps even beyond the limit. Call it after watches have
+   * read that entry.
+   */
   tidy(): void {
     this.#trim(Infinity);
   }
@@ -137,12 +146,15 @@ export class History {
     while (log.head < log.end) log.shift();
   }
 
-  /** Entries of this size follow the next one. Changes that they would push out are not added at all. */
+  /**
+   * Announces that `bytes` of log follow the next entry. Changes that they would push out of the
+   * history are then not added at all.
+   */
   expect(bytes: number): void {
     this.#isSkipping = bytes > this.#limitBytes && this.log.end === 0;
   }
 
-  /** `item` is null for a deletion. */
+  /** Appends a change. `item` is null for a deletion, and `previous` is null for a new key. */
   add({ revision, position }: Cursor, item: StoredItem | null, previous: StoredItem | null): void {
     if (this.#isSkipping) return void (this.#floor = this.#pastFloor = revision);
     const { log } = this;
@@ -152,7 +164,7 @@ export class History {
     this.#trim(revision);
   }
 
-  /** The next changes after `cursor` with a prefix; null when some of them were removed. */
+  /** The next changes after `cursor` whose keys have the prefix, or null if some are no longer kept. */
   since(cursor: Cursor, { countMax, bytesMax, prefix = EMPTY }: ChangeQuery): ChangeBatch | null {
     if (!this.#hasAllAfter(cursor)) return null;
     const { log } = this;
@@ -172,7 +184,7 @@ export class History {
     return { changes, upTo, more: at < log.end };
   }
 
-  /** The changes in a range of the next entries after `revision`; null when some were removed. */
+  /** The changes of a key range in the entries after `revision`, or null if some are no longer kept. */
   entriesSince(revision: Revision, query: EntryQuery): EntryBatch | null {
     if (revision < this.#pastFloor) return null;
     const { log } = this;
@@ -195,7 +207,7 @@ export class History {
     return { changes, upTo: query.upTo, examined: at - first, bytes };
   }
 
-  /** Calls `visit` with the key of each change after `cursor`. False when some were removed. */
+  /** Calls `visit` with the key of each change after `cursor`. Returns false if some are missing. */
   keysSince(cursor: Cursor, visit: (key: Uint8Array) => void): boolean {
     if (!this.#hasAllAfter(cursor)) return false;
     for (let at = this.firstAfter(cursor); at < this.log.end; at++) visit(this.log.key(at));
@@ -238,8 +250,9 @@ export class History {
   }
 
   /**
-   * Frees the oldest entries before `revision` while they take too much. Previous items may push changes
-   * out of only half of the memory. Otherwise deleting large items would reset all watches.
+   * Removes the oldest entries before `revision` until the history fits its limit. Replaced items
+   * are freed first if they fill more than half of it, or else deleting large items would reset all
+   * watches.
    */
   #trim(revision: Revision): void {
     const { log } = this;

@@ -19,10 +19,10 @@ import type { History } from "./history.ts";
 import { newTree, type Tree } from "../items/tree.ts";
 import type { Item, KeyRange, KeyValue, Revision } from "../types.ts";
 
-/** The numbers of the changes of each key, from `from` up to, but without, `end`. */
+/** For each key, the numbers of its changes. It covers the changes from `from` to before `end`. */
 type Index = { readonly byKey: Tree<number[]>; readonly from: number; end: number };
 
-/** `rest` has the keys that were not examined; null: there are none. */
+/** A partial result. `rest` is the range that is left to examine, or null if nothing is left. */
 type Part<T> = T & { readonly rest: KeyRange | null };
 
 export class RevisionViews {
@@ -36,8 +36,8 @@ export class RevisionViews {
   }
 
   /**
-   * The view is valid until the next entry is applied. `forgotten`: the history no longer reaches back
-   * to `revision`. `indexing`: the index is not complete yet, so ask again in another turn.
+   * Returns a view that is valid until the next entry is applied. "forgotten" means that the
+   * history no longer reaches back to `revision`. After "indexing", ask again in a later turn.
    */
   at(revision: Revision): RevisionView | "forgotten" | "indexing" {
     const { log, pastFloor } = this.#history;
@@ -55,7 +55,10 @@ export class RevisionViews {
     if (index !== null && 2 * this.#history.log.head > index.from + index.end) this.#index = null;
   }
 
-  /** A new index covers twice as much as the last, so that ever older reads cause few of them. */
+  /**
+   * Returns an index that includes change `first`. Each rebuild doubles its span, so few are
+   * needed.
+   */
   #indexFrom(first: number): Index {
     const { head, end } = this.#history.log;
     const last = this.#index;
@@ -78,7 +81,7 @@ function catchUp(index: Index, log: ChangeLog): boolean {
   return index.end === log.end;
 }
 
-/** The changes in `log` from `first` on are undone. Without an index there are none. */
+/** The changes that a view undoes: those in `log` from `first` on. Without `byKey` there are none. */
 type Undone = {
   readonly log: ChangeLog;
   readonly first: number;
@@ -103,7 +106,7 @@ export class RevisionView {
     return at === undefined ? undefined : this.#undone.log.previous(at)?.item;
   }
 
-  /** Counts the first items of `range`. */
+  /** Counts the items in as much of `range` as one turn allows, and returns the rest of the range. */
   count(range: KeyRange): Part<{ readonly count: number }> {
     const { log } = this.#undone;
     const { changed, next } = this.#changedIn(range, false, limits.rangeChangesPerTurnMax);
@@ -161,14 +164,17 @@ export class RevisionView {
     return { changed, next: null };
   }
 
-  /** Of the changes of one key, the first after the revision. Its previous item is the one to return. */
+  /**
+   * Finds the first change of a key after the view's revision. The item that it replaced is the one
+   * that the view shows.
+   */
   #firstUndone(changes: readonly number[]): number | undefined {
     const { first } = this.#undone;
     return changes[partitionPoint(0, changes.length, (at) => (changes[at] as number) < first)];
   }
 }
 
-/** The keys of `range` that come before `key` in this direction, and the others. */
+/** Splits `range` at `key`, into the part before it in the direction of reading, and the rest. */
 function cut(
   range: KeyRange,
   key: Uint8Array | null,

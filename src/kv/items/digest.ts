@@ -1,8 +1,8 @@
 /**
  * A digest of a set of items, updated in constant time per change. It consists of two 32-bit sums
  * over a hash of each item, so it does not depend on the order of changes. It detects replicas that
- * differ and damaged snapshot data, but not deliberate collisions. Nodes of different versions compare their
- * digests, so a change here needs a new level.
+ * differ and damaged snapshots, but not deliberate collisions. Nodes of different versions compare
+ * their digests, so a change here needs a new level.
  */
 
 import { type Hash, utf8 } from "../../base/mod.ts";
@@ -14,7 +14,10 @@ export type Digestible = {
   readonly contentType: string;
   readonly length: number;
   readonly revision: number;
-  /** These change the digest only if the item was rewritten or has a lease, so that of level 2 stays. */
+  /**
+   * The last three fields count only for rewritten or leased items, so digests of level 2 stay
+   * valid.
+   */
   readonly created?: number | undefined;
   readonly version?: number | undefined;
   readonly lease?: bigint | undefined;
@@ -45,7 +48,7 @@ export class ItemsDigest {
     this.#change(-1, keyCheck, keyBytes, item);
   }
 
-  /** The two sums. */
+  /** The two 32-bit sums over the hashes of all items. */
   get sums(): readonly [number, number] {
     return [this.#low, this.#high];
   }

@@ -1,11 +1,12 @@
 /**
- * The items that expire, in order. Only their slots are kept here, because the quota does not count
- * the memory for it.
+ * The items that expire, in the order of their expiry times. Only their slot numbers are kept here,
+ * because the quota does not count the memory of this index.
  *
- * No clock is used here. A command removes expired items, and cluster time decides which items have
- * expired. So all nodes remove the same items at the same index.
+ * No clock is used here. A put carries a lifetime, which becomes an expiry time in cluster time
+ * when it is applied. The leader proposes a command that removes expired items, and which ones
+ * these are is decided when it is applied. So all nodes remove the same items at the same index.
  *
- * Invariant S12: it contains exactly the items that have an `expiresMs`.
+ * Invariant S12: the index contains exactly the items that have an `expiresMs`.
  */
 
 import type { Hash } from "../../base/mod.ts";
@@ -26,7 +27,7 @@ export class Expiries {
   readonly #hash: Hash;
   readonly #items: Items;
   readonly #digest: ItemsDigest;
-  /** Ordered by expiry time, then by key. */
+  /** The slots of the items that expire, ordered by expiry time and then by key. */
   readonly #due = new KeyOrder();
   #size = 0;
 
@@ -46,14 +47,14 @@ export class Expiries {
     return first === undefined ? Infinity : this.#items.expiresMs(first);
   }
 
-  /** The item in `slot` has got an expiry time. */
+  /** Adds the item in `slot`. Call it after the item has got its expiry time. */
   add(slot: Slot, key: Uint8Array): void {
     this.#due.add(slot, this.#items.lifetimeComparison(slot, key));
     this.#digest.add(...expiryDigestInput(this.#hash, key, this.#items.expiresMs(slot)));
     this.#size++;
   }
 
-  /** The item in `slot` is about to lose its expiry time. */
+  /** Removes the item in `slot`. Call it before the item loses its expiry time. */
   remove(slot: Slot, key: Uint8Array): void {
     this.#due.remove(slot, this.#items.lifetimeComparison(slot, key));
     this.#digest.remove(...expiryDigestInput(this.#hash, key, this.#items.expiresMs(slot)));
@@ -77,7 +78,7 @@ export class Expiries {
     return (isAscending ? ascendingSlots : descendingSlots)(this.#due.runs, compare);
   }
 
-  /** The part for the digest of the whole state. */
+  /** The numbers that the expiry times contribute to the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, ...this.#digest.sums];
   }

@@ -1,11 +1,11 @@
-/** The binary encoding of the parts of items, and of lists, in commands, outcomes and snapshot data. */
+/** The binary encoding of the parts of items, and of lists, in commands, outcomes and snapshots. */
 
 import { type ByteReader, type ByteWriter, DecodeError, limits } from "../../base/mod.ts";
 import { readLeaseId } from "./leases.ts";
 import type { Item, KeyRange } from "../types.ts";
 
 const TEXT_LENGTH_BYTES = 2;
-/** Flags before the counts of an item. */
+/** Flags that say which optional fields follow an item: creation revision and version, and lease. */
 const REWRITTEN = 1;
 const LEASED = 2;
 
@@ -39,7 +39,7 @@ export function writeRange(writer: ByteWriter, { start, end }: KeyRange): void {
   if (end !== null) writer.bytes(end);
 }
 
-/** Unlike a key, a bound may be empty. */
+/** Reads a range of keys. Unlike keys, its bounds may be empty. */
 export function readRange(reader: ByteReader, boundBytesMax: number): KeyRange {
   const readBound = (): Uint8Array => {
     const bound = reader.bytes();

@@ -1,6 +1,10 @@
 /**
  * All items, accessible by key and in the order of keys. They are stored in a few large buffers
  * instead of one object per item, which makes garbage collection fast.
+ *
+ * The bytes of an item are in `slabs.ts`, and its number (slot), revision and lifetime in
+ * `slots.ts`. `key_index.ts` finds the slot of a key, and `key_order.ts` sorts slots by key, expiry
+ * time or lease.
  */
 
 import { fromUtf8, type Hash, pooledBytes, utf8 } from "../../base/mod.ts";
@@ -24,10 +28,10 @@ export class Items {
   readonly #slabs = new Slabs(this.#slots);
   readonly #index = new KeyIndex();
   readonly #order = new KeyOrder();
-  /** New items that are not in `#order` yet. Null: each is added at once. */
+  /** New items that are not in `#order` yet. It is null unless sorting is deferred. */
   #unordered: Set<Slot> | null = null;
   readonly #types = new ContentTypes();
-  /** Set by `fetch` only so that V8 does not leave out its reads. */
+  /** `fetch` stores its result here, only so that V8 does not optimise its reads away. */
   fetched = 0;
 
   constructor(hash: Hash) {
@@ -54,8 +58,8 @@ export class Items {
   }
 
   /**
-   * While this is set, new keys are sorted in batches, or when their order is needed. That takes less time
-   * in all, but much of it at once.
+   * While sorting is deferred, new keys are sorted in batches, or when their order is needed. That
+   * is faster in total, but blocks the event loop for longer.
    */
   deferOrder(isDeferred: boolean): void {
     if (!isDeferred) this.#completeOrder();
@@ -92,7 +96,7 @@ export class Items {
     this.#slots.free(slot);
   }
 
-  /** Sets the revision of the item in `slot`, and the counts of its writes. */
+  /** Sets the revision, the creation revision and the version of the item in `slot`. */
   setRevision(
     slot: Slot,
     revision: number,
@@ -102,7 +106,7 @@ export class Items {
     this.#slots.setCounts(slot, created, version);
   }
 
-  /** 0: the item does not expire. */
+  /** The expiry time of the item in `slot`, or 0 if it does not expire. */
   expiresMs(slot: Slot): number {
     return this.#slots.expiresMs(slot);
   }
@@ -123,10 +127,7 @@ export class Items {
     return key;
   }
 
-  /**
-   * Prepares to read all items of `run`, which takes half the time then. Their bytes are scattered over
-   * the memory.
-   */
+  /** Prefetches the scattered bytes of all items of `run`, which halves the time to read them. */
   fetch(run: SortedRuns[number]): void {
     this.fetched = this.#slabs.fetch(run.slots.subarray(0, run.length));
   }
@@ -209,7 +210,7 @@ export class StoredItem implements Digestible {
   /** CRC-32 of the value. */
   readonly check: number;
   readonly revision: number;
-  /** 0: the item does not expire. */
+  /** The expiry time, or 0 if the item does not expire. */
   readonly expiresMs: number;
   readonly created: number;
   readonly version: number;
@@ -237,12 +238,12 @@ export class StoredItem implements Digestible {
     this.#types = types;
   }
 
-  /** Whether it has properties that are new in level 3. */
+  /** Whether the item has a version above 1 or a lease, which only level 3 can store. */
   get isCounted(): boolean {
     return this.version > 1 || this.lease !== undefined;
   }
 
-  /** Keeps the item valid as long as anything refers to it. */
+  /** Leaves the item's slab to the garbage collector, so that the item stays valid while it is used. */
   lent(): this {
     this.slab.lend();
     return this;
@@ -271,8 +272,8 @@ export class StoredItem implements Digestible {
   }
 
   /**
-   * The item with a copy of its value, unless that is long. Single reads use it, because a slab that has
-   * lent a view is left to the garbage collector (S6), and soon that would be true of all slabs.
+   * The item with a copy of its value, unless the value is long. Single reads use this, because a
+   * view would leave the slab to the garbage collector (S6), and soon no slab could be freed early.
    */
   get itemAlone(): Item {
     return this.#withValue(this.slab.valueCopy(this.valueOffset, this.length));
@@ -328,7 +329,10 @@ export class ContentTypes {
   }
 }
 
-/** The counts of an item that replaces `previous`. Several writes in one entry count as one. */
+/**
+ * The creation revision and version of an item that is rewritten at `revision`. Several writes in
+ * one log entry count as one.
+ */
 export function countsAfterRewrite(
   { revision: last, created = last, version = 1 }: Pick<Item, "revision" | "created" | "version">,
   revision: number,

@@ -5,12 +5,15 @@
 
 import { NO_SLOT, type Slot } from "./slots.ts";
 
-/** The first bits of a hash choose the table. A single one would take 50 ms to grow at a million keys. */
+/**
+ * The first bits of a hash choose a table. A single table would take 50 ms to grow at a million
+ * keys.
+ */
 const TABLE_BITS = 6;
 const BUCKETS_MIN = 16;
 /** A table doubles when more than this many quarters of the buckets are used. */
 const USED_QUARTERS_MAX = 3;
-/** It is halved when less than this is used. */
+/** A table is halved when less than this share of its buckets is used. */
 const USED_SHARE_MIN = 1 / 16;
 
 export class KeyIndex {
@@ -26,13 +29,13 @@ export class KeyIndex {
     return this.#table(hash).find(hash, isIt);
   }
 
-  /** `slot` must not be in the index. */
+  /** Adds `slot`, which must not be in the index yet, under the hash of its key. */
   add(hash: number, slot: Slot): void {
     this.#size++;
     this.#table(hash).add(hash, slot);
   }
 
-  /** `slot` must be in the index. */
+  /** Removes `slot`, which must be in the index under `hash`. */
   remove(hash: number, slot: Slot): void {
     this.#size--;
     this.#table(hash).remove(hash, slot);

@@ -16,7 +16,7 @@ const RUN_SLOTS = 256;
 class Run {
   readonly slots = new Uint32Array(RUN_SLOTS);
   length = 0;
-  /** The number of freezes before this run was created. */
+  /** The number of times that the order was frozen before this run was created. */
   readonly epoch: number;
 
   constructor(epoch: number) {
@@ -70,7 +70,7 @@ export class KeyOrder {
     run.length++;
   }
 
-  /** `compare` compares the key of `slot`. */
+  /** Removes `slot`. `compare` must search for the key of that slot. */
   remove(slot: Slot, compare: Comparison): void {
     const { run: at, position } = placeOf(this.#runs, compare);
     const found = this.#runs[at];
@@ -120,8 +120,8 @@ export class KeyOrder {
 }
 
 /**
- * The slots in ascending order, from the first key that is not below the searched one. `prepare` gets
- * each run before its slots.
+ * The slots in ascending order, starting at the key that `from` searches for, or at the next one.
+ * `prepare` is called with each run before its slots are returned.
  */
 export function* ascendingSlots(
   runs: SortedRuns,
@@ -136,7 +136,7 @@ export function* ascendingSlots(
   }
 }
 
-/** The slots in descending order, from the last key that is below the searched one. */
+/** The slots in descending order, starting just below the key that `below` searches for. */
 export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generator<Slot> {
   const start = below === undefined
     ? { run: runs.length - 1, position: runs.at(-1)?.length ?? 0 }
@@ -148,7 +148,7 @@ export function* descendingSlots(runs: SortedRuns, below?: Comparison): Generato
   }
 }
 
-/** The number of keys from the first searched one up to the second, or to the end. */
+/** Counts the keys between those that `from` (inclusive) and `below` (exclusive) search for. */
 export function countBetween(runs: SortedRuns, from: Comparison, below?: Comparison): number {
   const start = placeOf(runs, from);
   const end = below === undefined ? { run: runs.length, position: 0 } : placeOf(runs, below);

@@ -7,13 +7,13 @@ import { assert } from "../../base/mod.ts";
 import type { Slabs } from "./slabs.ts";
 import type { Slot, Slots } from "./slots.ts";
 
-/** Each sorted number has 33 bits for four digits of a key, and 16 for the position of its slot. */
+/** The most slots in one sort. A sort key has 33 bits for four key bytes, and 16 for a position. */
 export const SORTED_SLOTS_MAX = 2 ** 16;
 /** A digit is a byte plus one, or 0 after the end of the key. */
 const BASE = 257;
 const DIGITS = 4;
 
-/** The keys of `list` must differ. */
+/** Sorts the slots in `list` in place. Their keys must all be different. */
 export function sortByKey(list: Uint32Array, slots: Slots, slabs: Slabs): void {
   assert(list.length <= SORTED_SLOTS_MAX, "positions fit into the numbers");
   const numbers = new Float64Array(list.length);

@@ -26,7 +26,7 @@ const FIRST_CHOSEN_ID = 1n << 62n;
 /** Enough hexadecimal digits for any time, so that the texts sort like the numbers. */
 const TIME_DIGITS = 14;
 
-/** What a lease takes on the heap. */
+/** The heap memory that one lease takes. */
 const MEMORY_BYTES = 320;
 
 export const LEASE_BYTES = 24;
@@ -38,7 +38,7 @@ export class Leases {
   readonly #items: Items;
   /** The slots of the items that have a lease, ordered by lease and then by key. */
   readonly #leased = new KeyOrder();
-  /** Leases without items have no entry here. */
+  /** The number of items of each lease. Leases without items have no entry. */
   readonly #itemCounts = new Map<LeaseId, number>();
 
   constructor(hash: Hash, items: Items) {
@@ -84,7 +84,10 @@ export class Leases {
     }
   }
 
-  /** An id for the entry at `revision`. Revisions never repeat, so an old holder renews no new lease. */
+  /**
+   * Chooses an id for a lease granted at `revision`. Revisions never repeat, so the holder of an
+   * old lease cannot renew a new one by mistake.
+   */
   unusedId(revision: Revision): LeaseId {
     let id = FIRST_CHOSEN_ID + BigInt(revision);
     while (this.#byId.has(id)) id--; // a client has chosen it
@@ -104,14 +107,14 @@ export class Leases {
     this.#forget(id);
   }
 
-  /** The item in `slot` has got the lease `id`. */
+  /** Adds the item in `slot` to the lease `id`. Call it after the item has got the lease. */
   attach(id: LeaseId, slot: Slot, key: Uint8Array): void {
     invariant("S16", this.#byId.has(id), () => `an item has the unknown lease ${id}`);
     this.#leased.add(slot, this.#items.lifetimeComparison(slot, key));
     this.#itemCounts.set(id, this.itemCount(id) + 1);
   }
 
-  /** The item in `slot` is about to lose the lease `id`. */
+  /** Removes the item in `slot` from the lease `id`. Call it before the item loses the lease. */
   detach(id: LeaseId, slot: Slot, key: Uint8Array): void {
     this.#leased.remove(slot, this.#items.lifetimeComparison(slot, key));
     const left = this.itemCount(id) - 1;
@@ -119,7 +122,7 @@ export class Leases {
     else this.#itemCounts.set(id, left);
   }
 
-  /** Why the puts among `mutations` cannot have their leases, or null. */
+  /** Returns an error if a put names a lease that is missing or would be too full, or else null. */
   checkPuts(mutations: readonly Mutation[]): Refusal | null {
     let added: Map<LeaseId, number> | undefined;
     for (const mutation of mutations) {
@@ -134,7 +137,7 @@ export class Leases {
     return null;
   }
 
-  /** The part for the digest of the whole state. */
+  /** The numbers that the leases contribute to the digest of the whole state. */
   digest(): readonly number[] {
     return [this.size, ...this.#digest.sums];
   }

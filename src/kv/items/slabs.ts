@@ -43,16 +43,16 @@ const FETCHED_BYTES_MAX = 1024;
 export class Slab {
   /** The memory may be freed by the next change, so read it at once, or `hold` the slab. */
   readonly bytes: Uint8Array;
-  /** The memory that it takes. */
+  /** The memory that the slab takes, including a long value that it refers to. */
   readonly sizeBytes: number;
-  /** Views are made faster from it than by `subarray`. */
+  /** The buffer of `bytes`. Creating a view of it is faster than calling `subarray`. */
   readonly #memory: ArrayBuffer;
   readonly #longValue: Uint8Array | undefined;
-  /** False: it has a single large item. */
+  /** Whether the slab holds many small items. Otherwise it holds one large item. */
   readonly isShared: boolean;
   used = 0;
   liveBytes = 0;
-  /** Whoever made the slab counts as its first user. */
+  /** The reference count. The creator of the slab holds the first reference. */
   #users = 1;
   #isLent = false;
 
@@ -66,7 +66,7 @@ export class Slab {
     this.sizeBytes = sizeBytes + (longValue?.buffer.byteLength ?? 0);
   }
 
-  /** Keeps the bytes until `drop`. */
+  /** Takes a reference, which keeps the bytes valid until `drop` is called. */
   hold(): void {
     this.#checkUsable();
     this.#users++;
@@ -76,19 +76,25 @@ export class Slab {
     if (--this.#users === 0 && !this.#isLent) this.#memory.transfer(0);
   }
 
-  /** Keeps the bytes as long as anything refers to them. */
+  /**
+   * Leaves the memory to the garbage collector, so that views of it stay valid after the last
+   * `drop`.
+   */
   lend(): void {
     this.#checkUsable();
     this.#isLent = true;
   }
 
-  /** Lends a part. */
+  /** Returns a view of some bytes, which stays valid because the slab is marked as lent. */
   part(start: number, lengthBytes: number): Uint8Array {
     this.lend();
     return new Uint8Array(this.#memory, start, lengthBytes);
   }
 
-  /** Lends the value of an item, which is at `start` unless it is long. */
+  /**
+   * Returns a view of an item's value. That begins at `start`, unless it is long and kept
+   * separately.
+   */
   value(start: number, lengthBytes: number): Uint8Array {
     return this.#longValue ?? this.part(start, lengthBytes);
   }
@@ -128,7 +134,10 @@ export class Slab {
 export class ItemCopies {
   #open: Slab | undefined;
 
-  /** Appends the first `length` bytes of an item to a slab, and returns that. Hold or lend it. */
+  /**
+   * Copies the first `length` bytes of an item to the end of a slab, and returns that slab. The
+   * caller must `hold` or `lend` it.
+   */
   add({ slab: { bytes }, offset }: { slab: Slab; offset: number }, length: number): Slab {
     if (this.#open?.hasRoomFor(length) !== true) {
       this.#open?.drop();
@@ -146,14 +155,14 @@ export class Slabs {
   /** The slabs by their number. Number 0 (NO_SLAB) is not used. */
   readonly #slabs: (Slab | undefined)[] = [undefined];
   readonly #unusedNumbers: number[] = [];
-  /** The slab for new items. */
+  /** The number of the slab to which new items are appended. */
   #open: number;
   /**
-   * The slab for moved items. They are kept apart from new items, because the history holds the slabs
-   * of those, and moved items would use up its memory.
+   * The number of the slab to which compaction moves items. New items go elsewhere, because the
+   * history keeps their slabs in memory, and moved items would count towards its limit.
    */
   #openForMoved = NO_SLAB;
-  /** The slabs that the last change has emptied. Its previous item may still be read from them. */
+  /** Slabs that the last change has emptied. They are freed later, as the replaced item may be read. */
   readonly #emptied: Slab[] = [];
   #sizeBytes = 0;
   #itemBytes = 0;
@@ -179,9 +188,10 @@ export class Slabs {
   }
 
   /**
-   * Reads a byte of each cache line of the items, so that the processor's cache has them, and returns
-   * their sum. The loops are short and go across the items, because then the processor waits for many
-   * reads at once. Of long items, it fetches the rest by itself. An item that was deleted has no bytes.
+   * Prefetches the items into the processor's cache by reading one byte of each cache line, and
+   * returns the sum of these bytes. The inner loop goes across the items, so that many reads are in
+   * flight at once. The processor prefetches the rest of long items by itself. Deleted items are
+   * skipped.
    */
   fetch(slots: Uint32Array): number {
     const { length } = slots;
@@ -223,7 +233,7 @@ export class Slabs {
     this.#itemBytes += lengthBytes;
   }
 
-  /** The bytes of `slot` are no longer needed. They can be read until the next call. */
+  /** Frees the bytes of the item in `slot`. They can still be read until the next call. */
   release(slot: Slot): void {
     while (this.#emptied.length > 0) this.#emptied.pop()?.drop();
     const number = this.#slots.slab(slot);
@@ -267,7 +277,7 @@ export class Slabs {
     const last = this.#openForMoved;
     if (this.#slabs[last]?.hasRoomFor(lengthBytes)) return last;
     this.#openForMoved = this.#add(new Slab());
-    // This fills at most four fifths of the new slab, so there is still room.
+    // Compacting the last slab fills at most four fifths of the new one, so there is still room.
     if (last !== NO_SLAB) this.#tidy(last);
     return this.#openForMoved;
   }
@@ -283,7 +293,10 @@ export class Slabs {
     return this.#slabs[number] as Slab;
   }
 
-  /** Moves the remaining items out of a slab that breaks S7. The history may keep it in memory. */
+  /**
+   * Compacts a slab that is more than a fifth unused (S7), by moving its items to another slab. The
+   * history may keep the old slab in memory.
+   */
   #tidy(number: number): void {
     const slab = this.#slab(number);
     if (!slab.isWasteful) return;

@@ -1,8 +1,8 @@
 /**
- * The table of items. The number of an item in it is called its slot. It has 40 bytes per item,
- * which say where the item's bytes are, its revision, and its expiry time or lease. Objects would take
- * five times as much memory and make garbage collection slower. Counts of writes take memory only
- * where items have them.
+ * The table of items. The number of an item in it is called its slot. A slot has 40 bytes, for the
+ * location of the item's bytes, its revision, and its expiry time or lease. Objects would take five
+ * times as much memory, and make garbage collection slower. Creation revision and version take 16
+ * more bytes, only in pages with rewritten items. The table never shrinks.
  */
 
 import type { LeaseId } from "../types.ts";
@@ -23,7 +23,7 @@ export const NO_SLAB = 0;
 const SLAB = 0;
 const OFFSET = 1;
 const KEY_BYTES = 2;
-/** It also has the flag `LEASED`. */
+/** This word holds the length of the content type, and the flag `LEASED`. */
 const TYPE_BYTES = 3;
 const VALUE_BYTES = 4;
 const CHECK = 5;
@@ -42,7 +42,7 @@ export class Slots {
   /** The first free slot. Free slots form a list: each has the next one in its second word. */
   #firstFree: Slot = NO_SLOT;
 
-  /** A free slot without bytes. */
+  /** Allocates a slot. It has no bytes yet. */
   take(): Slot {
     const slot = this.#firstFree;
     if (slot !== NO_SLOT) {
@@ -118,7 +118,7 @@ export class Slots {
     this.#setLong(slot, REVISION, revision);
   }
 
-  /** 0: the item does not expire. */
+  /** The expiry time of the item in `slot`, or 0 if it does not expire. */
   expiresMs(slot: Slot): number {
     return this.#isLeased(slot) ? 0 : this.#getLong(slot, LIFETIME);
   }

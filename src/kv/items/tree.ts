@@ -2,7 +2,7 @@
 
 import createTree from "sorted-btree";
 
-// A CommonJS package: its class may arrive as the module or as the module's default.
+// sorted-btree is a CommonJS package, so its class may be the import itself or its `default`.
 export type Tree<T> = import("sorted-btree").default<string, T>;
 const BTree = ((createTree as { default?: unknown }).default ?? createTree) as new <T>(
   entries: undefined,

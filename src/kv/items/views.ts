@@ -18,7 +18,7 @@ import type { Item } from "../types.ts";
 
 export class Views {
   readonly #items: Items;
-  /** Oldest first. */
+  /** The views that are open, oldest first. */
   readonly #open: View[] = [];
   readonly #copies = new ItemCopies();
 
@@ -33,7 +33,7 @@ export class Views {
     return view;
   }
 
-  /** Called before `slot` changes, with its present item. */
+  /** Saves the item in `slot` for the open views. Call it before the slot changes. */
   keep(slot: Slot, stored: StoredItem): void {
     const newest = this.#open.at(-1);
     if (newest === undefined || stored.revision > newest.revision) return;
@@ -50,7 +50,7 @@ export class Views {
 }
 
 export class View {
-  /** The index of the last entry that it shows. */
+  /** The index of the last log entry whose changes the view shows. */
   readonly revision: number;
   /** The old versions of items that changed while this was the newest view. */
   readonly kept = new Map<Slot, StoredItem>();
@@ -58,7 +58,7 @@ export class View {
   readonly #items: Items;
   readonly #runs: SortedRuns;
   readonly #open: View[];
-  /** The last item of `entriesOnce` so far. Its slab is held. */
+  /** The last item that `entriesOnce` has returned. The view holds a reference to its slab. */
   #passed: StoredItem | undefined;
 
   constructor(revision: number, items: Items, open: View[]) {
@@ -78,7 +78,10 @@ export class View {
     for (const slot of ascendingSlots(this.#runs, compare, prepare)) yield this.#at(slot);
   }
 
-  /** All items in order, as the last use of this view. So items that were read need not be kept. */
+  /**
+   * All items in key order. The view cannot be read again, so it need not keep items that were
+   * read.
+   */
   *entriesOnce(): Generator<StoredItem> {
     assert(this.#passed === undefined, "a view is read once");
     for (const stored of this.#entries()) {

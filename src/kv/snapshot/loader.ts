@@ -1,4 +1,4 @@
-/** Loads a state from the blocks of snapshot data. */
+/** Loads a state from the blocks of a snapshot, or only checks them. */
 
 import {
   type ByteReader,
@@ -34,23 +34,26 @@ import { SnapshotSummary } from "./summary.ts";
 import { KvState } from "../store.ts";
 import type { Item, RecordSource } from "../types.ts";
 
-/** Takes the content of snapshot data. */
+/** What a snapshot is decoded into: the full state, or only a summary of it. */
 type SnapshotDataTarget =
   & Pick<ReplicatedData, "applied" | "size" | "records" | "requests" | "digest">
   & Pick<ReplicatedData, "compacted" | "leases" | "restoreCounters" | "restoreExpiry">
   & { put(key: Uint8Array, item: Item): void };
 
-/** Decodes the blocks of snapshot data for `data`. */
+/** Decodes the blocks of a snapshot into `data`. */
 class SnapshotDataReader<T extends SnapshotDataTarget> {
   readonly #data: T;
-  /** Null before the header. */
+  /** The number of items that are still expected, or null until the header has been read. */
   #itemsLeft: number | null = null;
 
   constructor(data: T) {
     this.#data = data;
   }
 
-  /** Blocks may have been left out, so that an item can lack its lease, and an expiry time its item. */
+  /**
+   * Set for a damaged snapshot with lost blocks, in which an item may lack its lease, and an expiry
+   * time its item.
+   */
   hasGaps = false;
   /** The number of items that the header announces. */
   size: number | null = null;
@@ -184,7 +187,7 @@ export class SnapshotLoader {
     this.#reader = new SnapshotDataReader(new ReplicatedData(hash));
   }
 
-  /** The state from the blocks that are left of damaged snapshot data. Undefined if its header is lost. */
+  /** Loads the intact blocks of a damaged snapshot. Returns undefined if its header is lost. */
   static async salvage(
     snapshotData: { readonly level: number; blocks(): Iterable<Uint8Array> },
     { hash, pause }: ReadOptions,
@@ -215,7 +218,7 @@ export class SnapshotLoader {
   }
 }
 
-/** Checks snapshot data while it is copied for a new cluster, whose revisions continue after `applied`. */
+/** Checks a snapshot while it is copied for a new cluster, whose revisions continue after `applied`. */
 export class SnapshotDataCopy {
   readonly #reader: SnapshotDataReader<SnapshotSummary>;
   readonly #applied: number;
@@ -225,14 +228,14 @@ export class SnapshotDataCopy {
     this.#applied = applied;
   }
 
-  /** The next block of the copy. */
+  /** Checks the next block of the original, and returns the block to write to the copy. */
   block(bytes: Uint8Array): Result<Uint8Array, string> {
     const read = this.#reader.block(bytes);
     if (!read.ok) return read;
     return ok(bytes[0] === HEADER ? headerWithApplied(this.#applied, bytes) : bytes);
   }
 
-  /** Fails like {@link ImageLoader.finish}. */
+  /** Describes the copy. Fails if the original is incomplete or does not have `digest`. */
   finish(digest: string): Result<CopiedSnapshotData, string> {
     const finished = this.#reader.finish(digest);
     if (!finished.ok) return finished;
@@ -253,7 +256,7 @@ type CopiedSnapshotData = {
   readonly records: RecordSource;
 };
 
-/** The blocks of snapshot data, verified, and its digest once all were read. */
+/** Supplies the verified blocks of a snapshot, and its digest once all blocks were read. */
 export type SnapshotDataSource<E> = {
   next(): Block<E> | Promise<Block<E>>;
   readonly digest: string | undefined;
@@ -263,11 +266,11 @@ type Block<E> = Result<Uint8Array | undefined, E>;
 
 export type ReadOptions = {
   readonly hash: Hash;
-  /** Called after each block, so that other work goes on. */
+  /** Awaited after each block, so that loading does not block the event loop. */
   readonly pause: (blockBytes: number) => Promise<void>;
 };
 
-/** Loads all of `source`. */
+/** Loads a state from all blocks of `source`, and verifies its digest. */
 export async function loadSnapshotData<E>(
   source: SnapshotDataSource<E>,
   options: ReadOptions,
@@ -277,7 +280,7 @@ export async function loadSnapshotData<E>(
   return data.ok ? ok(new KvState(options.hash, data.value)) : data;
 }
 
-/** Makes all checks of {@link loadImage} that need no memory for the items. */
+/** Makes those checks of {@link loadSnapshotData} that work without keeping the items in memory. */
 export async function checkSnapshotData<E>(
   source: SnapshotDataSource<E>,
   options: ReadOptions,

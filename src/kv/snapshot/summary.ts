@@ -1,6 +1,6 @@
 /**
- * What is left of snapshot data that is only checked: its counters and its digest. It needs no memory for
- * items, so a node can check a backup that is as large as its state.
+ * The counters, records and digest of a snapshot that is checked but not loaded. The items are not
+ * kept, so a node can check a backup that is as large as its own state.
  */
 
 import type { Hash } from "../../base/mod.ts";
@@ -53,7 +53,7 @@ export class SnapshotSummary {
     this.size++;
   }
 
-  /** Whether the item exists is not known here. The digest shows if the snapshot data was changed. */
+  /** Always succeeds, because the items are not kept. The digest reveals a damaged expiry time. */
   restoreExpiry(key: Uint8Array, expiresMs: number): boolean {
     this.#expiries.add(...expiryDigestInput(this.#hash, key, expiresMs));
     this.#expiryCount++;

@@ -1,6 +1,6 @@
 /**
- * Writes snapshot data of level 3 from the items of another store, without keeping them in memory. All
- * revisions before its own count as compacted.
+ * Writes a snapshot of level 3 from the items of another store, such as etcd, without keeping them
+ * in memory. All revisions before that of the snapshot count as compacted.
  */
 
 import type { Hash } from "../../base/mod.ts";
@@ -48,7 +48,7 @@ export class SnapshotDataWriter {
     yield compactedBlock(revision);
   }
 
-  /** A lease must come before its items. */
+  /** Encodes leases. A lease must be written before its items. */
   *leases(leases: readonly Lease[]): Blocks {
     for (const lease of leases) this.#summary.leases.set(lease);
     yield* leaseBlocks(leases);

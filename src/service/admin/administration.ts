@@ -18,7 +18,7 @@ import { linearize } from "../linearize.ts";
 import { revisionOfOutcome, waitUntilApplied } from "../record_change.ts";
 
 export type AdministrationOptions = AdminParts & {
-  /** Absent: nodes do not authenticate each other. */
+  /** The keys of the nodes. It is absent if nodes do not authenticate each other. */
   readonly keyRing?: KeyRing | undefined;
   readonly clusterView: () => Promise<ClusterView>;
 };
@@ -56,8 +56,9 @@ export class Administration {
   }
 
   /**
-   * Gives the cluster the level of the new version. Its nodes cannot go back afterwards. It is refused
-   * while a member is older than others or away, because that could not read new data.
+   * Raises the cluster to the level of the new version, after which no node can be downgraded. This
+   * is refused while a member is older or unreachable, because it might not be able to read the new
+   * data.
    */
   finishUpgrade(caller: Caller): Answer<FinishedUpgrade> {
     const { replica, gate, access, deadline } = this.#options;
@@ -78,7 +79,7 @@ export class Administration {
         );
       }
       const raised = revisionOfOutcome(await replica.raiseLevel(level, deadlineAt));
-      // If it is outdated, another request has raised the level meanwhile.
+      // OUTDATED means that another request has raised the level meanwhile.
       if (!raised.ok && raised.error !== OUTDATED) return raised;
       const revision = raised.ok ? raised.value : replica.state.applied;
       const { pending } = await waitUntilApplied(this.#options, revision);
@@ -86,7 +87,7 @@ export class Administration {
     });
   }
 
-  /** Sets cluster time to the clocks of the voters, and says by how much. */
+  /** Sets cluster time to the clocks of the voters, and returns the size of the correction. */
   syncClock(caller: Caller): Answer<{ readonly byMs: number }> {
     const { replica, gate, access, commands, deadline } = this.#options;
     return gate.run(caller, { action: "clock sync" }, async () => {
@@ -165,7 +166,7 @@ function names(members: readonly (readonly [id: string, level: number | null])[]
   return members.map(([id]) => id).join(" and ");
 }
 
-/** Calls that arrive while the members are being asked get the same answer, to save messages. */
+/** Returns a function that asks all members for their status. Concurrent calls share one answer. */
 export function sharedClusterView(replica: Replica): () => Promise<ClusterView> {
   let running: Promise<ClusterView> | null = null;
   return () => running ??= replica.clusterStatus().then(withLag).finally(() => running = null);

@@ -32,12 +32,12 @@ export type OwnKey = { readonly privateKeyPem: string; readonly own: PublicKey }
 export type NodeKeys = OwnKey & {
   readonly ownSource: () => Result<OwnKey, string>;
   readonly source: KeySource;
-  /** A reload calls this before the two sources, so that they need not wait for a disk. */
+  /** Refreshes the in-memory copies of the key files before a reload, which then needs no disk. */
   readonly refresh?: RefreshFiles;
 };
 
 export type KeyRingOptions = Omit<NodeKeys, "privateKeyPem"> & {
-  /** The member registry has the key of this node although it has not joined, so no file needs to list it. */
+  /** True if the member registry has this node's key even before it joins, so no file must list it. */
   readonly isKeyInRegistry?: boolean;
   readonly endpoint: Pick<SecureEndpoint, "use">;
   readonly replica: Replica;
@@ -52,7 +52,7 @@ type Links = ReturnType<Replica["linkKeys"]>;
 export class KeyRing {
   readonly #options: KeyRingOptions;
   #authorised: readonly NodeKey[];
-  /** Keys that were deleted from the files, which does not revoke them. */
+  /** Keys that were deleted from the files, but stay valid because the member registry has them. */
   #stillTrusted: readonly NodeKey[] = [];
   #own: PublicKey;
 
@@ -80,7 +80,8 @@ export class KeyRing {
     const deleted = without([...this.#stillTrusted, ...before], read.value);
     this.#stillTrusted = deleted.filter(({ node, key }) => replica.keepsTrusting(node, key.bytes));
     this.#audit("key revoked", without(without(before, read.value), this.#stillTrusted));
-    // After the authorised keys, so that an error here does not keep a revoked key valid.
+    // The node's own key is reloaded last, so that an error in it does not keep a revoked key
+    // valid.
     const changed = this.#changeOwn(ownSource());
     this.#warnIfUnlisted();
     return changed.ok ? this.#reportStillTrusted() : changed;
@@ -114,7 +115,10 @@ export class KeyRing {
     return err(refusal("keysInvalid", `${reason}; the previous keys stay in use.`));
   }
 
-  /** The old key stays valid until it is removed from the authorised ones. */
+  /**
+   * Switches to a new key of this node. The old one stays valid as long as it is listed as
+   * authorised.
+   */
   async #change({ privateKeyPem, own }: OwnKey): Promise<void> {
     const { replica, endpoint, log } = this.#options;
     this.#own = own;
@@ -167,7 +171,7 @@ export class KeyRing {
 
   #isListed(keys: readonly NodeKey[], own: PublicKey): boolean {
     const { id, hasJoined } = this.#options.replica;
-    // The others take its key from the member registry.
+    // Other nodes then take this node's key from the member registry.
     if (hasJoined || this.#options.isKeyInRegistry) return true;
     return keys.some(({ node, key }) => node === id && bytesEqual(key.bytes, own.bytes));
   }

@@ -51,7 +51,7 @@ export class MemberService {
     this.#options = options;
   }
 
-  /** It asks no other node, so that it also works without a majority. */
+  /** Lists the members without asking other nodes, so that it also works without a majority. */
   list(caller: Caller): Result<MemberList, ServiceError> {
     const { access, replica } = this.#options;
     const refused = access.check(caller, "inspect");
@@ -74,7 +74,10 @@ export class MemberService {
     return ok({ members: replica.memberList().members, leader, commit, applied, sizeBytes });
   }
 
-  /** Every known caller may ask, because it needs other addresses when its node fails. */
+  /**
+   * The client addresses of the members. Any authenticated caller may ask, because it needs them to
+   * fail over.
+   */
   endpoints(): Result<EndpointList, ServiceError> {
     const { replica } = this.#options;
     const outage = this.#checkOutage();
@@ -88,7 +91,7 @@ export class MemberService {
     return this.#options.replica.id;
   }
 
-  /** The members that serve clients now. Every known caller may ask, because it needs them to connect. */
+  /** The members that serve clients now. Any authenticated caller may ask, in order to connect. */
   async servers(caller: Caller): Answer<Server[]> {
     const { access, clusterView } = this.#options;
     const known = access.readable(caller, "read");
@@ -172,7 +175,7 @@ export class MemberService {
     );
   }
 
-  /** It needs no stamp, because the member must answer at the address now. */
+  /** Changes a member's address. A late request is harmless, as the member must answer there now. */
   async move(caller: Caller, request: MemberRequest & { readonly to: string }): Answer<MemberList> {
     const { gate, replica, deadline } = this.#options;
     const to = parseLocation(request.to);
@@ -216,7 +219,10 @@ export class MemberService {
   }
 }
 
-/** Nothing is queued for a slow reader: it gets the newest list, and the events that lead to it. */
+/**
+ * A watch of the member list. A slow reader skips to the newest list, with the events that led to
+ * it.
+ */
 export class MemberWatch {
   readonly #options: MemberServiceOptions;
   readonly #list: () => Result<MemberList, ServiceError>;

@@ -34,9 +34,9 @@ import {
 export type AuthenticationOptions = {
   readonly replica: Replica;
   readonly hash: Hash;
-  /** True: requests without a token or certificate are refused. */
+  /** Whether requests without a token or certificate are refused. */
   readonly required: boolean;
-  /** Absent: there is none. */
+  /** The operator token of this node, if it has one. */
   readonly operator?: OperatorToken | undefined;
 };
 
@@ -45,7 +45,7 @@ export type OperatorToken = { readonly text: Secret; readonly check: TokenVerifi
 type Holder = { readonly caller: Caller; readonly check: TokenVerifier };
 type Identified = Result<Caller, ServiceError>;
 
-/** Has the length of other ids, but no other token can have it, because those are hexadecimal. */
+/** The id of the operator token. No other token can have it, because their ids are hexadecimal. */
 const OPERATOR_ID = "nodeoperator";
 const SCHEME = /^bearer +(\S+)$/i;
 const NOBODY = ok(nobody);
@@ -64,13 +64,13 @@ export function makeOperatorToken(ports: { random: Random; hash: Hash }): Operat
 
 export class Authentication {
   readonly #options: AuthenticationOptions;
-  /** By id. */
+  /** The caller and the verifier of each token, by the token's id. */
   readonly #holders = new Map<string, Holder>();
-  /** By the header `Authorization`. Saves computing the hash of the token for each request. */
+  /** Caches callers by their `Authorization` header, to avoid hashing the token for each request. */
   readonly #known = new Map<string, Identified>();
-  /** By the name in a client certificate of another authority. */
+  /** Caches callers with certificates of another authority, by common name. */
   readonly #certified = new Map<string, Identified>();
-  /** By the fingerprint of one that the cluster has issued. */
+  /** Caches callers with certificates that the cluster has issued, by fingerprint. */
   readonly #issued = new Map<string, Identified>();
   /** The version of the records from which `#holders` was made. */
   #version = -1;
@@ -90,7 +90,7 @@ export class Authentication {
     return caller.name === null && this.#options.required ? NO_CREDENTIALS : null;
   }
 
-  /** False if the token of `caller` has been revoked. */
+  /** Returns false if the token of `caller` has been revoked. */
   isCurrent({ token }: Caller): boolean {
     if (token === undefined) return true;
     this.#follow();
@@ -106,7 +106,7 @@ export class Authentication {
     const name = callerName(commonName);
     if (!name.ok) return err(noName(`its common name is refused, because ${name.error}`));
     const bytes = utf8(name.value);
-    // No name has a comma.
+    // The comma keeps the short name apart from real names, which have none.
     const short = bytes.length > STORED_NAME_BYTES_MAX &&
       { shortName: `,${hex(this.#options.hash.sha256(bytes))}` };
     const identified = ok({

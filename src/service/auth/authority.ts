@@ -48,7 +48,7 @@ import { type Answer, refusal, type ServiceError } from "../errors.ts";
 import { linearize } from "../linearize.ts";
 import { updateRecords, waitUntilApplied } from "../record_change.ts";
 
-/** The TLS of a node with `tls.authority`. */
+/** The TLS state of a node that uses the cluster's certificate authority (`tls.authority`). */
 export interface AuthorityInUse {
   /** The authorities that clients should trust, as PEM. Null until the node has its certificate. */
   readonly certificates: string | null;
@@ -59,32 +59,32 @@ export interface AuthorityInUse {
 export type AuthorityParts = SigningPorts & {
   readonly hash: Hash;
   readonly log: Log;
-  /** Absent: this node does not use the authority, although the cluster may have one. */
+  /** Absent if this node does not use the authority, although the cluster may have one. */
   readonly inUse?: AuthorityInUse | undefined;
 };
 
 export type AuthorityServiceOptions = AdminParts & {
-  /** Absent: the authority must not be changed. */
+  /** What changing the authority needs. Without it, only the methods that read may be called. */
   readonly authority?: AuthorityParts | undefined;
 };
 
 export type IssueRequest = {
   readonly name: string;
-  /** The key in the form of PEM. */
+  /** The client's public key in PEM format. */
   readonly publicKey: string;
   readonly ttlMs: number;
 };
 
-/** What a change starts from. */
+/** The context of a change: the present authority, and the name of the caller. */
 type Change = AdminChangeContext & { readonly authority: Stored<Authority>; readonly by: string };
 
-/** X.509 allows no longer common name. */
+/** The maximum length of a common name in X.509. */
 const NAME_LENGTH_MAX = 64;
 const NAMES_SHOWN_MAX = 20;
 
 const MISSING = refusal("authorityMissing", "This cluster has no certificate authority.");
 
-/** Does nothing if the cluster has one. Several nodes may try it at once. */
+/** Creates the cluster's certificate authority unless it exists. Several nodes may try at once. */
 export async function createAuthority(
   parts: SigningPorts & { readonly replica: Replica; readonly log: Log },
   deadlineAt: number,
@@ -116,7 +116,10 @@ export class AuthorityService {
     return this.#options.authority?.inUse?.isReady === false ? this.#pending() : null;
   }
 
-  /** Answers from the state of this node. It asks no other, because everybody may call this. */
+  /**
+   * Returns the authority's certificates. Anybody may call this, so it causes no traffic between
+   * nodes.
+   */
   show(): Result<AuthorityView, ServiceError> {
     const { replica, authority: { inUse } = {} } = this.#options;
     const origin = replica.origin === null ? {} : { origin: replica.origin };
@@ -139,7 +142,7 @@ export class AuthorityService {
     });
   }
 
-  /** An attempt that repeats an earlier one, with the same stamp, gets the same certificate. */
+  /** Issues a client certificate. A repeated request with the same stamp gets the same certificate. */
   issue(caller: Caller, request: IssueRequest, options: AdminOptions): Answer<IssuedCertificate> {
     return this.#change(caller, { action: "ca issue", ...options }, async (change) => {
       const issued = await this.#issue(request, change);
@@ -176,12 +179,12 @@ export class AuthorityService {
     });
   }
 
-  /** Makes a new authority. The present one counts too, until the rotation is finished. */
+  /** Creates a new authority. The present one stays valid until the rotation is finished. */
   rotate(caller: Caller, options: AdminOptions): Answer<Rotation> {
     return this.#change(caller, { action: "ca rotate", ...options }, async (change) => {
       const { authority: present, asOf, by } = change;
       if (present.former !== undefined) return ok(await this.#rotation(present));
-      if (present.revision > asOf) return err(OUTDATED); // perhaps by this very rotation
+      if (present.revision > asOf) return err(OUTDATED); // this request may be a late repetition
       const next = await newAuthority(this.#parts, present);
       const changed = await this.#write([AUTHORITY.set(next)], change);
       if (!changed.ok) return changed;
@@ -229,7 +232,7 @@ export class AuthorityService {
       one.revision > change.asOf && one.name === name && one.keyHash === key
     );
     if (earlier !== undefined) return ok(earlier);
-    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED); // perhaps this very one
+    if (replica.state.recordDeletedAt > change.asOf) return err(OUTDATED); // it may have been revoked since
     const isFull = all.length >= limits.clientCertificatesMax;
     const expired = isFull ? all.filter((one) => this.#hasExpired(one)) : [];
     if (isFull && expired.length === 0) {
@@ -259,7 +262,7 @@ export class AuthorityService {
     );
   }
 
-  /** `revoked`: absent if nothing was changed. */
+  /** Builds the answer about a rotation. `revoked` is absent if the request has changed nothing. */
   async #rotation(authority: Stored<Authority>, revoked?: CertificateView[]): Promise<Rotation> {
     return {
       ...idsOf(authority),
@@ -282,7 +285,7 @@ export class AuthorityService {
     });
   }
 
-  /** Fails if the authority has changed, so that no certificate outlives the one that signed it. */
+  /** Writes records unless the authority has changed, so that no certificate outlives its issuer. */
   #write(mutations: Write["mutations"], { authority, deadlineAt }: Change): Answer<Revision> {
     const command = { checks: [AUTHORITY.isAt(authority.revision)], mutations };
     return updateRecords(this.#options.replica, command, deadlineAt);

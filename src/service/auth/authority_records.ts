@@ -11,7 +11,7 @@ import { CERTIFICATE_PREFIX } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import type { CertificateView } from "../../wire/mod.ts";
 
-/** Certificates and keys are PEM. */
+/** The certificate authority of the cluster. Its certificates and keys are in PEM format. */
 export type Authority = {
   readonly id: string;
   readonly certificate: string;
@@ -28,12 +28,12 @@ export type Authority = {
 
 export type ClientCertificate = CertificateView & {
   readonly certificate: string;
-  /** SHA-256 of its public key and of the whole certificate, in hexadecimal. */
+  /** The SHA-256 of the public key, and that of the whole certificate, in hexadecimal. */
   readonly keyHash: string;
   readonly fingerprint: string;
 };
 
-/** What a node needs for TLS. */
+/** What a node needs for TLS: the authority, and the fingerprints of the valid client certificates. */
 export type ClusterTrust = {
   readonly authority: Authority;
   readonly fingerprints: readonly string[];

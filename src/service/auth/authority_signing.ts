@@ -17,17 +17,17 @@ import type { Authority } from "./authority_records.ts";
 export type SigningPorts = {
   readonly certificateSigner: CertificateSigner;
   readonly clock: Clock;
-  /** Must be unpredictable in production. */
+  /** The source of serial numbers. It must be unpredictable in production. */
   readonly random: Random;
 };
 
-/** The years 2000 to 9999: an authority does not expire, whatever the clock of its maker has said. */
+/** An authority is valid from 2000 to 9999, so that a wrong clock at its creation does no harm. */
 const ALWAYS = { notBeforeMs: 946_684_800_000, notAfterMs: 253_402_300_799_000 };
-/** The clocks of node and client may each be wrong by a day. */
+/** Certificates are backdated, because the clocks of node and client may each be wrong by a day. */
 const BACKDATED_MS = 2 * 86_400_000;
 const SERIAL_BYTES = 8;
 
-/** `former` signs the new one too. */
+/** Creates a self-signed authority. In a rotation, the `former` authority cross-signs it. */
 export async function newAuthority(ports: SigningPorts, former?: Authority): Promise<Authority> {
   const { publicKey, privateKey } = await ports.certificateSigner.newKey();
   const id = newSerial(ports);
@@ -93,7 +93,7 @@ function nameOf(id: string): string {
   return `${AUTHORITY_NAME} ${id}`;
 }
 
-/** Its first bits are 01, so that it is a positive number which all programs print in full. */
+/** A random serial number. Its first bits are 01, so it is positive and has no leading zero. */
 function newSerial({ random }: SigningPorts): string {
   return hex(random.bytes(SERIAL_BYTES).map((byte, at) => at === 0 ? 0x40 | byte >> 2 : byte));
 }

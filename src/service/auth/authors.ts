@@ -1,4 +1,4 @@
-/** Finds the credentials with which the invitations of a caller end. */
+/** Finds the author of an invitation: the token or certificate whose revocation also ends it. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
 import { type Author, authorNamed, CERTIFICATE_PREFIX } from "../../members/mod.ts";
@@ -10,8 +10,8 @@ import { refusal, type ServiceError } from "../errors.ts";
 const REVOKED = err(refusal("unauthenticated", "The certificate of this caller was revoked."));
 
 /**
- * Null if the cluster cannot revoke them: the operator token, or a certificate of another authority.
- * The state must be current.
+ * Returns null if the cluster cannot revoke the caller's credentials, as with the operator token or
+ * a certificate of another authority. The replica must have caught up before the call.
  */
 export function authorOf(
   replica: Replica,

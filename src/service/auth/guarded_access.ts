@@ -24,7 +24,7 @@ import type { PolicyInForce } from "./policy_in_force.ts";
 const SHOWN_LENGTH_MAX = 64;
 
 export class GuardedAccess implements Access {
-  /** Even if every caller may do everything, because invalid tokens are refused. */
+  /** This is true even without a policy, because invalid tokens are still refused. */
   readonly guarded = true;
   readonly #authentication: Authentication;
   readonly #policy: PolicyInForce;
@@ -75,7 +75,7 @@ export class GuardedAccess implements Access {
     return this.#policy.version;
   }
 
-  /** The permissions to look up; null: this caller may do everything. */
+  /** The permissions that apply to `caller`, or null if the caller may do everything. */
   #permissionsOf(caller: Caller): Result<Permissions | null, ServiceError> {
     const refused = this.#authentication.checkAuthenticated(caller);
     if (refused !== null) return err(refused);

@@ -15,20 +15,23 @@ import { type Author, isRevoked } from "../../members/mod.ts";
 import type { Replica } from "../../node/mod.ts";
 import { decodeTokenVerifier, encodeTokenVerifier, type TokenVerifier } from "./token_text.ts";
 
-/** The first level with these records. */
+/** The first level that can store invitations for users. */
 export const LOGIN_LEVEL = 3;
 
 export type Login = {
   readonly name: string;
   readonly check: TokenVerifier;
-  /** The cluster that has made it. A restored one refuses it, because it may be used by now. */
+  /**
+   * The id of the cluster that made the invitation. A restored cluster refuses the invitation,
+   * because it may have been used after the backup.
+   */
   readonly origin: string;
   readonly expiresMs: number;
-  /** If it is revoked, the invitation has ended. */
+  /** The inviter's token or certificate. Revoking it ends the invitation. */
   readonly author: Author | null;
 };
 
-/** The table also has invitations that have ended. */
+/** All stored invitations, including those that have expired or were revoked. */
 export const LOGINS = new RecordTable<Login>({
   kind: "login",
   nameOf: ({ name }) => name,

@@ -1,9 +1,9 @@
 /**
  * Invitations for users: secrets that can be exchanged for a token, once.
  *
- * One command deletes the invitation and creates its token, whose text is computed from the secret and
- * a nonce that the user has chosen. So a repetition with that nonce gets the same token, and one with
- * another nonce is refused.
+ * One command deletes the invitation and creates its token, whose text is computed from the secret
+ * and a nonce that the client has chosen and stored beforehand. So a repetition with that nonce
+ * gets the same token, and one with another nonce is refused.
  *
  * Invariant: the answer to a wrong secret does not depend on the stored names, and causes no write.
  */
@@ -57,7 +57,7 @@ export type LoginRequest = {
 
 export type NewInvitation = Omit<UserInvitation, "secret"> & { readonly secret: Secret };
 
-/** A new invitation deletes at most so many that have ended. */
+/** Creating an invitation also deletes up to this many invitations that have ended. */
 const SWEPT_MAX = 16;
 const POLL_MS = 20;
 
@@ -85,8 +85,8 @@ export class Logins {
   }
 
   /**
-   * Replaces an earlier invitation for the name. The answer has the secret, which is not stored and
-   * cannot be read again.
+   * Creates an invitation, which replaces any earlier one for the name. The answer has the secret,
+   * which is not stored and cannot be read again.
    */
   invite(
     caller: Caller,
@@ -212,13 +212,16 @@ export class Logins {
     return { ...tokenView(name, check), revision, token };
   }
 
-  /** This node may be behind. All strangers share one read, so that they cannot fill the queue. */
+  /**
+   * Catches up with the cluster. Unauthenticated callers share one read, so they cannot fill the
+   * queue.
+   */
   #catchUp(deadlineAt: number): Promise<ServiceError | null> {
     return this.#catchingUp ??= linearize(this.#options.replica, deadlineAt)
       .finally(() => this.#catchingUp = null);
   }
 
-  /** A new cluster has its origin a moment after it has begun to serve. Null at the deadline. */
+  /** Waits for the cluster's id, which a new cluster gets shortly after it starts. Null on timeout. */
   async #origin(deadlineAt: number): Promise<string | null> {
     const { replica, clock } = this.#options;
     await pollUntil(clock, () => replica.origin !== null, { pollMs: POLL_MS, deadlineAt });

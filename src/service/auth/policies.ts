@@ -46,10 +46,10 @@ type AddOptions = AdminOptions & {
 
 export type PolicyQuestion = {
   readonly name: string;
-  /** Added to the roles of the token with this name, if there is one. */
+  /** Roles to assume in addition to those of the token with this name, if there is one. */
   readonly roles: readonly string[];
   readonly action: Action;
-  /** Absent for actions that are not about a key. */
+  /** The key to ask about. It is absent for actions that do not apply to keys. */
   readonly key?: Uint8Array | undefined;
 };
 
@@ -71,7 +71,7 @@ export class Policies {
     });
   }
 
-  /** `text` is a rule in the form in which `list` returns it. */
+  /** Adds a rule to the cluster's policy. `text` has the form in which `list` returns rules. */
   add(
     caller: Caller,
     text: string,
@@ -88,7 +88,7 @@ export class Policies {
         const refused = await commands.checkLevel(ANY_NAMES_LEVEL, deadlineAt);
         if (refused !== null) return err(refused);
       }
-      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very rule
+      if (replica.state.recordDeletedAt > asOf) return err(OUTDATED); // it may have been removed since
       if (RULES.names(replica.state).length >= limits.policyRulesMax) {
         return err(refusal("recordsFull", `There are ${limits.policyRulesMax} rules already.`));
       }
@@ -129,7 +129,7 @@ export class Policies {
     });
   }
 
-  /** Answers for this node, since others may have other rules in their files. */
+  /** Asks this node's policy for a decision. Other nodes may have other rules in their files. */
   test(caller: Caller, question: PolicyQuestion): Answer<PolicyVerdict> {
     return this.#options.gate.read(caller, () => this.#decide(question));
   }
@@ -141,7 +141,7 @@ export class Policies {
     const permissions = policy.permissions();
     if (!permissions.ok) return permissions;
     const parsed = parseCallerName(given);
-    const name = parsed.ok ? parsed.value : null; // no rule applies to any other
+    const name = parsed.ok ? parsed.value : null; // no rule applies to an invalid name
     const token = name === null ? undefined : TOKENS.get(replica.state, name);
     const who: CallerNames = { name, roles: [...new Set([...token?.check.roles ?? [], ...roles])] };
     const { value } = permissions;

@@ -38,15 +38,15 @@ export type PolicyFiles = () => Result<readonly SourcedRule[], string>;
 export type PolicyInForceOptions = {
   readonly replica: Replica;
   readonly log: Log;
-  /** Absent: the configuration names none. */
+  /** Reads the policy files. It is absent if the configuration names none. */
   readonly files?: PolicyFiles | undefined;
-  /** Called before `files` for a reload, so that it need not wait for a disk. */
+  /** Refreshes the in-memory copies of the files before a reload, which then needs no disk. */
   readonly refresh?: RefreshFiles;
 };
 
 type RuleRecord = { readonly name: string; readonly rule: Rule };
 
-/** The source of rules that are not in a file. */
+/** The `source` that is shown for rules stored in the cluster instead of a file. */
 const CLUSTER = "cluster";
 
 export const RULES = new RecordTable<RuleRecord>({
@@ -61,9 +61,9 @@ export const RULES = new RecordTable<RuleRecord>({
   write: (writer, { rule }) => writer.raw(utf8(ruleText(rule))),
 });
 
-/** Only the revision of this empty record matters; see {@link firstRuleGuard}. */
+/** An empty record that is rewritten when a first rule is added; see {@link firstRuleGuard}. */
 const FIRST_RULE = new SettingRecord<null>({ name: "policy", read: () => null, write: () => {} });
-/** The first level with that record. */
+/** The first level that can store the record `FIRST_RULE`. */
 const FIRST_RULE_LEVEL = 3;
 
 export class PolicyInForce {
@@ -100,7 +100,7 @@ export class PolicyInForce {
     return ok(policy);
   }
 
-  /** False: there are no rules, and every client may do everything. */
+  /** Whether there is a policy. Without one, every client may do everything. */
   get exists(): boolean {
     this.#follow();
     return this.#options.files !== undefined || this.#storedRules.length > 0;
@@ -118,18 +118,18 @@ export class PolicyInForce {
     return [...this.#fileRules, ...stored];
   }
 
-  /** Null: there is no policy. */
+  /** The permissions under the present rules, or null if there is no policy. */
   permissions(): Result<Permissions | null, ServiceError> {
     if (!this.exists) return ok(null);
     return this.#permissions === null ? LOADING : ok(this.#permissions);
   }
 
-  /** Resolves when the last `reloadBeforeRequests` has ended. Null if it has. */
+  /** The reload that new requests must wait for, or null if none is under way. */
   get reloading(): Promise<void> | null {
     return this.#reloading;
   }
 
-  /** Like `reload`, but servers let new requests wait for it, so that these meet the new rules. */
+  /** Like `reload`, but servers hold back new requests meanwhile, so the new rules apply to them. */
   reloadBeforeRequests(): Promise<void> {
     const reloading = this.reload().finally(() => {
       if (this.#reloading === reloading) this.#reloading = null;
@@ -155,7 +155,7 @@ export class PolicyInForce {
     this.#rebuild();
   }
 
-  /** Takes over changes of the records. */
+  /** Updates the stored rules if any record of the cluster has changed. */
   #follow(): void {
     const { replica } = this.#options;
     const { recordsVersion } = replica.state;
@@ -197,8 +197,9 @@ export function ruleRecord(hash: Hash, rule: Rule): RuleRecord {
 }
 
 /**
- * For a command that adds rules: it fails if the cluster has got its first rule or lost its last one
- * since now. No check can say that there is no rule, so every first rule rewrites one record.
+ * The checks and mutations that make a command fail if the cluster gets its first rule, or loses
+ * its last one, before the command is applied. No check can say that there is no rule, so every
+ * first rule rewrites the record `FIRST_RULE`.
  */
 export function firstRuleGuard({ state }: Replica): Write {
   const [name] = RULES.names(state);

@@ -22,7 +22,7 @@ import {
 export type TokenRulesOptions = {
   readonly replica: Replica;
   readonly hash: Hash;
-  /** Absent: tokens cannot be limited to prefixes. */
+  /** The policy of this node. Without it, tokens cannot be limited to prefixes. */
   readonly policy?: PolicyInForce;
   /** Whether every client must authenticate. */
   readonly required?: boolean;
@@ -32,7 +32,7 @@ export type TokenRulesOptions = {
 
 export type TokenGrant = {
   readonly role: string;
-  /** Literal text; `*` is every key. */
+  /** The key prefixes as literal text, without escapes. `*` stands for all keys. */
   readonly prefixes: readonly string[];
   readonly isReadOnly: boolean;
   /** The names of all other tokens, of open invitations and of issued certificates. */
@@ -43,9 +43,12 @@ export type RulesChange = Write & { readonly rules: readonly string[] };
 
 export const NO_RULES: RulesChange = { checks: [], mutations: [], rules: [] };
 
-/** The role of those who could do everything before the first rule. */
+/** The role that existing callers get when the first rule is added, so that they keep their access. */
 const FULL_ACCESS = "full-access";
-/** This limit keeps a command below `limits.operationsPerCommandMax`. */
+/**
+ * The most callers or rules that one command handles, to stay below
+ * `limits.operationsPerCommandMax`.
+ */
 const OTHERS_MAX = 100;
 const ROLE_LENGTH_MAX = 64;
 
@@ -53,7 +56,10 @@ export function roleOfToken(name: string, id: string): string {
   return `${name.slice(0, ROLE_LENGTH_MAX - id.length - 1)}.${id}`;
 }
 
-/** If they are the first rules, others are added by which all other callers keep their access. */
+/**
+ * The rules for a new token with prefixes. If they are the cluster's first rules, all existing
+ * callers get rules for full access too, so that they are not locked out.
+ */
 export function addedRules(
   options: TokenRulesOptions,
   { role, prefixes, isReadOnly, others }: TokenGrant,
@@ -86,7 +92,10 @@ export function addedRules(
   return ok({ checks: same.checks, mutations, rules: lines });
 }
 
-/** The last rules stay, because every token could do everything without them. */
+/**
+ * Removes the rules of a token's role, unless no others exist: without rules, everything is
+ * allowed.
+ */
 export function removedRules({ state }: Replica, role: string): RulesChange {
   const isOwn = (rule: Rule) => rule.kind === "permission" && rule.subject === roleSubject(role);
   const all = RULES.all(state);

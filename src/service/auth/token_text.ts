@@ -38,7 +38,7 @@ const TEXT = /^keva_([0-9a-z]{12})_[A-Za-z0-9_-]{43}$/;
 const ID = /^[0-9a-f]{12}$/;
 
 export type TokenVerifier = {
-  /** The part of the text that is not secret. */
+  /** The id of the token, which is the part of its text that is not secret. */
   readonly id: string;
   readonly createdAtMs: number;
   readonly roles: readonly string[];
@@ -65,7 +65,7 @@ export function newLoginSecret(random: Random): Secret {
   return new Secret(random.bytes(SECRET_BYTES).toBase64(BASE64));
 }
 
-/** The token that an invitation gives. It depends on a nonce of the user, so the inviter cannot know it. */
+/** The token for an invitation. It depends on the user's nonce, so the inviter cannot compute it. */
 export function loginTokenText(
   id: string,
   { secret, nonce }: { readonly secret: string; readonly nonce: string },
@@ -83,7 +83,7 @@ export function tokenIdOf(text: string): string | null {
   return TEXT.exec(text)?.[1] ?? null;
 }
 
-/** The id of any token. A text that an operator has chosen contains none, so its hash is used. */
+/** The id of a token. A text chosen by an operator contains no id, so one is derived from its hash. */
 export function anyTokenId(text: string, hash: Hash): string {
   return tokenIdOf(text) ?? hex(hash.sha256(utf8(text)).slice(0, ID_BYTES));
 }
@@ -96,7 +96,7 @@ export function saltedHash(
   return { salt, hash: digest(text.reveal(), salt, hash) };
 }
 
-/** Compares in constant time, so that the time reveals nothing about the token. */
+/** Verifies a token's text. It compares in constant time, so that timing reveals nothing. */
 export function isTokenText(text: string, check: TokenVerifier, hash: Hash): boolean {
   return hash.equal(digest(text, check.salt, hash), check.hash);
 }

@@ -34,7 +34,7 @@ import {
 } from "./token_text.ts";
 
 export type TokensOptions = AdminParts & TokenRulesOptions & {
-  /** Must be unpredictable in production. */
+  /** The source of secrets and salts. It must be unpredictable in production. */
   readonly random: Random;
   readonly log: Log;
 };
@@ -44,7 +44,7 @@ export type TokenRequest = {
   readonly roles: readonly string[];
   /** The token gets rules for the keys that begin with these texts. */
   readonly prefixes?: readonly string[] | undefined;
-  /** These rules do not allow writes. */
+  /** If true, the rules for the prefixes allow reads and watches, but no writes. */
   readonly readOnly?: boolean | undefined;
 };
 
@@ -65,7 +65,7 @@ export class Tokens {
     );
   }
 
-  /** The answer has the text of the token, which is not stored and cannot be read again. */
+  /** Creates a token. The answer has its text, which is not stored and cannot be read again. */
   create(
     caller: Caller,
     { name, prefixes = [], readOnly = false, ...request }: TokenRequest,
@@ -78,7 +78,7 @@ export class Tokens {
       const invalid = checkNameAndRoles(name, request.roles) ??
         whatIsWrongWithAccess({ name, roles: request.roles, prefixes, readOnly });
       if (invalid !== null) return err(refusal("tokenInvalid", invalid));
-      if (state.recordDeletedAt > asOf) return err(OUTDATED); // perhaps this very token
+      if (state.recordDeletedAt > asOf) return err(OUTDATED); // it may have been revoked since
       const login = LOGINS.get(state, name);
       if (login !== undefined && checkStillOpen(login, replica) === null) {
         return err(refusal("tokenExists", `There is an open invitation for ${name}.`));

@@ -1,9 +1,10 @@
 /**
- * Transactions as etcd has them: checks, ranges and nesting. One without writes is a read, and does
- * not go through the log. So only that may name earlier revisions, which differ between nodes.
+ * The transactions of etcd's API, with checks, ranges and nesting. A transaction without writes
+ * does not go through the log. Only such a transaction may read earlier revisions, because nodes
+ * keep different amounts of history.
  *
- * The caller needs the permissions for both branches. What reveals something about an item, even its
- * existence, needs the permission to read it.
+ * The caller needs the permissions for both branches. A step that reveals something about an item,
+ * even its existence, needs the permission to read that item.
  */
 
 import { type Clock, err, limits, ok, type Result, utf8 } from "../../base/mod.ts";
@@ -53,14 +54,14 @@ export type ActionServiceOptions = {
   readonly valueBytesMax: number;
 };
 
-/** A range may name the revision that it reads. */
+/** A step of a transaction. A `range` step may name an earlier revision to read. */
 export type ActionStepRequest = ActionStep & { readonly revision?: Revision };
 
 export type ActionAnswer = { readonly revision: Revision; readonly result: ReadResult };
 
 type Request = { readonly step: ActionStepRequest; readonly permission: PermissionCheck };
 
-/** `present` reads the revision at which the request began. */
+/** The state of one read-only request. `present` reads the revision at which the request began. */
 type ReadContext = {
   readonly caller: Caller;
   readonly present: RangeReader;
@@ -120,8 +121,9 @@ export class ActionService {
   }
 
   /**
-   * A read leaves out the keys that the caller may not see. In a write it must be allowed to read the
-   * whole range, because that is evaluated by the state machine, which knows no policy.
+   * A read-only transaction leaves out the keys that the caller may not see. One with writes needs
+   * the permission for the whole range, because the state machine evaluates it, and knows no
+   * policy.
    */
   #checkAccess(caller: Caller, step: ActionStep, writes: boolean): ServiceError | null {
     const { access, leases } = this.#options;

@@ -9,7 +9,7 @@ export function prefixRange(prefix: Uint8Array, start?: Uint8Array, end?: Uint8A
   return commonPart(all, { start: start ?? prefix, end: end ?? null });
 }
 
-/** If the ranges have no key in common, the result ends at or before its start. */
+/** The intersection of two ranges. If it is empty, the result ends at or before its start. */
 export function commonPart(a: KeyRange, b: KeyRange): KeyRange {
   const start = compareBytes(a.start, b.start) < 0 ? b.start : a.start;
   if (a.end === null || b.end === null) return { start, end: a.end ?? b.end };
@@ -33,7 +33,7 @@ export function overlaps({ start, end }: KeyRange, ranges: readonly KeyRange[]):
   return next !== undefined && (end === null || compareBytes(next.start, end) < 0);
 }
 
-/** The first of `ordered` that contains `key` or follows it. With `reverse`, they are descending. */
+/** The first range that contains `key` or follows it. With `reverse`, the ranges are descending. */
 export function nextRange(
   key: Uint8Array,
   ordered: readonly KeyRange[],

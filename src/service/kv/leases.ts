@@ -30,16 +30,16 @@ export type LeaseServiceOptions = {
 };
 
 export type LeaseView = Lease & {
-  /** 0 if it has expired, and is about to end. */
+  /** The time until the lease expires. It is 0 if the lease has expired, but was not removed yet. */
   readonly remainingMs: number;
-  /** The keys of its items that the caller may read, if it has asked for them. */
+  /** The keys of the lease's items that the caller may read. Empty unless the caller asked for them. */
   readonly keys: readonly Uint8Array[];
 };
 
 type AsOf<T> = T & { readonly revision: Revision };
 
 const ALL_KEYS = { start: EMPTY, end: null };
-/** How often a lease is checked again, because items were added while it was being revoked. */
+/** How often a revocation is attempted if items are added to the lease meanwhile. */
 const REVOKE_TRIES = 5;
 const HIDDEN_ITEMS: ServiceError = {
   ...refusal("forbidden", "The lease has items that the policy does not let this caller write."),
@@ -55,7 +55,7 @@ export class LeaseService {
     this.#options = options;
   }
 
-  /** Without an id, the cluster chooses one. */
+  /** Creates a lease. If the request has no id, the cluster chooses one. */
   async grant(
     caller: Caller,
     { id = 0n, ttlMs }: { readonly id?: LeaseId; readonly ttlMs: number },
@@ -71,7 +71,7 @@ export class LeaseService {
     return ok({ ...written, lease: leasesOf(result)[0] as Lease });
   }
 
-  /** Returns those of the leases that still exist. At most `limits.leasesPerCommandMax`. */
+  /** Renews at most `limits.leasesPerCommandMax` leases, and returns those that still exist. */
   async renew(
     caller: Caller,
     ids: readonly LeaseId[],
@@ -113,7 +113,7 @@ export class LeaseService {
     }
   }
 
-  /** The lease is null if it does not exist. */
+  /** Looks up a lease and its remaining time. In the answer, `lease` is null if it does not exist. */
   async describe(
     caller: Caller,
     { id, withKeys }: { readonly id: LeaseId; readonly withKeys: boolean },
@@ -140,7 +140,10 @@ export class LeaseService {
     return ok({ revision: state.applied, leases: [...state.leases.frozen()] });
   }
 
-  /** Refuses a caller that may not write all items of the lease, as adding one or revoking needs. */
+  /**
+   * Refuses a caller that may not write all items of the lease. Adding an item and revoking need
+   * that.
+   */
   checkItems(caller: Caller, id: LeaseId): ServiceError | null {
     const { access, replica } = this.#options;
     if (this.#writesAll(caller)) return null;

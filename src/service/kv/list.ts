@@ -7,22 +7,22 @@ import type { RangeReader } from "./range_reader.ts";
 import type { Consistency } from "../types.ts";
 
 export type ListRequest = {
-  /** Empty: all keys. */
+  /** Only keys with this prefix are listed. The empty prefix matches all keys. */
   readonly prefix: Uint8Array;
-  /** `start` is included, `end` is not. Absent: only the prefix limits the keys. */
+  /** Optional bounds within the prefix. `start` is inclusive, and `end` is exclusive. */
   readonly start?: Uint8Array | undefined;
   readonly end?: Uint8Array | undefined;
-  /** The `next` of the previous page. */
+  /** The key after which the page begins, taken from `next` of the previous page. */
   readonly after?: Uint8Array | undefined;
-  /** From the last key to the first. */
+  /** Whether to list the keys in descending order. */
   readonly reverse: boolean;
-  /** 1 to `limits.listItemsMax`. */
+  /** The most items on the page, from 1 to `limits.listItemsMax`. */
   readonly limit: number;
   /** Whether values count towards the bytes of a page. */
   readonly values: boolean;
 };
 
-/** `next` is the `after` for the next page; null: this is the last one. */
+/** A page of items. `next` is the `after` for the following page, or null on the last page. */
 type Page = { readonly items: KeyValue[]; readonly next: Uint8Array | null };
 
 export type ListAnswer = Page & {
@@ -38,7 +38,7 @@ type PageOptions = {
   readonly bytesMax?: number;
 };
 
-/** Null if the revision of `reader` is no longer kept. */
+/** Reads one page. Returns null if the revision of `reader` is no longer in the history. */
 export async function readPage(
   reader: RangeReader,
   request: ListRequest,

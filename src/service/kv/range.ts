@@ -1,4 +1,10 @@
-/** Answers a range query, or the check of an action, from the items of one revision. */
+/**
+ * Answers a range query, or the check of an action, from the items of one revision.
+ *
+ * A long range is read twice, a page at a time: once for the length of the answer, which gRPC needs
+ * first, and again while the client reads it. So a slow client keeps neither items nor a view in
+ * memory.
+ */
 
 import { err, limits, ok, type Result } from "../../base/mod.ts";
 import {
@@ -17,8 +23,8 @@ import { refusal, REFUSALS, type ServiceError } from "../errors.ts";
 import type { RangeReader } from "./range_reader.ts";
 
 /**
- * Stands for more items than a request may keep in memory. Each call reads the same ones again. If
- * their revision is no longer kept, the last result is null.
+ * Streams a result that is too large to keep in memory. Each call reads the same items again. If
+ * their revision is no longer in the history, the stream ends with null.
  */
 export type ItemStream = () => AsyncGenerator<readonly KeyValue[] | null, void>;
 
@@ -109,7 +115,7 @@ async function inKeyOrder(query: RangeQuery, source: Source, count: number): Pro
   if (!isFiltered && Math.min(count, limit) > source.budget.items) {
     return ok({ kind: "items", items: many, count, more: count > limit });
   }
-  // Whether a filter leaves further items shows only by looking for one.
+  // With a filter, only looking for one more item shows whether the limit has cut the result.
   const items: KeyValue[] = [];
   let found = 0;
   for await (const page of matching(query, source, isFiltered ? limit + 1 : limit)) {
@@ -140,7 +146,10 @@ async function* matching(
   }
 }
 
-/** Keeps only the best items, so a small limit works for any number of them. */
+/**
+ * Sorts by a field other than the key. It keeps only `limit` items, so the range may be of any
+ * size.
+ */
 async function sorted(query: RangeQuery, source: Source, count: number): Promise<Read> {
   const { reader, ranges, budget } = source;
   const limit = query.limit || Infinity;

@@ -17,7 +17,7 @@ export type ScanRequest = {
   readonly expected: number;
 };
 
-/** A call costs as much as examining so many items. */
+/** The fixed cost of one read from the state, measured in items examined. */
 const CALL_WORK = 4;
 const PAGE_ITEMS_MIN = 16;
 
@@ -41,7 +41,7 @@ export class RangeReader {
     return earlier;
   }
 
-  /** Undefined if the key had no item. */
+  /** The item under `key`, undefined if there was none, or null if the revision is no longer kept. */
   async get(key: Uint8Array): Promise<Item | undefined | null> {
     return await this.#use((view) => view.get(key));
   }
@@ -85,9 +85,9 @@ export class RangeReader {
   }
 
   /**
-   * Calls `visit` for each item until it returns false. Resolves to false if the revision is no longer
-   * kept. The newest revision is read at once and without the history, so that cannot fail, and `visit`
-   * must stop after a bounded number of items.
+   * Calls `visit` for each item until it returns false. Resolves to false if the revision is no
+   * longer kept. The newest revision is read in a single turn and cannot fail, so `visit` must stop
+   * after a bounded number of items.
    */
   async scan(scan: ScanRequest, visit: (found: KeyValue) => boolean): Promise<boolean> {
     if (this.revision === this.#state.applied) {
@@ -107,8 +107,8 @@ export class RangeReader {
   }
 
   /**
-   * Looks up the next item before its range, because a policy may divide the keys into thousands of
-   * ranges, most of them without items.
+   * Finds the next item first, and then the visible range for it. Visiting each range would be
+   * slow, because a policy may divide the keys into thousands of ranges, most of them empty.
    */
   #scanNewest({ range, visible, reverse }: ScanRequest, visit: (found: KeyValue) => boolean): void {
     const ordered = reverse ? visible.toReversed() : visible;

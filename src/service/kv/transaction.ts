@@ -45,11 +45,11 @@ export type StepRequest =
 
 export type TransactRequest = {
   readonly checks: readonly KeyCheck[];
-  /** Done if all checks hold. */
+  /** The steps to execute if all checks hold. */
   readonly steps: readonly StepRequest[];
-  /** Done otherwise. */
+  /** The steps to execute if a check fails. */
   readonly elseSteps: readonly StepRequest[];
-  /** It may have up to `limits.operationsPerLargeCommandMax` checks and steps. */
+  /** Raises the limit on the number of checks and steps to `limits.operationsPerLargeCommandMax`. */
   readonly mayBeLarge?: boolean;
 };
 
@@ -67,7 +67,7 @@ type CheckContext = {
   readonly valueBytesMax: number;
 };
 
-/** The most that a check or step needs in addition to its keys and values. */
+/** An upper bound for the encoded size of a check or step, without its keys and values. */
 const OPERATION_BYTES = 64 + limits.contentTypeBytesMax;
 
 export function transactionOf(request: TransactRequest, valueBytesMax: number): Transaction {
@@ -81,8 +81,9 @@ export function transactionOf(request: TransactRequest, valueBytesMax: number): 
 const FORMER_VALUE_BYTES_MAX = 1024 * 1024;
 
 /**
- * The limit for appends, and another with which the same request may have been sent before. The limit
- * is part of the command, so a repetition is only recognised with the same one.
+ * The size limit for appends, and possibly a second one that another version would have used. The
+ * limit is part of the command, so a repeated request is only recognised if it is sent with the
+ * same limit.
  */
 export function appendLimits(
   { steps, elseSteps }: TransactRequest,
@@ -191,7 +192,10 @@ function leaseIn(step: StepRequest): LeaseId | undefined {
   return "lifetime" in step ? leaseOf(step.lifetime) : undefined;
 }
 
-/** The stamp at the end of the key is not known yet, so every stamp must be allowed. */
+/**
+ * The versionstamp at the end of the key is not known yet, so all keys with this prefix must be
+ * allowed.
+ */
 function checkStampedKey(key: Uint8Array, { caller, access }: CheckContext): ServiceError | null {
   return checkKey(new Uint8Array(key.length + VERSIONSTAMP_KEY_BYTES)) ??
     access.checkRange(caller, "write", prefixRange(key));

@@ -7,7 +7,7 @@
 import type { Cursor, Revision } from "../../kv/mod.ts";
 import type { Waker } from "./waker.ts";
 
-/** The history never has the changes after this position. */
+/** A position that is older than any history, so a watch at it is always reset or ended. */
 export const LOST_POSITION = afterRevision(-1);
 
 export function afterRevision(revision: Revision): Cursor {
@@ -18,7 +18,7 @@ export class WatchCursor {
   readonly #waker: Waker;
   readonly #prefix: Uint8Array;
   #position: Cursor;
-  /** Null unless the cursor is listening. */
+  /** Stops listening for changes. It is null while the cursor is not listening. */
   #cancel: (() => void) | null = null;
 
   constructor(waker: Waker, prefix: Uint8Array, position: Cursor) {
@@ -27,7 +27,7 @@ export class WatchCursor {
     this.#position = position;
   }
 
-  /** The watch has had all of its changes up to here. */
+  /** The position up to which the watch has received all of its changes. */
   get position(): Cursor {
     if (this.#cancel !== null) this.skipTo(this.#waker.seen.revision);
     return this.#position;
@@ -37,13 +37,13 @@ export class WatchCursor {
     return this.position.revision;
   }
 
-  /** Also stops listening. */
+  /** Sets the position, and stops listening for changes. */
   moveTo(position: Cursor): void {
     this.stopListening();
     this.#position = position;
   }
 
-  /** Never moves back, because a watch may begin at a revision that this node has not reached. */
+  /** Advances to `revision`, but never back: a watch may begin at a revision that is still to come. */
   skipTo(revision: Revision): void {
     if (revision >= this.#position.revision) this.#position = afterRevision(revision);
   }

@@ -11,7 +11,7 @@ import { Waiter, type Waker } from "./waker.ts";
 export type KeyState = {
   readonly key: Uint8Array;
   readonly item: Item | undefined;
-  /** Whether the item differs from that in the last result. True in the first result. */
+  /** Whether the item has changed since the previous result. It is true in the first result. */
   readonly changed: boolean;
 };
 
@@ -38,8 +38,8 @@ export class KeyWatch {
   }
 
   /**
-   * Waits for a change, but only for some seconds. Null after `end`, when the caller has lost its
-   * permission, and when the node is cut off, where the caller would wait in vain.
+   * Waits some seconds for a change, and returns the items. Returns null after `end`, when the
+   * caller has lost its permission, or when this node is cut off and would see no changes.
    */
   async next(): Promise<readonly KeyState[] | null> {
     const { clock, isAllowed, isCurrent } = this.#options;

@@ -20,11 +20,11 @@ const UNCHANGED = ok(null);
 export class WatchPermissions {
   readonly #access: Access;
   readonly #caller: Caller;
-  /** The grants are those of this version of the rules. */
+  /** The version of the rules from which `#grants` was computed. */
   #version: number;
   #grants: Grants;
 
-  /** An error if the caller may not watch anything, or if that cannot be decided yet. */
+  /** Fails if the caller may not watch anything, or if the policy is still loading. */
   static of(access: Access, caller: Caller): Result<WatchPermissions, ServiceError> {
     const grants = grantsOf(access, caller);
     return grants.ok ? ok(new WatchPermissions(access, caller, grants.value)) : grants;
@@ -41,7 +41,10 @@ export class WatchPermissions {
     return this.#access.version !== this.#version;
   }
 
-  /** Adopts the present rules. Null if the caller may see the same keys; an error ends its watches. */
+  /**
+   * Adopts the present rules. Returns null if the caller may see the same keys as before, or else a
+   * test for the affected ranges. After an error, the caller's watches must end.
+   */
   update(): Result<Difference | null, ServiceError> {
     if (!this.isOutdated) return UNCHANGED;
     const grants = grantsOf(this.#access, this.#caller);

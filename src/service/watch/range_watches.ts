@@ -1,10 +1,11 @@
 /**
- * Watches as etcd has them: of any range of keys, many on one stream, and by whole revisions.
+ * The watches of etcd's API. Each covers any range of keys and gets whole revisions, and many share
+ * one stream.
  *
  * Invariants:
  * - a watch gets each change once and in order, all of one revision together, or it is ended;
- * - a watch is due, which means that it has to read the history, or its cursor is listening;
- * - no change of a revision follows a progress that covers it, and no progress is below a change that
+ * - each watch is either due (it has to read the history), or its cursor listens for changes;
+ * - a progress event never overtakes a change that it covers, and never names a revision below one that
  *   was sent. Clients resume after whichever they got last.
  */
 
@@ -46,19 +47,19 @@ export type RangeWatchesOptions = {
 
 export type RangeWatchRequest = {
   readonly keys: Keys;
-  /** The first revision. 0: after the present one. It may be in the future. */
+  /** The first revision to report, which may be in the future. 0 means the next revision. */
   readonly from: Revision;
-  /** Whether it gets a `progress` when it has had no changes for a while. */
+  /** Whether the watch gets a `progress` event when it has had no changes for a while. */
   readonly wantsProgress: boolean;
-  /** Absent: it wants all changes. */
+  /** Selects the changes to report. By default, all are reported. */
   readonly wants?: ((change: Change) => boolean) | undefined;
 };
 
-/** `watch` is what the caller passed to `add`. */
+/** An event for the client. `watch` is the request that was passed to `WatchStream.add`. */
 export type StreamEvent<W> =
   /** All changes of the watch up to `revision` have been returned now. */
   | { kind: "changes"; watch: W; revision: Revision; changes: readonly Change[] }
-  /** Null: for all watches of the stream. */
+  /** There are no further changes up to `revision`. If `watch` is null, this holds for all watches. */
   | { kind: "progress"; watch: W | null; revision: Revision }
   /** The watch has ended. `revision` is the first one at which a new one can begin. */
   | { kind: "compacted"; watch: W; revision: Revision };
@@ -70,14 +71,17 @@ type Watch<W> = {
   readonly cursor: WatchCursor;
   /** The revision of the last change that was sent; at first, the one before the watch begins. */
   lastSent: Revision;
-  /** If it was ended by a change of the rules: the revision at which that happened. */
+  /** The revision at which a change of the rules has ended the watch, or else 0. */
   resumesAt: Revision;
-  /** The stream's tick at which it gets a progress, unless changes come before. */
+  /**
+   * The tick of the stream's timer at which the watch gets a progress event, unless a change is
+   * sent.
+   */
   progressAt: number;
 };
 
 const TICK_MS = 1_000;
-/** In the work of a turn, a watch counts as so many changes. */
+/** The fixed cost of serving one watch in a turn, measured in changes examined. */
 const WATCH_WORK = 32;
 const NO_LEADER = refusal("noLeader", "This node has no leader; watch on another one.");
 
@@ -89,7 +93,10 @@ export class RangeWatches {
     this.#options = options;
   }
 
-  /** `needsLeader`: the stream ends when this node is cut off, so that its client goes to another. */
+  /**
+   * Opens a stream. With `needsLeader` it ends when this node has no leader, so its client fails
+   * over.
+   */
   async open<W extends RangeWatchRequest>(
     caller: Caller,
     { needsLeader }: { readonly needsLeader: boolean },
@@ -119,16 +126,19 @@ export class WatchStream<W extends RangeWatchRequest> {
   readonly #watches = new Map<W, Watch<W>>();
   /** The watches that have to read the history, in the order in which they will. */
   readonly #due = new Set<Watch<W>>();
-  /** The watches that have had no change for so long that they get a progress. */
+  /** The watches that have had no change for so long that they get a progress event. */
   readonly #quiet = new Set<Watch<W>>();
   readonly #permissions: WatchPermissions;
   readonly #waiter: Waiter;
   readonly #timer: Timer;
   #ticks = 0;
   #leaderAtTick = 0;
-  /** The client has asked for progress. Until it is sent, no watch goes beyond this revision. */
+  /**
+   * The revision for which the client awaits a progress event, or null. No watch passes it until
+   * then.
+   */
   #wantedProgress: Revision | null = null;
-  /** A further request does not raise `#wantedProgress`, which under load would never be reached. */
+  /** Set by a second progress request. Raising `#wantedProgress` instead could starve it under load. */
   #isAskedAgain = false;
   #failure: ServiceError | null = null;
 
@@ -139,7 +149,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#timer = options.clock.every(TICK_MS, () => this.#tick());
   }
 
-  /** Returns the present revision. */
+  /** Adds a watch to the stream, and returns the present revision. */
   add(request: W): Result<Revision, ServiceError> {
     const { commands, replica, waker, all } = this.#options;
     const range = rangeOfKeys(request.keys);
@@ -161,7 +171,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     };
     this.#watches.set(request, watch);
     all.count++;
-    // The answer to this call says `known`, so no progress may be below that.
+    // The client is told the revision `known`, so no later progress event may name a lower one.
     if (this.#wantedProgress !== null) this.#wantedProgress = known;
     this.#makeDue(watch);
     return ok(known);
@@ -177,14 +187,17 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#options.all.count--;
   }
 
-  /** A `progress` for all watches follows their changes up to the present revision. */
+  /**
+   * Requests a progress event for all watches, which follows their changes up to the present
+   * revision.
+   */
   requestProgress(): void {
     this.#isAskedAgain = this.#wantedProgress !== null;
     this.#wantedProgress ??= this.#options.commands.known;
     this.wake();
   }
 
-  /** What has to be sent now, which may be nothing. An error ends the stream. */
+  /** Returns the events to send now, which may be none. An error ends the stream. */
   take(): Result<StreamEvent<W>[], ServiceError> {
     const failure = this.#failure ?? this.#followRules();
     if (failure !== null) return err(failure);
@@ -199,8 +212,9 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   /**
-   * To be sent before the stream is ended. A quiet watch would otherwise resume at an old revision,
-   * which a node that has restarted no longer has. A node whose data may be wrong sends none.
+   * The progress events to send before the stream ends. Without them a quiet watch would resume at
+   * an old revision, which a restarted node no longer has. A node whose data may be wrong sends
+   * none.
    */
   lastProgress(): StreamEvent<W>[] {
     const { waker, replica: { outage } } = this.#options;
@@ -226,12 +240,15 @@ export class WatchStream<W extends RangeWatchRequest> {
     stop?.();
   }
 
-  /** Ends `wait`. */
+  /** Resolves a pending call of `wait`. */
   wake(): void {
     this.#waiter.wake();
   }
 
-  /** Must be called. May be called repeatedly. */
+  /**
+   * Removes all watches and stops the timer. Every stream must be ended; repeated calls are
+   * harmless.
+   */
   end(): void {
     this.#timer.cancel();
     this.#options.all.batches.clear();
@@ -248,7 +265,10 @@ export class WatchStream<W extends RangeWatchRequest> {
     );
   }
 
-  /** A watch in which the caller may see other keys than before ends, so that it reads all again. */
+  /**
+   * Ends each watch whose visible keys have changed with the rules, so that its client reads them
+   * again.
+   */
   #followRules(): ServiceError | null {
     const differs = this.#permissions.update();
     if (!differs.ok) return differs.error;
@@ -268,7 +288,8 @@ export class WatchStream<W extends RangeWatchRequest> {
       limits.streamChangesPerTurnMax,
       limits.watchBytesPerTurnMax,
     ];
-    // Watches that have more go to the end, and are not visited twice.
+    // A watch with further changes goes to the end of the queue, and is not served twice in one
+    // call.
     for (const watch of this.#due.values().take(this.#due.size)) {
       if (countMax <= 0 || bytesMax <= 0) return;
       this.#due.delete(watch);
@@ -299,8 +320,9 @@ export class WatchStream<W extends RangeWatchRequest> {
   }
 
   /**
-   * Sends nothing while a watch begins at a later revision, because its client would resume too early.
-   * Clients ask again then.
+   * Answers a progress request once all watches have reached `revision`. If a watch begins at a
+   * later revision, nothing is sent, because its client would resume too early. The client then
+   * asks again.
    */
   #takeWantedProgress(events: StreamEvent<W>[], revision: Revision): void {
     if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;

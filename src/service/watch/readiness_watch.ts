@@ -20,7 +20,10 @@ export class ReadinessWatch {
     this.#options = options;
   }
 
-  /** Null after `end`. */
+  /**
+   * Waits until the readiness differs from the last result, and returns it. Returns null after
+   * `end`.
+   */
   async next(): Promise<boolean | null> {
     while (!this.#isEnded) {
       const isReady = await this.#options.probe();

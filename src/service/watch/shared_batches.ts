@@ -18,7 +18,10 @@ export class SharedBatches {
   #history: unknown;
   #upTo: Revision = 0;
 
-  /** Like `History.entriesSince`. A batch that is used again counts only its changes as examined. */
+  /**
+   * Like `History.entriesSince`, but cached. For a cached batch, `examined` counts only its
+   * changes.
+   */
   read(
     { history }: KvState,
     after: Revision,
@@ -37,7 +40,10 @@ export class SharedBatches {
     return batch;
   }
 
-  /** Call it regularly, because batches keep memory in use that the history may have given up. */
+  /**
+   * Empties the cache. Call it regularly, because batches can hold memory that the history has
+   * freed.
+   */
   clear(): void {
     this.#batches.clear();
     this.#history = undefined;

@@ -39,7 +39,7 @@ export class Waker {
   #isWaking = false;
   /** The number of changes in the last `look`. */
   #examined = 0;
-  /** While any watch waits, the waker listens to the replica and the rules. These functions end that. */
+  /** Stops listening to the replica and the rules, which the waker does only while a watch waits. */
   #unsubscribe: readonly (() => void)[] = [];
   /** The changes up to this cursor have been compared with the prefixes. */
   #seen: Cursor;
@@ -49,7 +49,7 @@ export class Waker {
     this.#seen = options.replica.state.now;
   }
 
-  /** No waiting watch has a change up to this cursor. */
+  /** The cursor up to which no change concerns any waiting watch. */
   get seen(): Cursor {
     return this.#seen;
   }
@@ -105,7 +105,7 @@ export class Waker {
   async #wakeDue(): Promise<void> {
     this.#isWaking = true;
     await null; // the caller may add more
-    // Applying so many changes has filled this turn already.
+    // Applying this many changes has used up the present turn, so the watches run in the next one.
     if (this.#examined > limits.watchChangesPerTurnMax) await this.#options.clock.yield();
     for (let woken = 1; this.#due.size > 0; woken++) {
       const resume = this.#due.values().next().value as () => void;
@@ -131,7 +131,7 @@ export class Waker {
     this.#lengths.set(start.length, (this.#lengths.get(start.length) ?? 0) + 1);
   }
 
-  /** False if it was removed before. */
+  /** Removes a waiting watch. Returns false if it was removed before. */
   #remove(sleeper: Sleeper): boolean {
     const { start } = sleeper;
     const group = this.#asleep.get(start);
@@ -163,7 +163,7 @@ export class Waiter {
     return new Promise((resolve) => this.#resume = resolve);
   }
 
-  /** Does nothing unless `wait` is pending. */
+  /** Schedules the pending `wait` to resolve. It does nothing if no `wait` is pending. */
   readonly wake = (): void => {
     if (this.#resume === null) return;
     this.#timer?.cancel();

@@ -1,5 +1,6 @@
 /**
- * The changes under a prefix, for one caller.
+ * The changes under a prefix, for one caller. They are read from the history only when the caller
+ * asks for more, so a client that does not read costs nothing.
  *
  * If the history no longer has the changes after the cursor of the watch, the caller gets a `reset` and
  * has to read the items again. The same happens when it may see other keys than before.
@@ -18,7 +19,7 @@ import { WatchPermissions } from "./permissions.ts";
 import { Waiter, type Waker } from "./waker.ts";
 
 export type WatchEvent =
-  /** Without `at`, the item is older than the watch. */
+  /** A stored item. `at` is absent for the initial items, which are older than the watch. */
   | { kind: "put"; key: Uint8Array; item: Item; at?: Cursor }
   | { kind: "delete"; key: Uint8Array; at: Cursor }
   /** All initial items, as of `revision`, have been sent. Changes follow. */
@@ -31,18 +32,18 @@ export type WatchEvent =
   | { kind: "closed"; error: ServiceError };
 
 export type WatchRequest = {
-  /** Empty: all keys. */
+  /** Only keys with this prefix are watched. The empty prefix matches all keys. */
   readonly prefix: Uint8Array;
-  /** The watch begins after this cursor. Absent: now. */
+  /** The watch begins after this cursor. By default it begins now. */
   readonly after?: Cursor | undefined;
   /**
-   * `after` comes from an earlier watch. If it is newer than the state, the state was restored from
-   * a backup, and the watch begins with a reset.
+   * Whether `after` comes from an earlier watch. A cursor in the future then means that the cluster
+   * was restored from a backup, and the watch begins with a reset.
    */
   readonly resumes?: boolean;
-  /** Send the existing items first, unless `after` is set; and again after every reset. */
+  /** Whether to send the existing items at the start (unless `after` is set) and after every reset. */
   readonly initial: boolean;
-  /** `stale`: begin with what this node has, without asking others. Absent: linearizable. */
+  /** With `stale`, the watch begins without asking other nodes. The default is `linearizable`. */
   readonly consistency?: Consistency;
 };
 
@@ -61,14 +62,14 @@ export class Watch {
   readonly #cursor: WatchCursor;
   readonly #waiter: Waiter;
   #lastEventsAtMs: number;
-  /** There are more changes or items than one turn of the event loop may process. */
+  /** Whether changes or items are left over, because one turn of the event loop could not take all. */
   #more = false;
   /** The initial items that have not been sent yet, and the view that they are read from. */
   #items: Iterator<[key: Uint8Array, item: Item]> | null = null;
   #view: View | null = null;
   #ended = false;
 
-  /** An error if the caller may not watch anything, or if that cannot be decided yet. */
+  /** Starts a watch. Fails if the caller may not watch anything, or if the policy is still loading. */
   static begin(options: WatchOptions): Result<Watch, ServiceError> {
     const permissions = WatchPermissions.of(options.access, options.caller);
     return permissions.ok ? ok(new Watch(options, permissions.value)) : permissions;
@@ -109,7 +110,7 @@ export class Watch {
     return null;
   }
 
-  /** Must be called, because the view of the initial items uses memory. May be called repeatedly. */
+  /** Ends the watch, and frees the view of its initial items. Repeated calls are harmless. */
   end(): void {
     this.#ended = true;
     this.#view?.close();
@@ -179,7 +180,10 @@ export class Watch {
     return events;
   }
 
-  /** Lets a caller that resumes later skip changes that it need not see. */
+  /**
+   * Advances the cursor to the present, so that a caller that resumes skips the changes of other
+   * keys.
+   */
   #progress(): WatchEvent {
     this.#cursor.moveTo(this.#options.replica.state.now);
     return { kind: "progress", revision: this.#cursor.revision };
