@@ -46,9 +46,8 @@ export function casbinRowsOf(rules: readonly Rule[]): CasbinRow[] {
     const { subject, prefix, actions, effect } = rule;
     // Administrative commands look at the cluster before they change it.
     const implied = effect === "allow" && actions.includes("admin") ? ["inspect" as const] : [];
-    return [...new Set([...actions, ...implied])].map((
-      action,
-    ): CasbinRow => [subject, prefix, action, effect]);
+    const all = [...new Set([...actions, ...implied])];
+    return all.map((action): CasbinRow => [subject, prefix, action, effect]);
   });
 }
 

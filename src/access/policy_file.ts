@@ -56,10 +56,10 @@ export function readPolicyFiles(
     if (!parsed.ok) return parsed;
     rules.push(...parsed.value);
   }
-  return rules.length <= limits.policyRulesMax ? ok(rules) : err(
-    `${
-      paths.join(", ")
-    }: there are ${rules.length} rules, but at most ${limits.policyRulesMax} are allowed`,
+  const { policyRulesMax: max } = limits;
+  if (rules.length <= max) return ok(rules);
+  return err(
+    `${paths.join(", ")}: there are ${rules.length} rules, but at most ${max} are allowed`,
   );
 }
 

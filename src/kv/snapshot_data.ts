@@ -167,17 +167,11 @@ export function recordBlocks(records: Iterable<StateRecord>): Iterable<Block> {
 
 /** The blocks for items that are not in a state, such as those from etcd. */
 export function itemBlocks(items: Iterable<readonly [Uint8Array, Item]>): Iterable<Block> {
-  return section(
-    COUNTED_ITEMS,
-    items,
-    ([key, { contentType, value }]) =>
-      18 + key.length + 3 * contentType.length + value.length + COUNTS_BYTES_MAX,
-    (block, [key, item]) =>
-      writeCounts(
-        block.bytes(key).text(item.contentType).u64(item.revision).bytes(item.value),
-        item,
-      ),
-  );
+  const sizeOf = ([key, { contentType, value }]: readonly [Uint8Array, Item]) =>
+    18 + key.length + 3 * contentType.length + value.length + COUNTS_BYTES_MAX;
+  return section(COUNTED_ITEMS, items, sizeOf, (block, [key, item]) => {
+    writeCounts(block.bytes(key).text(item.contentType).u64(item.revision).bytes(item.value), item);
+  });
 }
 
 /** A copy of the header block `bytes`, with its applied index replaced by `applied`. */

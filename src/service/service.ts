@@ -76,7 +76,7 @@ import type {
   WriteOptions,
 } from "./types.ts";
 import { Waker } from "./watch/waker.ts";
-import { Watch, type WatchRequest } from "./watch/watch.ts";
+import { Watch, type WatchOptions, type WatchRequest } from "./watch/watch.ts";
 import {
   checkContentType,
   checkIdempotencyKey,
@@ -130,7 +130,7 @@ export class Service {
   readonly #commands: Commands;
   readonly #access: Access;
   readonly #auth: AuthServices | undefined;
-  readonly #waker: Waker;
+  readonly #watchParts: Pick<WatchOptions, "replica" | "clock" | "waker">;
   #readiness: Answer<void> | null = null;
   #readinessWatches = 0;
 
@@ -158,10 +158,11 @@ export class Service {
     this.#auth = auth &&
       { tokens: new Tokens(auth), logins: new Logins(auth), policies: new Policies(auth) };
     const { replica, clock } = options;
-    this.#waker = new Waker({ replica, clock, rules: this.#access.changes });
+    const waker = new Waker({ replica, clock, rules: this.#access.changes });
+    this.#watchParts = { replica, clock, waker };
     this.leases = new LeaseService(parts);
     this.actions = new ActionService({ ...parts, leases: this.leases });
-    this.rangeWatches = new RangeWatches({ ...parts, waker: this.#waker });
+    this.rangeWatches = new RangeWatches({ ...parts, waker });
   }
 
   get auth(): AuthServices {
@@ -374,14 +375,7 @@ export class Service {
       const detail = `The watch begins after ${after.revision}, but ${revision} is the newest.`;
       return err(refusal("parameterInvalid", detail));
     }
-    return Watch.begin({
-      replica: this.#replica,
-      clock: this.#clock,
-      waker: this.#waker,
-      access: this.#access,
-      caller,
-      request,
-    });
+    return Watch.begin({ ...this.#watchParts, access: this.#access, caller, request });
   }
 
   /**
@@ -399,16 +393,9 @@ export class Service {
     const permission = new PermissionCheck(access, caller, check);
     const refused = permission.check() ?? await confirm() ?? permission.recheck();
     if (refused !== null) return err(refused);
-    return ok(
-      new KeyWatch({
-        replica,
-        clock: this.#clock,
-        waker: this.#waker,
-        keys,
-        isAllowed: () => permission.check() === null,
-        isCurrent: async () => await confirm() === null,
-      }),
-    );
+    const isAllowed = () => permission.check() === null;
+    const isCurrent = async () => await confirm() === null;
+    return ok(new KeyWatch({ ...this.#watchParts, keys, isAllowed, isCurrent }));
   }
 
   watchReadiness(): Result<ReadinessWatch, ServiceError> {

@@ -4,6 +4,9 @@ import { limits } from "../base/mod.ts";
 import type { Keys, Lifetime } from "../kv/mod.ts";
 import { refusal, REFUSALS, type ServiceError } from "./errors.ts";
 
+const FIELD_TEXT = /^(?! )[\x20-\x7e]*(?<! )$/;
+const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
+
 export function firstError<T>(
   all: readonly T[],
   check: (one: T) => ServiceError | null,
@@ -17,13 +20,9 @@ export function firstError<T>(
 
 export function checkKey(key: Uint8Array): ServiceError | null {
   if (key.length === 0) return refusal("keyEmpty", "A key has at least one byte.");
-  if (key.length > limits.keyBytesMax) {
-    return refusal(
-      "keyTooLong",
-      `The key has ${key.length} bytes; ${limits.keyBytesMax} are allowed.`,
-    );
-  }
-  return null;
+  if (key.length <= limits.keyBytesMax) return null;
+  const detail = `The key has ${key.length} bytes; ${limits.keyBytesMax} are allowed.`;
+  return refusal("keyTooLong", detail);
 }
 
 /** The bounds of a range may be one byte longer than a key, so that it can begin after any key. */
@@ -37,10 +36,8 @@ export function checkKeys(keys: Keys): ServiceError | null {
 
 export function checkValue(value: Uint8Array, valueBytesMax: number): ServiceError | null {
   if (value.length <= valueBytesMax) return null;
-  return refusal(
-    "valueTooLarge",
-    `The value has ${value.length} bytes; ${valueBytesMax} are allowed.`,
-  );
+  const detail = `The value has ${value.length} bytes; ${valueBytesMax} are allowed.`;
+  return refusal("valueTooLarge", detail);
 }
 
 /**
@@ -48,17 +45,13 @@ export function checkValue(value: Uint8Array, valueBytesMax: number): ServiceErr
  * line break in it, a client could add headers to the responses of others.
  */
 export function checkContentType(contentType: string): ServiceError | null {
-  if (contentType.length > limits.contentTypeBytesMax) {
-    return refusal(
-      "contentTypeInvalid",
-      `The content type has ${contentType.length} characters; ` +
-        `${limits.contentTypeBytesMax} are allowed.`,
-    );
+  const { contentTypeBytesMax: max } = limits;
+  if (contentType.length > max) {
+    const detail = `The content type has ${contentType.length} characters; ${max} are allowed.`;
+    return refusal("contentTypeInvalid", detail);
   }
-  if (!isFieldText(contentType)) {
-    return refusal("contentTypeInvalid", "A content type consists of visible ASCII characters.");
-  }
-  return null;
+  if (FIELD_TEXT.test(contentType)) return null;
+  return refusal("contentTypeInvalid", "A content type consists of visible ASCII characters.");
 }
 
 /** Limits the size of a transaction. `count` includes the checks and the steps of both branches. */
@@ -67,11 +60,8 @@ export function checkOperationCount(
   countMax: number = limits.operationsPerCommandMax,
 ): ServiceError | null {
   if (count <= countMax) return null;
-  return refusal(
-    "bodyInvalid",
-    `A transaction has at most ${countMax} checks and steps; ` +
-      `this one has ${count}.`,
-  );
+  const detail = `A transaction has at most ${countMax} checks and steps; this one has ${count}.`;
+  return refusal("bodyInvalid", detail);
 }
 
 /** A write or transaction becomes one command in the log, whose size is limited. */
@@ -80,8 +70,6 @@ export function checkCommandSize(what: string, bytes: number): ServiceError | nu
   const detail = `The ${what} needs up to ${bytes} bytes; ${limits.commandBytesMax} are allowed.`;
   return refusal("valueTooLarge", detail);
 }
-
-const IDEMPOTENCY_KEY = /^[\x21-\x7e]+$/;
 
 /** An idempotency key consists of visible ASCII characters without spaces. */
 export function checkIdempotencyKey(key: string): ServiceError | null {
@@ -98,14 +86,4 @@ export function checkLifetime(lifetime: Lifetime | undefined): ServiceError | nu
     : [lifetime.atMs, Number.MAX_SAFE_INTEGER];
   if (Number.isInteger(ms) && ms >= 1 && ms <= msMax) return null;
   return refusal("parameterInvalid", `The lifetime is ${ms} ms; 1 to ${msMax} are allowed.`);
-}
-
-function isFieldText(text: string): boolean {
-  const last = text.length - 1;
-  for (let i = 0; i <= last; i++) {
-    const code = text.charCodeAt(i);
-    const inner = code === 0x20 && i > 0 && i < last;
-    if (!inner && (code <= 0x20 || code >= 0x7f)) return false;
-  }
-  return true;
 }

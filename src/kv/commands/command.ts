@@ -134,7 +134,6 @@ const STEP_FAILURES: readonly StepFailure[] = [
   "resultsTooLong",
   "otherType",
 ];
-const STEP_FAILURE_TAGS = STEP_FAILURES.map((_, at) => at + 1);
 const REFUSALS: readonly Refusal[] = [
   "tooManyItems",
   "tooManyBytes",
@@ -150,7 +149,6 @@ const REFUSALS: readonly Refusal[] = [
   "futureRevision",
   "quotaExceeded",
 ];
-const REFUSAL_TAGS = REFUSALS.map((_, at) => at + 1);
 /** The kinds of outcome that a command can have when it is applied for the first time. */
 const FIRST_OUTCOMES = [1, 2, 3, 4, 5, 6, 32];
 
@@ -348,29 +346,25 @@ function readOutcomeOf(reader: ByteReader, kind: number): FirstOutcome {
       const revision = reader.u64();
       const check = reader.u16();
       const failedCheck = check === NO_CHECK ? null : check;
-      return {
-        kind: "transactionApplied",
-        revision,
-        failedCheck,
-        results: readList(reader, readResult),
-      };
+      const results = readList(reader, readResult);
+      return { kind: "transactionApplied", revision, failedCheck, results };
     }
     case 4: {
       const isElse = readBoolean(reader);
       const step = reader.u16();
-      const reason = STEP_FAILURES[reader.tag(STEP_FAILURE_TAGS, "reason") - 1] as StepFailure;
-      return { kind: "stepFailed", isElse, step, reason };
+      return { kind: "stepFailed", isElse, step, reason: readReason(reader, STEP_FAILURES) };
     }
     case 5:
       return { kind: "actionApplied", revision: reader.u64(), result: readActionResult(reader) };
     case 6:
-      return {
-        kind: "refused",
-        reason: REFUSALS[reader.tag(REFUSAL_TAGS, "reason") - 1] as Refusal,
-      };
+      return { kind: "refused", reason: readReason(reader, REFUSALS) };
     default:
       return { kind: "recordsFull" };
   }
+}
+
+function readReason<T>(reader: ByteReader, reasons: readonly T[]): T {
+  return reasons[reader.tag(reasons.map((_, at) => at + 1), "reason") - 1] as T;
 }
 
 function readCommand(reader: ByteReader): StampedCommand {

@@ -81,14 +81,14 @@ export class Draft {
 
   get(key: Uint8Array): Item | null {
     this.#items++;
-    this.#noteDeleted();
+    this.#flushDeleted();
     const changed = this.#changed.size === 0 ? undefined : this.#changed.get(latin1Text(key));
     return changed === undefined ? this.before.get(key) ?? null : changed;
   }
 
   /** The items in `range`, in order. It stops early once the transaction's item limit is exceeded. */
   range(range: KeyRange): KeyValue[] {
-    this.#noteDeleted();
+    this.#flushDeleted();
     const texts = new Set<string>();
     const [low, high] = [latin1Text(range.start), range.end && latin1Text(range.end)];
     for (const text of this.#changed.keys()) {
@@ -115,7 +115,7 @@ export class Draft {
     return items;
   }
 
-  /** Returns the previous item. */
+  /** Plans a put, and returns the item that it replaces. */
   put(put: Extract<KeyMutation, { kind: "put" }>): Item | null {
     const { key, value, contentType, lifetime } = put;
     const { revision } = this;
@@ -136,7 +136,7 @@ export class Draft {
     return previous;
   }
 
-  /** Returns the previous item. */
+  /** Plans to delete the item under `key`, and returns it. */
   delete(key: Uint8Array): Item | null {
     const previous = this.get(key);
     if (previous === null) return null;
@@ -152,7 +152,7 @@ export class Draft {
     return this.#deleted;
   }
 
-  #noteDeleted(): void {
+  #flushDeleted(): void {
     if (this.#deleted.length === 0) return;
     for (const { key } of this.#deleted) this.#changed.set(latin1Text(key), null);
     this.#deleted = [];

@@ -275,9 +275,7 @@ export async function loadSnapshotData<E>(
   source: SnapshotDataSource<E>,
   options: ReadOptions,
 ): Promise<Result<KvState, E | string>> {
-  const reader = new SnapshotDataReader(new ReplicatedData(options.hash));
-  const data = await readAll(source, reader, options);
-  return data.ok ? ok(new KvState(options.hash, data.value)) : data;
+  return await readAll(source, new SnapshotLoader(options.hash), options);
 }
 
 /** Makes those checks of {@link loadSnapshotData} that work without keeping the items in memory. */
@@ -288,9 +286,9 @@ export async function checkSnapshotData<E>(
   return await readAll(source, new SnapshotDataReader(new SnapshotSummary(options.hash)), options);
 }
 
-async function readAll<E, T extends SnapshotDataTarget>(
+async function readAll<E, T>(
   source: SnapshotDataSource<E>,
-  reader: SnapshotDataReader<T>,
+  reader: Pick<SnapshotLoader, "block"> & { finish(digest: string): Result<T, string> },
   { pause }: ReadOptions,
 ): Promise<Result<T, E | string>> {
   while (true) {

@@ -40,6 +40,9 @@ type Overview = Pick<MemberList, "members"> & Pick<NodeStatus, "leader" | "commi
 const INVALID_NAME = err(
   refusal("parameterInvalid", `The name of a member must be ${NODE_NAME_RULE}.`),
 );
+const CUT_OFF = err(
+  refusal("noLeader", "This node reaches neither a leader nor a majority; ask another one."),
+);
 const INVALID_COUNT = err(
   refusal("parameterInvalid", `The count must be a number from 1 to ${limits.nodesMax - 1}.`),
 );
@@ -101,14 +104,8 @@ export class MemberService {
     const { members } = await clusterView();
     const leader = leaderAmong(members);
     const voters = members.filter(({ isVoter }) => isVoter);
-    if (
-      leader === undefined &&
-      2 * voters.filter(({ reachable }) => reachable).length <= voters.length
-    ) {
-      return err(
-        refusal("noLeader", "This node reaches neither a leader nor a majority; ask another one."),
-      );
-    }
+    const reached = voters.filter(({ reachable }) => reachable);
+    if (leader === undefined && 2 * reached.length <= voters.length) return CUT_OFF;
     // Clients cannot write without the leader, and may reach it although this node does not.
     const serving = members.filter((member) =>
       (member.role === "voter" || member.role === "spare") &&
@@ -126,11 +123,8 @@ export class MemberService {
 
   invite(caller: Caller, request: MemberRequest): Answer<NewInvitation> {
     const members = this.#options.replica.memberOperations;
-    return this.#changeMember(
-      caller,
-      { ...request, action: "member invite" },
-      (terms) => members.invite(request.name, terms),
-    );
+    const action = { ...request, action: "member invite" };
+    return this.#changeMember(caller, action, (options) => members.invite(request.name, options));
   }
 
   inviteSeveral(
@@ -142,37 +136,28 @@ export class MemberService {
       return Promise.resolve(INVALID_COUNT);
     }
     const members = this.#options.replica.memberOperations;
-    return this.#change(
-      caller,
-      { ...request, action: "member invite", subject: `${count} nodes` },
-      (terms) => members.inviteSeveral(count, terms),
-    );
+    const action = { ...request, action: "member invite", subject: `${count} nodes` };
+    return this.#change(caller, action, (options) => members.inviteSeveral(count, options));
   }
 
   withdraw(caller: Caller, request: AdminOptions): Answer<MemberList> {
     const { replica } = this.#options;
-    return this.#change(caller, { ...request, action: "member withdraw" }, async (terms) => {
-      const withdrawn = await replica.memberOperations.withdraw(terms);
+    return this.#change(caller, { ...request, action: "member withdraw" }, async (options) => {
+      const withdrawn = await replica.memberOperations.withdraw(options);
       return withdrawn.ok ? ok(replica.memberList()) : withdrawn;
     });
   }
 
   replace(caller: Caller, request: MemberRequest): Answer<NewInvitation & Removal> {
     const members = this.#options.replica.memberOperations;
-    return this.#changeMember(
-      caller,
-      { ...request, action: "member replace" },
-      (terms) => members.replace(request.name, terms),
-    );
+    const action = { ...request, action: "member replace" };
+    return this.#changeMember(caller, action, (options) => members.replace(request.name, options));
   }
 
   remove(caller: Caller, request: MemberRequest): Answer<Removal> {
     const members = this.#options.replica.memberOperations;
-    return this.#changeMember(
-      caller,
-      { ...request, action: "member remove" },
-      (terms) => members.remove(request.name, terms),
-    );
+    const action = { ...request, action: "member remove" };
+    return this.#changeMember(caller, action, (options) => members.remove(request.name, options));
   }
 
   /** Changes a member's address. A late request is harmless, as the member must answer there now. */
@@ -199,7 +184,7 @@ export class MemberService {
   async #changeMember<T>(
     caller: Caller,
     request: MemberRequest & { readonly action: string },
-    run: (terms: MemberChangeOptions) => MemberAnswer<T>,
+    run: (options: MemberChangeOptions) => MemberAnswer<T>,
   ): Answer<T> {
     if (!isNodeName(request.name)) return INVALID_NAME;
     return await this.#change(caller, { ...request, subject: request.name }, run);
@@ -208,12 +193,12 @@ export class MemberService {
   #change<T>(
     caller: Caller,
     request: AdminAction & AdminOptions,
-    run: (terms: MemberChangeOptions) => MemberAnswer<T>,
+    run: (options: MemberChangeOptions) => MemberAnswer<T>,
   ): Answer<T> {
-    return this.#options.gate.change(caller, request, async (terms) => {
+    return this.#options.gate.change(caller, request, async (context) => {
       const author = authorOf(this.#options.replica, caller);
       if (!author.ok) return author;
-      const answer = await run({ ...terms, author: author.value?.name ?? null });
+      const answer = await run({ ...context, author: author.value?.name ?? null });
       return answer.ok ? answer : err(writeFailure(answer.error));
     });
   }
@@ -265,9 +250,7 @@ export class MemberWatch {
     const last = this.#last;
     if (JSON.stringify(list.value) === JSON.stringify(last)) return "unchanged";
     this.#last = list.value;
-    return {
-      ...list.value,
-      events: memberEvents((last ?? list.value).members, list.value.members),
-    };
+    const events = memberEvents((last ?? list.value).members, list.value.members);
+    return { ...list.value, events };
   }
 }

@@ -149,10 +149,8 @@ export class Authentication {
     this.#known.clear();
     this.#holders.clear();
     for (const { name, check } of TOKENS.all(replica.state)) {
-      this.#holders.set(check.id, {
-        caller: { name, roles: check.roles, token: check.id },
-        check,
-      });
+      const caller = { name, roles: check.roles, token: check.id };
+      this.#holders.set(check.id, { caller, check });
     }
     if (operator === undefined) return;
     // No token or certificate can have this name.

@@ -223,10 +223,7 @@ export class ActionService {
     const { checks, steps, elseSteps } = step as Extract<ActionStep, { kind: "if" }>;
     let succeeded = true;
     for (const check of checks) {
-      const held = await answerCheck(check, {
-        reader: context.present,
-        budget: context.budget,
-      });
+      const held = await answerCheck(check, { reader: context.present, budget: context.budget });
       if (!held.ok) return held.error === REFUSALS.compacted ? OVERTAKEN : held;
       if (!(succeeded = held.value)) break;
     }

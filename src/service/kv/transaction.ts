@@ -71,10 +71,9 @@ type CheckContext = {
 const OPERATION_BYTES = 64 + limits.contentTypeBytesMax;
 
 export function transactionOf(request: TransactRequest, valueBytesMax: number): Transaction {
-  const steps = (wanted: readonly StepRequest[]) =>
-    wanted.map((step) => stepOf(step, valueBytesMax));
-  const { checks } = request;
-  return { checks, steps: steps(request.steps), elseSteps: steps(request.elseSteps) };
+  const convert = (step: StepRequest) => stepOf(step, valueBytesMax);
+  const { checks, steps, elseSteps } = request;
+  return { checks, steps: steps.map(convert), elseSteps: elseSteps.map(convert) };
 }
 
 /** The default of `limits.value_bytes_max` in the releases before level 3. */

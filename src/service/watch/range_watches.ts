@@ -137,8 +137,8 @@ export class WatchStream<W extends RangeWatchRequest> {
    * The revision for which the client awaits a progress event, or null. No watch passes it until
    * then.
    */
-  #wantedProgress: Revision | null = null;
-  /** Set by a second progress request. Raising `#wantedProgress` instead could starve it under load. */
+  #requestedProgress: Revision | null = null;
+  /** Set by a second progress request. Raising `#requestedProgress` instead could starve it under load. */
   #isAskedAgain = false;
   #failure: ServiceError | null = null;
 
@@ -172,7 +172,7 @@ export class WatchStream<W extends RangeWatchRequest> {
     this.#watches.set(request, watch);
     all.count++;
     // The client is told the revision `known`, so no later progress event may name a lower one.
-    if (this.#wantedProgress !== null) this.#wantedProgress = known;
+    if (this.#requestedProgress !== null) this.#requestedProgress = known;
     this.#makeDue(watch);
     return ok(known);
   }
@@ -192,8 +192,8 @@ export class WatchStream<W extends RangeWatchRequest> {
    * revision.
    */
   requestProgress(): void {
-    this.#isAskedAgain = this.#wantedProgress !== null;
-    this.#wantedProgress ??= this.#options.commands.known;
+    this.#isAskedAgain = this.#requestedProgress !== null;
+    this.#requestedProgress ??= this.#options.commands.known;
     this.wake();
   }
 
@@ -204,10 +204,10 @@ export class WatchStream<W extends RangeWatchRequest> {
     const { waker, replica: { state } } = this.#options;
     waker.look();
     const events: StreamEvent<W>[] = [];
-    const upTo = Math.min(state.applied, this.#wantedProgress ?? Infinity);
+    const upTo = Math.min(state.applied, this.#requestedProgress ?? Infinity);
     this.#takeChanges(events, upTo);
-    if (upTo === this.#wantedProgress) this.#takeWantedProgress(events, upTo);
-    else if (this.#wantedProgress === null) this.#takeQuiet(events, upTo);
+    if (upTo === this.#requestedProgress) this.#takeRequestedProgress(events, upTo);
+    else if (this.#requestedProgress === null) this.#takeQuiet(events, upTo);
     return ok(events);
   }
 
@@ -231,9 +231,9 @@ export class WatchStream<W extends RangeWatchRequest> {
   /** Resolves when `take` may have more. */
   async wait(): Promise<void> {
     const { clock, replica } = this.#options;
-    const isBehind = (this.#wantedProgress ?? 0) > replica.state.applied;
+    const isBehind = (this.#requestedProgress ?? 0) > replica.state.applied;
     const hasWork = this.#due.size > 0 ||
-      (!isBehind && (this.#wantedProgress !== null || this.#quiet.size > 0));
+      (!isBehind && (this.#requestedProgress !== null || this.#quiet.size > 0));
     if (hasWork || this.#failure !== null) return await clock.yield();
     const stop = isBehind ? replica.advances.listen(() => this.wake()) : null;
     await this.#waiter.wait();
@@ -259,10 +259,8 @@ export class WatchStream<W extends RangeWatchRequest> {
   #checkCount(): ServiceError | null {
     const { watchesPerStreamMax: streamMax, rangeWatchesMax: nodeMax } = limits;
     if (this.#watches.size < streamMax && this.#options.all.count < nodeMax) return null;
-    return refusal(
-      "overloaded",
-      `A stream has at most ${streamMax} watches, and a node ${nodeMax}.`,
-    );
+    const detail = `A stream has at most ${streamMax} watches, and a node ${nodeMax}.`;
+    return refusal("overloaded", detail);
   }
 
   /**
@@ -284,10 +282,8 @@ export class WatchStream<W extends RangeWatchRequest> {
 
   #takeChanges(events: StreamEvent<W>[], upTo: Revision): void {
     const { replica: { state }, all } = this.#options;
-    let [countMax, bytesMax]: [number, number] = [
-      limits.streamChangesPerTurnMax,
-      limits.watchBytesPerTurnMax,
-    ];
+    let countMax: number = limits.streamChangesPerTurnMax;
+    let bytesMax: number = limits.watchBytesPerTurnMax;
     // A watch with further changes goes to the end of the queue, and is not served twice in one
     // call.
     for (const watch of this.#due.values().take(this.#due.size)) {
@@ -324,19 +320,18 @@ export class WatchStream<W extends RangeWatchRequest> {
    * later revision, nothing is sent, because its client would resume too early. The client then
    * asks again.
    */
-  #takeWantedProgress(events: StreamEvent<W>[], revision: Revision): void {
+  #takeRequestedProgress(events: StreamEvent<W>[], revision: Revision): void {
     if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;
     const { known } = this.#options.commands;
-    this.#wantedProgress = this.#isAskedAgain && known > revision ? known : null;
+    this.#requestedProgress = this.#isAskedAgain && known > revision ? known : null;
     this.#isAskedAgain = false;
     const isEarly = this.#watches.keys().some(({ from }) => from - 1 > revision);
     if (!isEarly) events.push({ kind: "progress", watch: null, revision });
   }
 
   #takeQuiet(events: StreamEvent<W>[], revision: Revision): void {
-    for (
-      const watch of this.#quiet.values().take(limits.streamChangesPerTurnMax / WATCH_WORK + 1)
-    ) {
+    const countMax = limits.streamChangesPerTurnMax / WATCH_WORK + 1;
+    for (const watch of this.#quiet.values().take(countMax)) {
       this.#quiet.delete(watch);
       const position = watch.cursor.revision;
       // A watch that is lost, or begins at the first revision and has read nothing, has no position.

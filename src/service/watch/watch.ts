@@ -82,11 +82,8 @@ export class Watch {
     this.#waiter = new Waiter(options);
     const { now } = replica.state;
     const { after = now } = request;
-    this.#cursor = new WatchCursor(
-      waker,
-      request.prefix,
-      after.revision > now.revision ? LOST_POSITION : after,
-    );
+    const start = after.revision > now.revision ? LOST_POSITION : after;
+    this.#cursor = new WatchCursor(waker, request.prefix, start);
     this.#lastEventsAtMs = options.clock.now();
     if (request.initial && request.after === undefined) this.#beginInitial();
   }
