@@ -40,6 +40,8 @@ export class Loop implements LoopControl {
   #turnScheduled = false;
   #stopping = false;
   #stopped = false;
+  /** Resolves when the node is closed and has released its data directory. */
+  readonly #closed = Promise.withResolvers<void>();
   /** The write of the marker file `halted`, for which closing waits. */
   #haltMarking: Promise<void> | undefined;
 
@@ -208,7 +210,7 @@ export class Loop implements LoopControl {
   /** Hands leadership over, finishes open requests for at most `timeoutMs`, and closes the node. */
   async stop(timeoutMs: number): Promise<void> {
     const { backups, raft } = this.parts;
-    if (this.#stopping) return;
+    if (this.#stopping) return await this.#closed.promise;
     this.#stopping = true;
     void backups?.close(); // early, because aborting an upload takes time
     await finishRequests(this.parts, () => void raft.transfer(), timeoutMs);
@@ -218,7 +220,7 @@ export class Loop implements LoopControl {
   async #close(): Promise<void> {
     const { writes, reads, raft, cluster, snapshots, backups, links, registry, starts, directory } =
       this.parts;
-    if (this.#stopped) return;
+    if (this.#stopped) return await this.#closed.promise;
     this.#stopped = true;
     this.#ticker.cancel();
     this.#replay.resolve();
@@ -231,6 +233,7 @@ export class Loop implements LoopControl {
     const filesClosed = [this.parts.scrubber.close(), registry.close(), starts.close()];
     await Promise.all([this.#haltMarking, snapshotsClosed, backupsClosed, ...filesClosed]);
     await directory.release();
+    this.#closed.resolve();
   }
 
   /** Stops immediately, because this node was removed or its state cannot be trusted any more. */

@@ -80,3 +80,21 @@ Deno.test("A node that has stopped deletes no old snapshots", async () => {
   await cluster.wait(snapshots.referenceStored(node.consensus.snapshot.index));
   assert.deepEqual(files(), before);
 });
+
+Deno.test("A stop ends only when the data directory is free, also after a halt or another stop", async () => {
+  for (const before of ["halt", "stop"]) {
+    const { cluster } = await started();
+    const node = cluster.node("n1");
+    const disk = cluster.disk("n1");
+    disk.schedule = (complete) => void cluster.clock.after(300, complete);
+    const { directory } = node.parts;
+    const release = directory.release.bind(directory);
+    let isReleased = false;
+    directory.release = () => release().then(() => void (isReleased = true));
+    void cluster.offer("n1", "late", "x");
+    await cluster.clock.advance(10);
+    if (before === "halt") node.parts.halt("removed");
+    else void node.stop(0);
+    assert.ok(await cluster.wait(node.stop(0).then(() => isReleased)), before);
+  }
+});
