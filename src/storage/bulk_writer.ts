@@ -19,11 +19,15 @@ type AppendedFile = {
   readonly appendsDuringSync?: boolean;
 };
 
-/** `syncHandle` is a second handle of the same file, because one handle does one thing at a time. */
-export function appendOnlyFile(file: DiskFile, syncHandle: DiskFile): AppendedFile {
+/**
+ * Writes to `file` from `offset` on. `syncHandle` is a second handle of the same file, because one
+ * handle does one thing at a time.
+ */
+export function appendOnlyFile(file: DiskFile, syncHandle: DiskFile, offset: number): AppendedFile {
   return {
     async append(bytes): Promise<void> {
-      await (file.writeInBackground?.(file.size(), bytes) ?? file.writeAt(file.size(), bytes));
+      await (file.writeInBackground?.(offset, bytes) ?? file.writeAt(offset, bytes));
+      offset += bytes.length;
     },
     sync: () => syncHandle.sync(),
     appendsDuringSync: true,

@@ -53,7 +53,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#file.writeAt(offset, concat(pieces));
     if (!context.isOffline) return;
     this.#syncHandle = context.disk.open(this.#file.path, "write");
-    this.#bulk = new BulkWriter(appendOnlyFile(this.#file, this.#syncHandle));
+    this.#bulk = new BulkWriter(appendOnlyFile(this.#file, this.#syncHandle, lengthOf(pieces)));
   }
 
   async append(...block: Uint8Array[]): Promise<Result<void, StorageError>> {

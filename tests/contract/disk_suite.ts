@@ -94,7 +94,7 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     const file = disk.open(`${root}/a`, "create");
     file.writeAt(0, large.subarray(0, 5));
     const syncHandle = disk.open(file.path, "write");
-    const writer = new BulkWriter(appendOnlyFile(file, syncHandle));
+    const writer = new BulkWriter(appendOnlyFile(file, syncHandle, 5));
     for (let at = 5; at < large.length; at *= 7) await writer.append(large.subarray(at, 7 * at));
     await writer.finish();
     syncHandle.close();
