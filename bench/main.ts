@@ -27,7 +27,7 @@ async function main(options: Options): Promise<number> {
     throw new Error("the benchmark needs Linux, because it reads /proc");
   }
   // A binary that E2E_BINARY names is used as it is.
-  if (BINARY === `${ROOT}/dist/keva`) await buildBinary();
+  if (!Deno.env.has("E2E_BINARY")) await buildBinary();
   await Deno.mkdir(options.dir, { recursive: true });
   const kinds = await kindsOf(options);
   const directory = await Deno.makeTempDir({ dir: options.dir, prefix: "bench-" });

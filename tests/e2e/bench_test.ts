@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Report } from "../../bench/report.ts";
 import { workloadName } from "../../bench/workload.ts";
 import { ROOT } from "../../tools/paths.ts";
+import { BINARY } from "./support/cluster.ts";
 import { output } from "./support/process.ts";
 
 /** One row or experiment of each kind. */
@@ -16,7 +17,9 @@ const NAMES = [
 const ONLY = `^(${NAMES.join("|")})$`;
 
 function bench(...args: string[]): ReturnType<typeof output> {
-  return output(Deno.execPath(), { args: ["run", "-A", `${ROOT}/bench/main.ts`, ...args] });
+  // Otherwise the benchmark would build the program again, while other tests use it.
+  const env = { E2E_BINARY: BINARY };
+  return output(Deno.execPath(), { args: ["run", "-A", `${ROOT}/bench/main.ts`, ...args], env });
 }
 
 Deno.test("bench: short rounds print a table and JSON, and remove their files", async () => {
