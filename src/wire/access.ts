@@ -37,7 +37,7 @@ export type TokenView = {
   /** The part of the token that is not secret. */
   readonly id: string;
   readonly roles: readonly string[];
-  /** The time is that of the node that created the token. */
+  /** When the token was created, by the clock of the node that created it. */
   readonly createdAtMs: number;
 };
 
@@ -48,22 +48,22 @@ export type TokenChange = {
   readonly pending: readonly string[];
   /** The rules that were added or removed together with the token, if any. */
   readonly rules?: readonly string[];
-  /** Other rules about the name, if any. They apply to every token that has it. */
+  /** Other policy rules that mention the name, if any. They apply to every token with this name. */
   readonly rulesOfName?: readonly string[];
 };
 
-/** An invitation for a user that can still be used. Its token will have the same name, id and roles. */
+/** An unused invitation for a user. The user's token will have the same name, id and roles. */
 export type OpenInvitation = TokenView & {
   /** The invitation ends at this cluster time. */
   readonly expiresMs: number;
-  /** The token that has made it, if any. The invitation ends when that is revoked. */
+  /** The token that created the invitation, if any. Revoking that token ends the invitation. */
   readonly author?: string;
 };
 
 export type UserInvitation = OpenInvitation & TokenChange & {
-  /** Whoever has it and the name gets the token, once. */
+  /** The secret that, together with the name, can be exchanged for the token once. */
   readonly secret: string;
-  /** The identity of the cluster, which no other has. */
+  /** The unique identity of the cluster. */
   readonly origin: string;
 };
 

@@ -3,16 +3,16 @@
 export type AuthorityView = {
   /** All authorities that clients should trust, as PEM; the newest first. */
   readonly certificates: string;
-  /** The origin of the cluster, once it has one. A restored copy has the same authority, but not this. */
+  /** The cluster's unique identity, once it has one. A restored copy has a different origin. */
   readonly origin?: string;
 };
 
 export type CertificateView = {
-  /** Its serial number, in hexadecimal. */
+  /** The serial number of the certificate, in hexadecimal. */
   readonly id: string;
-  /** Its common name. */
+  /** The common name in the certificate. */
   readonly name: string;
-  /** The id of the authority that has signed it. */
+  /** The id of the authority that signed the certificate. */
   readonly authority: string;
   readonly expiresMs: number;
 };
@@ -40,6 +40,6 @@ export type IssuedCertificate = CertificateView & Change & {
 export type Revocation = Change & { readonly revoked: readonly CertificateView[] };
 
 export type Rotation = AuthorityIds & Pick<AuthorityView, "certificates"> & Revocation & {
-  /** False if the rotation had already been begun, or finished. */
+  /** False if the request changed nothing, because the rotation had already begun or finished. */
   readonly isChanged: boolean;
 };

@@ -1,9 +1,11 @@
-/** Leases. Times of day are in milliseconds since 1970, by the cluster's clock. */
+/** Leases as the HTTP API reports them. */
 
 export type Lease = {
-  /** 16 hexadecimal digits. */
+  /** The id of the lease, as 16 hexadecimal digits. */
   readonly id: string;
   readonly ttlMs: number;
-  /** When it ends, unless it is renewed. */
+  /**
+   * When the lease ends unless it is renewed, in milliseconds since 1970 by the cluster's clock.
+   */
   readonly expiresMs: number;
 };

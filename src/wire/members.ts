@@ -8,7 +8,7 @@ export type ListedMember = {
   readonly role: MemberRole;
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** Empty while the cluster has level 1. */
+  /** The version of Keva that the member runs. Empty while the cluster has level 1. */
   readonly version: string;
 };
 
@@ -18,7 +18,7 @@ export type MemberList = {
   readonly members: readonly ListedMember[];
   /** The invitations that can still be used. */
   readonly invitations: readonly {
-    /** Empty if the new nodes choose their names. */
+    /** The name of the invited node. Empty if the new nodes choose their own names. */
     readonly name: string;
     readonly expiresMs: number;
     /** How many nodes an invitation without a name still admits. */
@@ -32,12 +32,12 @@ export type MemberEvent = {
 };
 
 export type MemberUpdate = MemberList & {
-  /** What has happened since the list before. Empty in the first list of each connection. */
+  /** The changes since the previous update. Empty in the first update of each connection. */
   readonly events: readonly MemberEvent[];
 };
 
 export type Invitation = {
-  /** Empty if the new nodes choose their names. */
+  /** The name of the invited node. Empty if the new nodes choose their own names. */
   readonly name: string;
   /** The text for `keva join`. Whoever has it can join, and read all data. */
   readonly invitation: string;
@@ -46,7 +46,7 @@ export type Invitation = {
 
 export type Removal = {
   readonly name: string;
-  /** False: the removal is stored, but the leader has not finished it yet. */
+  /** False if the removal is stored, but the leader has not finished it yet. */
   readonly isComplete: boolean;
   /** The voters that remain. */
   readonly voters: readonly string[];
@@ -54,13 +54,13 @@ export type Removal = {
 
 /** The result of finishing an upgrade. */
 export type FinishedUpgrade = {
-  /** The level of the cluster. */
+  /** The format version that the cluster now writes. */
   readonly level: number;
-  /** The members that have not confirmed it yet. */
+  /** The members that have not confirmed the new level yet. */
   readonly pending: readonly string[];
 };
 
-/** `node` can be stopped. `complete` are the other nodes that have all data. */
+/** The result of a drain: `node` can be stopped, and the nodes in `complete` have all data. */
 export type DrainAnswer = { readonly node: string; readonly complete: readonly string[] };
 
 /** Where the members serve clients, as `host:port`. */

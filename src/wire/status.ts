@@ -5,9 +5,11 @@ import type { MemberRole } from "./members.ts";
 export type NodeStatus = {
   readonly id: string;
   readonly version: string;
-  /** The identity of its cluster. Absent while that is being founded, and in older versions. */
+  /**
+   * The unique identity of the cluster. Absent while it is being founded, and in older versions.
+   */
   readonly origin?: string;
-  /** The level of the cluster, and the highest that this node supports. Absent: both are 1. */
+  /** The cluster's format version, and the highest that this node supports. Absent means 1. */
   readonly level?: number;
   readonly levelMax?: number;
   readonly role: "follower" | "candidate" | "leader" | "learner";
@@ -24,117 +26,127 @@ export type NodeStatus = {
   readonly uptimeMs: number;
   readonly diskFreeBytes: number;
   readonly diskFull: boolean;
-  /** How long it has been waiting for its disk, if that is longer than `limits.diskStallMs`. */
+  /** How long the node has been waiting for its disk, if longer than `limits.diskStallMs`. */
   readonly diskStalledMs?: number;
-  /** The time since its last sync, in answers to other members. Absent on a full disk. */
-  readonly syncedAgoMs?: number;
-  /** The asking node sets this if it could not wait until the disk answered or counted as stalled. */
-  readonly isDiskUnproven?: boolean;
   /**
-   * Cluster time, by which items expire, as far as this node knows it. Older versions do not report
-   * it.
+   * The time since the node's last disk sync. Sent only to other members, and not on a full disk.
    */
+  readonly syncedAgoMs?: number;
+  /** Set by the querying node if it gave up before this node's disk either synced or timed out. */
+  readonly isDiskUnproven?: boolean;
+  /** The cluster's time, by which items expire, as this node knows it. Absent in older versions. */
   readonly clusterTimeMs?: number;
   /** The sum of the corrections that `clusterTimeMs` contains. Absent: 0. */
   readonly timeCorrectionMs?: number;
   /** The clock of this node's machine. Older versions do not report it. */
   readonly wallTimeMs?: number;
-  /** When that clock was last changed, and by how much. Absent: not since the start. */
+  /**
+   * When the machine's clock last jumped, and by how much. Absent if it has not since the start.
+   */
   readonly clockSet?: { readonly byMs: number; readonly agoMs: number };
   /** The node serves no clients, because it will be stopped. */
   readonly drained?: boolean;
-  /** The revision of the member registry on its disk. Absent: it has none. */
+  /** The revision of the member registry on the node's disk. Absent if it has no registry. */
   readonly bookRevision?: number;
   /** The node is being removed, and has answered its last request. */
   readonly hasLeft?: boolean;
-  /** The members with which it has links in both directions. In older versions only the leader tells. */
+  /**
+   * The members linked to this node in both directions. In older versions only leaders report it.
+   */
   readonly linked?: readonly string[];
   /** The leader lists the members that have not answered it for an election timeout, if any. */
   readonly unheard?: readonly string[];
-  /** Why it serves no clients. `isPlanned`: it is drained, joins or leaves. */
+  /** Why the node serves no clients. `isPlanned` is true if it is drained, joining or leaving. */
   readonly outage?: { readonly reason: string; readonly isPlanned: boolean };
   /**
-   * The last time that a majority had other data than this node. It serves no clients until its data
-   * was replaced. Absent: never since the start.
+   * The last time that this node's data differed from the majority's, if ever since its start. The
+   * node serves no clients until its data has been replaced.
    */
   readonly wrongData?: Divergence;
-  /** At this index, nodes had different data, and no majority had the same. */
+  /** A log index at which the nodes had different data, and no majority agreed. */
   readonly disputedAt?: number;
-  /** Absent: it has found no damaged file since its start. */
+  /** Damaged files that the node has found since its start. Absent if there were none. */
   readonly damage?: DamageStatus;
-  /** The nodes that have shown a history that contradicts this one, if there are any. */
+  /** The nodes whose log history contradicts this node's, if there are any. */
   readonly forks?: readonly ForkStatus[];
-  /** Why this node cannot take part in the cluster, and what to do. Absent: nothing is known. */
+  /**
+   * Why this node cannot take part in the cluster, and what to do. Absent if no problem is known.
+   */
   readonly trouble?: string;
-  /** One sentence for each seed that leads to no member, if there are any. */
+  /** One error message for each seed address at which no member was found, if there are any. */
   readonly seedProblems?: readonly string[];
   /**
    * 99th percentile, over the last one to two minutes, of the time to sync a frame to disk. Absent
    * without measurements, and in older versions.
    */
   readonly fsyncP99Ms?: number;
-  /** The same percentile of the delay of the event loop. */
+  /** The 99th percentile of the event loop delay, over the same period as `fsyncP99Ms`. */
   readonly loopDelayP99Ms?: number;
   readonly backup?: BackupStatus;
 
   // Version 0.1.0 reports none of the following.
 
-  /** The median of the same syncs as `fsyncP99Ms`. Absent if they are too few to tell. */
+  /** The median time to sync a frame to disk. Absent if there are too few measurements. */
   readonly fsyncP50Ms?: number;
-  /** It refuses clients until the cluster has a second voter. Unlike `outage`, it is fit otherwise. */
+  /** The node is healthy, but refuses clients until the cluster has a second voter. */
   readonly lacksVoters?: boolean;
-  /** Its addresses for nodes and for clients by its configuration. Absent: that has a wildcard. */
+  /** The node's configured addresses for peers and clients. Absent if they contain a wildcard. */
   readonly location?: string;
-  /** The members to which it has connected, and those that have connected to it. */
+  /** The members to which this node has connected, and those that have connected to it. */
   readonly linksTo?: readonly string[];
   readonly linksFrom?: readonly string[];
-  /** Why it cannot connect to members, if there are any. */
+  /** The members to which this node cannot connect, with the reasons. Absent if there are none. */
   readonly linkFailures?: readonly { readonly to: string; readonly reason: string }[];
   /** The data directory, and the size of its file system. */
   readonly directory?: string;
   readonly diskSizeBytes?: number;
   /** The memory for keys and values. A snapshot is at most about as large. */
   readonly dataBytes?: number;
-  /** What the items count towards the quota. */
+  /** The bytes that the items count towards the quota. */
   readonly usedBytes?: number;
-  /** The smallest `ownQuotaBytes` of all members. Absent below level 3, and while there is little data. */
+  /**
+   * The cluster's quota: the smallest `ownQuotaBytes` of all members. Absent below level 3, and
+   * while there is little data.
+   */
   readonly quotaBytes?: number;
   /** How much data this node accepts, by its settings and its memory. */
   readonly ownQuotaBytes?: number;
-  /** This figure is some seconds old, like `memoryLimitBytes` and `openFiles`. */
+  /** The resident memory of the process. Like the next two fields, it may be some seconds old. */
   readonly residentBytes?: number;
-  /** `storage.memory_bytes`, the limit of its control group, or the memory of the machine. */
+  /** The memory limit: `storage.memory_bytes`, the cgroup's limit, or the machine's memory. */
   readonly memoryLimitBytes?: number;
   readonly openFiles?: number;
   /** The limit on open files, only if it is too low for `connections.configured`. */
   readonly openFilesMax?: number;
-  /** The connections of clients. `max` is less than `configured` if files are lacking. */
+  /** Client connections. `max` is less than `configured` if the limit on open files is too low. */
   readonly connections?: {
     readonly open: number;
     readonly max: number;
     readonly configured: number;
   };
-  /** The certificate that clients see. `isRenewed`: the node makes a new one in time. */
+  /** The certificate that clients see. `isRenewed` is true if the node renews it by itself. */
   readonly certificate?: { readonly expiresMs: number; readonly isRenewed: boolean };
   /** Requests for items and leases in all protocols; no watches, probes or administration. */
   readonly reads?: RequestCounts;
   readonly writes?: RequestCounts;
 };
 
-/** Counts since the start of the node. `ratesBetween` in `diagnosis/` makes rates and percentiles. */
+/**
+ * Request counts since the node started. `ratesBetween` in `diagnosis/` derives rates from them.
+ */
 export type RequestCounts = {
   /** The requests that failed through no fault of the client: the statuses from 500 on. */
   readonly errors: number;
-  /** All requests, by the buckets of `LATENCY_BOUNDS_MS`, without zeros at the end. */
+  /** A latency histogram with the buckets of `LATENCY_BOUNDS_MS`. Trailing zeros are left out. */
   readonly durations: readonly number[];
 };
 
 /** Damaged or missing files in the data directory, since the start of the node. */
 export type DamageStatus = {
   readonly found: number;
-  /** While there are any, the node may be unable to start again. */
+  /** The number of files not yet repaired. While there are any, the node may fail to restart. */
   readonly unrepaired: number;
-  /** Names a file and its fault: one that is not repaired, or else the last one. */
+  /** A file and its damage: an unrepaired file if there is one, or else the last one found. */
   readonly reason: string;
   /** The time since the last damaged file was found. */
   readonly agoMs: number;
@@ -142,39 +154,39 @@ export type DamageStatus = {
 
 export type ForkStatus = {
   readonly id: string;
-  /** The first entry at which its log differs, and the last one that it has committed. */
+  /** The first index at which that node's log differs, and the last index that it has committed. */
   readonly index: number;
   readonly commit: number;
 };
 
 export type Divergence = {
-  /** At this index, a majority had other data. */
+  /** The log index at which the majority had different data than this node. */
   readonly index: number;
   readonly agoMs: number;
-  /** Whether the data was replaced by that of the leader since. */
+  /** Whether the node's data has since been replaced by the leader's. */
   readonly isReplaced: boolean;
 };
 
 /** The last valid backup of the cluster that was made on schedule. */
 export type LastBackup = {
-  /** In milliseconds since 1970, in cluster time. */
+  /** When the backup was made, in milliseconds since 1970 by the cluster's clock. */
   readonly atMs: number;
   readonly revision: number;
   readonly path: string;
-  /** The node that made it; empty if that is not known. */
+  /** The node that made the backup; empty if that is not known. */
   readonly by: string;
 };
 
-/** Only nodes with scheduled backups report this. */
+/** The state of scheduled backups. Only nodes with a schedule report it. */
 export type BackupStatus = {
   readonly everyMs: number;
-  /** Absent: none is known. */
+  /** The last successful backup. Absent if none is known. */
   readonly last?: LastBackup;
-  /** The leader says who is to make the backup that is due. */
+  /** The backup that is due, and the node that should make it. Only the leader reports this. */
   readonly task?: { readonly id: string; readonly by: string };
-  /** The backup that this node makes or has made last, and why that failed. */
+  /** This node's current or last backup job, with the reason if it failed. */
   readonly job?: { readonly id: string; readonly isRunning: boolean; readonly problem?: string };
-  /** The leader says why there is no newer backup. */
+  /** Why there is no newer backup. Only the leader reports this. */
   readonly problem?: string;
 };
 
@@ -182,14 +194,14 @@ export type MemberView = {
   readonly id: string;
   readonly peerAddress: string;
   readonly clientAddress: string;
-  /** Absent in the answers of older versions, whose members are all voters. */
+  /** The member's role. Absent in older versions, whose members are all voters. */
   readonly role?: MemberRole;
-  /** Whether it counts for a majority. Absent like `role`. */
+  /** Whether the member counts towards a majority. Absent in older versions. */
   readonly isVoter?: boolean;
   readonly reachable: boolean;
   /** The number of committed entries that the member has not applied. Null if it is unreachable. */
   readonly lag: number | null;
-  /** Absent if the member is unreachable. */
+  /** The member's own status. Absent if the member is unreachable. */
   readonly status?: NodeStatus;
 };
 

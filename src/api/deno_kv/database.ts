@@ -66,7 +66,8 @@ export class Database {
     if (entries > LIMITS.entries || ranges.some(({ limit }) => limit < 1)) {
       return err(invalid(`A read asks for 1 to ${LIMITS.entries} entries.`));
     }
-    // A read of one key ends after it, and may itself ask for a key that is one byte too long.
+    // To read one key, clients send a range whose end is one byte longer than the key. The key
+    // itself may also be one byte too long.
     const refused =
       checkKeyLengths(ranges.map(({ start }) => ({ key: start })), LIMITS.keyBytes + 1) ??
         checkKeyLengths(ranges.map(({ end }) => ({ key: end })), LIMITS.keyBytes + 2);
@@ -117,13 +118,13 @@ export class Database {
   }
 }
 
-/** Clients get a value that another protocol has stored as a `Uint8Array`. */
+/** Deno KV clients receive values that were stored through another protocol as plain bytes. */
 function encodingOf({ contentType, value }: Item): number {
   if (contentType === V8_TYPE) return ValueEncoding.v8;
   return contentType === U64_TYPE && value.length === 8 ? ValueEncoding.u64 : ValueEncoding.bytes;
 }
 
-/** A versionstamp that is no revision, as from another database, makes its check fail. */
+/** Converts a versionstamp to a revision. A foreign versionstamp matches no revision. */
 function revisionOf(versionstamp: Uint8Array): number {
   if (versionstamp.length === 0) return 0;
   const revision = versionstamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);

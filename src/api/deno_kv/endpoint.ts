@@ -9,19 +9,20 @@ import type { Caller, Service } from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { jsonBody } from "../http/json_body.ts";
 import type { Request } from "../http/request.ts";
-import { jsonResponse, type Response } from "../http/response.ts";
+import { jsonResponse, type Response, TEXT_HEADERS } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import { quote, type Target } from "../http/target.ts";
 import { Database } from "./database.ts";
 import { OPERATIONS, UNKNOWN_OUTCOME } from "./operations.ts";
 
-/** Clients do not connect without a token, so this one stands for none. */
+/** Deno KV clients refuse to connect without a token, so this placeholder means "no token". */
 const NO_TOKEN = "none";
 const NAME_AND_OPERATION = /^(\w[-\w.]{0,63})(?:\/(\w*))?$/;
 const VERSIONS = [3, 2, 1];
-/** Tokens do not expire. With a time near its own clock, Deno would ask again without a pause. */
+/**
+ * Tokens do not expire. Given an expiry time close to now, Deno would reconnect in a tight loop.
+ */
 const EXPIRES_AT = "2200-01-01T00:00:00.000Z";
-const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 
 const offerSchema = z.lazy(() => z.object({ supportedVersions: z.array(z.int()) }));
 
@@ -73,7 +74,7 @@ async function open(request: Request, service: Service, name: string): Promise<R
       refusal("bodyInvalid", 'It must be JSON with 1, 2 or 3 in "supportedVersions".'),
     );
   }
-  // A relative URL keeps the name of a load balancer, but version 1 has none.
+  // A relative URL also works behind a load balancer, but version 1 needs an absolute URL.
   const url = `${version === 1 ? origin : ""}/deno/${name}`;
   return jsonResponse({
     version,

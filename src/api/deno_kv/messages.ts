@@ -1,4 +1,4 @@
-/** The messages of KV Connect, and its limits, which are those of Deno's local database. */
+/** The messages of KV Connect, and its limits, which match those of Deno's local database. */
 
 export const LIMITS = {
   keyBytes: 2_048,

@@ -27,7 +27,10 @@ const HEADERS = { "Content-Type": "application/x-protobuf" };
 const WATCH_HEADERS = { "Content-Type": "application/octet-stream", ...UNBUFFERED };
 const KEEPALIVE = new Uint8Array(4);
 
-/** Clients repeat a write after every 5xx. An answer without a status makes them throw instead. */
+/**
+ * The response to a write that may or may not have happened. Clients would repeat the write after a
+ * 5xx status, but an empty message makes them throw an error instead.
+ */
 export const UNKNOWN_OUTCOME: Response = {
   status: 200,
   countedStatus: 504,
@@ -63,7 +66,7 @@ async function write(body: Uint8Array, { service, caller, database }: Call): Ans
   return ok(responseOf(encodeMessage(WRITE_OUTPUT, output)));
 }
 
-/** When the stream ends, clients ask again, and then get the reason if there is one. */
+/** When the stream ends, clients reconnect, and get any error in the response to that request. */
 async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
   const wanted = parse(WATCH, body, (watch) => database.keysOf(watch));
   const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
@@ -105,8 +108,8 @@ function responseOf(pieces: Uint8Array[]): Response {
 }
 
 /**
- * A read may return 64 MiB, and clients would take a shorter page for the last one. So the values
- * stay in the memory of the store until they are sent.
+ * Streams a long response from the store's memory, without copying it first. A read may return 64
+ * MiB, and cannot be shortened, because clients would treat a short page as the last one.
  */
 function streamOf(pieces: readonly Uint8Array[]): ResponseStream {
   let at = 0;

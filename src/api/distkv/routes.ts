@@ -10,7 +10,7 @@ import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { REPLAYED, type Response } from "../http/response.ts";
+import { JSON_HEADERS, REPLAYED, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -22,12 +22,11 @@ import {
   WRITE_ERRORS,
 } from "../http/route.ts";
 
-const JSON_HEADERS = { "Content-Type": "application/json" };
 const FORM = 'It must be JSON as {"key": "value"}, all values texts.';
 const TEXT = "text/plain; charset=utf-8";
 const DONE: Response = { status: 200, headers: { "Content-Type": TEXT }, body: "" };
 
-/** It only serves the OpenAPI document; `stepsOf` parses the body. */
+/** This schema is only for the OpenAPI document; `stepsOf` parses the body. */
 const textsSchema = () => z.record(z.string(), z.string());
 const key = textParameter("The rest of the path, percent-decoded; it is text.", "greeting");
 
@@ -94,8 +93,8 @@ export const distkvRoutes: readonly Route[] = [
 ];
 
 /**
- * At level 1, other nodes of the cluster may have a version that does not send this header on these
- * routes. Until the upgrade is finished, all nodes respond alike.
+ * The response to a write. During an upgrade from level 1, older nodes do not send the header
+ * `Idempotency-Replayed` here, so no node sends it until the upgrade is finished.
  */
 function done({ replayed }: WriteAnswer, { level }: Service): Response {
   const isReplayed = replayed === true && level > 1;
@@ -107,7 +106,7 @@ const NO_TEXT = refusal(
   "The value is not UTF-8; read it at /v1/storage/key/, which gives bytes.",
 );
 
-/** It does not use `textsSchema`, because Zod drops the key `__proto__`. */
+/** Validates the body by hand, because Zod would drop a key named `__proto__`. */
 function stepsOf(json: Result<unknown, string>): Parsed<StepRequest[]> {
   if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
   const { value } = json;

@@ -7,7 +7,7 @@ import { unary } from "../grpc/method.ts";
 
 const PAIR = { key: [1, "bytes"], value: [2, "bytes"] } as const;
 const NODE = { id: [1, "string"], addr: [2, "string"] } as const;
-/** A map is encoded as a list of pairs. */
+/** Protocol Buffers encode a map such as `followers` as a list of key-value pairs. */
 const CLUSTER = {
   leader: [1, NODE],
   followers: [2, { key: [1, "string"], value: [2, NODE] }, Infinity],

@@ -4,13 +4,13 @@
  */
 
 import * as z from "zod";
-import { err, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts";
+import { err, fromBase64, latin1Text, leaderAmong, ok, type Result } from "../../base/mod.ts";
 import type { ClusterView } from "../../wire/mod.ts";
 import { grpcStatus } from "../grpc/status.ts";
-import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
+import { defineRoute, jsonRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { jsonText, type Response } from "../http/response.ts";
+import { JSON_HEADERS, jsonText, type Response } from "../http/response.ts";
 import {
   json,
   READ_ERRORS,
@@ -22,10 +22,7 @@ import {
 
 /** In the JSON of proto3, an absent field is empty, and unknown fields are ignored. */
 const pairSchema = z.lazy(() =>
-  z.object({
-    key: z.string().default(""),
-    value: z.string().default(""),
-  })
+  z.object({ key: z.string().default(""), value: z.string().default("") })
 );
 
 const text = z.string();
@@ -43,11 +40,7 @@ const nodesAnswer = () =>
   });
 
 export const dkvProblemSchema = () =>
-  z.strictObject({
-    code: z.int(),
-    message: text,
-    details: z.array(z.unknown()),
-  });
+  z.strictObject({ code: z.int(), message: text, details: z.array(z.unknown()) });
 
 export const dkvRoutes: readonly Route[] = [
   jsonRoute({
@@ -68,11 +61,7 @@ export const dkvRoutes: readonly Route[] = [
     },
     errors: [
       ...WRITE_ERRORS,
-      "keyEmpty",
-      "keyTooLong",
-      "bodyInvalid",
-      "valueTooLarge",
-      "quotaExceeded",
+      ...["keyEmpty", "keyTooLong", "bodyInvalid", "valueTooLarge", "quotaExceeded"] as const,
     ],
     problem: dkvProblem,
     async run({ service, caller, body }) {
@@ -96,7 +85,7 @@ export const dkvRoutes: readonly Route[] = [
     problem: dkvProblem,
     async run({ service, caller, key: encoded }) {
       const key = bytesOf(latin1Text(encoded));
-      if (key === null) return err(refusal("badTarget", "The key is not base64."));
+      if (key === undefined) return err(refusal("badTarget", "The key is not base64."));
       const answer = await service.read(caller, key, { consistency: "linearizable" });
       if (!answer.ok) return answer;
       const { item } = answer.value;
@@ -121,7 +110,6 @@ export const dkvRoutes: readonly Route[] = [
 ];
 
 const FORM = 'It must be JSON as {"key": "aGVsbG8=", "value": "d29ybGQ="}.';
-const JSON_HEADERS = { "Content-Type": "application/json" };
 
 function nodesOf(
   { answeredBy: nodeId, members }: ClusterView,
@@ -149,23 +137,17 @@ function dkvProblem(error: HttpError): Response {
   return { status, headers: JSON_HEADERS, body: `${body}\n` };
 }
 
-function pairOf(
-  json: Result<unknown, string>,
-): Result<{ key: Uint8Array; value: Uint8Array }, HttpError> {
+function pairOf(json: Result<unknown, string>): Parsed<{ key: Uint8Array; value: Uint8Array }> {
   if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
   const pair = pairSchema.safeParse(json.value);
   if (!pair.success) return err(refusal("bodyInvalid", FORM));
   const [key, value] = [bytesOf(pair.data.key), bytesOf(pair.data.value)];
-  if (key !== null && value !== null) return ok({ key, value });
-  const which = key === null ? "key" : "value";
+  if (key !== undefined && value !== undefined) return ok({ key, value });
+  const which = key === undefined ? "key" : "value";
   return err(refusal("bodyInvalid", `The ${which} is not base64.`));
 }
 
 /** As in the JSON of proto3, base64 may use either alphabet and may lack its padding. */
-function bytesOf(text: string): Uint8Array | null {
-  try {
-    return Uint8Array.fromBase64(text.replaceAll("-", "+").replaceAll("_", "/"));
-  } catch {
-    return null;
-  }
+function bytesOf(text: string): Uint8Array | undefined {
+  return fromBase64(text.replaceAll("-", "+").replaceAll("_", "/"));
 }

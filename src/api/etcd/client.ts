@@ -1,6 +1,7 @@
 /**
- * Reads from a running etcd. It uses gRPC, because etcd's JSON gateway can be off, and refuses client
- * certificates with a common name when authentication is on.
+ * A client that reads from a running etcd, for `keva backup-etcd`. It uses gRPC, because etcd's
+ * JSON gateway can be off, and refuses client certificates with a common name when authentication
+ * is on.
  */
 
 import {
@@ -14,7 +15,8 @@ import {
   type Secret,
   sleep,
 } from "../../base/mod.ts";
-import { GrpcClient, GrpcCode, type GrpcFailure, type Method } from "../grpc/client.ts";
+import { GrpcClient, type GrpcFailure, type Method } from "../grpc/client.ts";
+import { GrpcCode } from "../grpc/status.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import * as messages from "./messages.ts";
 
@@ -35,7 +37,7 @@ export type EtcdClientOptions = {
 
 export type EtcdFailure = {
   readonly kind: "unreachable" | "login" | "denied" | "compacted" | "tooLarge" | "other";
-  /** For `unreachable`, a line for each endpoint. */
+  /** The error message. If the kind is `unreachable`, it has a line for each endpoint. */
   readonly reason: string;
 };
 
@@ -57,7 +59,7 @@ const AUTHENTICATE = methodOf(
   messages.AUTHENTICATE_RESPONSE,
 );
 
-/** How often each endpoint is tried for one call, and the pause between. Enough for an election. */
+/** A call tries each endpoint this many times, with pauses that add up to an etcd election. */
 const ROUNDS = 4;
 const PAUSE_MS = 1_000;
 /** Errors after which another member or a new token may help. */
@@ -69,7 +71,7 @@ export class EtcdClient {
   #at = 0;
   #session: Promise<Result<Session, GrpcFailure>> | undefined;
   #grpc: GrpcClient | undefined;
-  /** The cluster id in the first answer. */
+  /** The cluster id from etcd's first response, which all later responses must match. */
   #clusterId: bigint | undefined;
   #isClosed = false;
 
@@ -116,7 +118,7 @@ export class EtcdClient {
       const { message } = answer.error;
       const kind = kindOf(answer.error);
       if (kind !== "unreachable") return err({ kind, reason: message });
-      // Errors of the network begin with the address.
+      // Network errors begin with the address, which is removed because the URL already shows it.
       reasons.set(`${endpoint.scheme}://${endpoint.authority}`, message.replace(/^\S+:\d+: /, ""));
       if (this.#session !== opening) continue; // another call has moved on already
       this.#grpc?.close(message);

@@ -12,10 +12,10 @@ import { headerOf, idOf } from "./responses.ts";
 
 type Nothing = Record<never, never>;
 
-/** The version whose behaviour Keva has. Kubernetes needs at least 3.5.13, and no suffix. */
+/** The etcd version that Keva emulates. Kubernetes needs at least 3.5.13, without a suffix. */
 export const VERSION = { etcdserver: "3.5.16", etcdcluster: "3.5.0" } as const;
 
-/** gRPC clients send the token as `token`, clients of the gateway without `Bearer`. */
+/** Finds the token: gRPC clients use the header `token`, and gateway clients omit `Bearer`. */
 export function authorization(request: Request): string | null {
   const given = request.header("token") || request.header("authorization");
   if (!given) return null;
@@ -23,8 +23,8 @@ export function authorization(request: Request): string | null {
 }
 
 /**
- * Patroni asks before it logs in. So a caller without credentials gets the address that it has used as
- * the only member, which tells it nothing.
+ * Lists the members. Patroni calls this before it logs in, so a caller without credentials gets a
+ * single member with the address that it connected to, which reveals nothing.
  */
 export const memberList: UnaryHandler<Nothing, typeof messages.MEMBERS_RESPONSE> = (
   _request,
@@ -80,7 +80,7 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
 
 const ACTIVATE = 1;
 
-/** There are no alarms: a full disk or quota stops writes only while it is full. */
+/** Keva has no alarms to clear: writes resume by themselves when disk or quota have room again. */
 export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.HEADED> = (
   { action },
   { service },
@@ -89,11 +89,11 @@ export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.
     ? err(refusal("notImplemented", 'There are no alarms; use "keva status".'))
     : ok({ header: headerOf(service) });
 
-/** There is nothing to do, because snapshots replace the log. */
+/** Defragmenting does nothing, because Keva reclaims disk space by taking snapshots. */
 export const defragment: UnaryHandler<Nothing, typeof messages.HEADED> = (_request, { service }) =>
   ok({ header: headerOf(service) });
 
-/** The password is a token of Keva, which says who its holder is. It is also the token of the session. */
+/** Logs a client in. The password must be a Keva token, and is returned as the session token. */
 export const authenticate: UnaryHandler<
   typeof messages.AUTHENTICATE_REQUEST,
   typeof messages.AUTHENTICATE_RESPONSE

@@ -21,7 +21,7 @@ import * as lease from "./lease.ts";
 import * as m from "./messages.ts";
 import { watch } from "./watch.ts";
 
-/** `paths` has the name of the method, and then its paths in the gateway. */
+/** An etcd method. `paths` has its gRPC name, followed by its paths in the JSON gateway. */
 type Method<In, Out> = Pick<Endpoint, "permission"> & {
   readonly paths: readonly [grpc: string, ...json: string[]];
   readonly input: In;
@@ -60,7 +60,7 @@ function addStream<In extends Schema, Out extends Schema>(
   }
 }
 
-/** etcd 3.5 still serves the prefix of 3.3, with which clients are configured. */
+/** etcd 3.5 still serves `/v3beta`, the prefix of 3.3, and some clients are configured with it. */
 function withPrefixes(path: string): string[] {
   return [`/v3/${path}`, `/v3beta/${path}`];
 }
@@ -161,7 +161,7 @@ add({
   output: m.AUTHENTICATE_RESPONSE,
 }, cluster.authenticate);
 
-/** The methods that are not implemented, with their paths in the gateway, under their replacement. */
+/** The unimplemented methods and their gateway paths, grouped by what to use instead. */
 const REPLACED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   '"keva member invite"': {
     "etcdserverpb.Cluster/MemberAdd": "cluster/member/add",

@@ -1,6 +1,7 @@
 /**
- * Keeps calls of etcd's Go client from waiting on a node that cannot serve them. The client takes its
- * endpoints in turn, also those that are cut off, and gives all of its time to the first attempt.
+ * Keeps calls of etcd's Go client from waiting on a node that cannot serve them. The client uses
+ * its endpoints in turn, even those that are cut off, and spends its whole timeout on the first
+ * attempt.
  */
 
 import { err } from "../../base/mod.ts";
@@ -11,22 +12,22 @@ import { needsLeader } from "./errors.ts";
 
 type IsStale<In> = (request: Decoded<In>) => boolean;
 
-/** A shorter attempt could fail on a healthy node too. */
+/** The shortest timeout for a read attempt. With less, a healthy node could time out too. */
 const READ_MS_MIN = 500;
 
-/** A write that may have been sent cannot be repeated, so it keeps all of its time. */
+/** Wraps a write handler. A write cannot be repeated safely, so it keeps its whole timeout. */
 export function writing<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
 ): UnaryHandler<In, Out> {
   return (input, call) =>
-    // A caller that needs a leader has asked for the error "no leader".
+    // A client that sets `hasleader` wants the error "no leader" instead of a failover.
     isOfGoClient(call.request) && !isStale?.(input) && !needsLeader(call.request)
       ? withLeader(call, () => run(input, call))
       : run(input, call);
 }
 
-/** A read gets half of its time, so that another node can be tried if this one is behind. */
+/** Wraps a read handler. A read gets half its timeout, which leaves time to try another node. */
 export function reading<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,

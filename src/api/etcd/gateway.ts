@@ -14,7 +14,13 @@ import {
 } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
 import { jsonBody } from "../http/json_body.ts";
-import { jsonText, type Response, UNBUFFERED, wholeStream } from "../http/response.ts";
+import {
+  JSON_HEADERS,
+  jsonText,
+  type Response,
+  UNBUFFERED,
+  wholeStream,
+} from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import { jsonPieces, keepDigits, messageFromJson } from "../protobuf/json.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
@@ -25,7 +31,6 @@ type Route<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "
   readonly output: Out;
 };
 
-const HEADERS = { "Content-Type": "application/json" };
 /** The HTTP status for each code of gRPC. Other codes get 500. */
 const STATUSES: Readonly<Record<number, number>> = {
   3: 400,
@@ -40,12 +45,12 @@ const STATUSES: Readonly<Record<number, number>> = {
   14: 503,
   16: 401,
 };
-/** A longer response is sent as it is made. The response to a write is never longer. */
+/** Longer responses are streamed. The response to a write always fits within this limit. */
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
-/** The most requests in a stream, which must arrive as one body. */
+/** The maximum number of requests in a stream. The gateway receives them all in one body. */
 const MESSAGES_MAX = limits.leasesPerCommandMax;
 const LINE_FEED = 0x0a;
-/** Headers that a method may read. The connection reuses their memory while the body is decoded. */
+/** The headers that handlers read. They are copied, because the connection reuses its buffer. */
 const READ_HEADERS = [
   "token",
   "authorization",
@@ -68,7 +73,7 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
   });
 }
 
-/** The body has the requests, one on each line. Each response is a line too. */
+/** A streaming method. The body has one request per line, and each response is a line too. */
 export function jsonStream<In extends Schema, Out extends Schema>(
   route: Route<In, Out>,
   open: StreamHandler<In, Out>,
@@ -84,20 +89,21 @@ export function jsonStream<In extends Schema, Out extends Schema>(
     if (messages.end !== undefined) {
       const next = async () => (await pieces.next()).value ?? null;
       const stream = { next, end: () => messages.end?.() };
-      return { status: 200, headers: { ...HEADERS, ...UNBUFFERED }, body: null, stream };
+      return { status: 200, headers: { ...JSON_HEADERS, ...UNBUFFERED }, body: null, stream };
     }
-    // This stream ends with its requests, so its connection can be used again, and an error can have a status.
+    // This stream has no more responses than requests, so it is sent as an ordinary body. That
+    // keeps the connection reusable, and lets an error have an HTTP status.
     const answers = await messages.next();
     if (!answers.ok) return gatewayProblem(answers.error);
     const body = concat(await Array.fromAsync(jsonPieces(route.output, answers.value ?? [], LINE)));
-    return { status: 200, headers: HEADERS, body };
+    return { status: 200, headers: JSON_HEADERS, body };
   });
 }
 
 function gatewayProblem(original: CallError): Response {
   const { grpcCode: code, message } = etcdError(original);
   const body = jsonText({ error: message, code, message });
-  return { status: STATUSES[code] ?? 500, headers: HEADERS, body };
+  return { status: STATUSES[code] ?? 500, headers: JSON_HEADERS, body };
 }
 
 const LINE = { before: '{"result":', after: "}\n" };
@@ -118,7 +124,10 @@ async function* linesOf<Out extends Schema>(
   }
 }
 
-/** Clients such as etcd3gw parse each chunk of HTTP/1.1 as one message, so only huge ones are divided. */
+/**
+ * Joins the pieces of a message, unless it is huge. Clients such as etcd3gw parse each HTTP/1.1
+ * chunk as one message.
+ */
 async function* chunksOf(pieces: AsyncGenerator<Uint8Array, void>): typeof pieces {
   const first = await firstPieces(pieces);
   yield first.length === 1 ? first.pop() as Uint8Array : concat(first.splice(0));
@@ -154,13 +163,13 @@ function endpointOf(
 async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<Response>> {
   const first = await firstPieces(pieces);
   if (lengthOf(first) <= WHOLE_BYTES_MAX) {
-    return ok({ status: 200, headers: HEADERS, body: concat(first) });
+    return ok({ status: 200, headers: JSON_HEADERS, body: concat(first) });
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
     while (first.length > 0) yield first.shift() as Uint8Array;
     yield* pieces;
   };
-  return ok({ status: 200, headers: HEADERS, body: null, stream: wholeStream(all()) });
+  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream: wholeStream(all()) });
 }
 
 /** An empty body is an empty message. */

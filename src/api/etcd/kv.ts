@@ -1,4 +1,8 @@
-/** etcd's service KV. */
+/**
+ * etcd's KV service, for gRPC and JSON alike. Each request becomes an operation of Keva's service.
+ * An operation with writes becomes a command in the log. One without is served as a read, so only
+ * reads can name earlier revisions.
+ */
 
 import { err, ok } from "../../base/mod.ts";
 import type {
@@ -57,7 +61,7 @@ export const txn: UnaryHandler<typeof messages.TXN_REQUEST, typeof messages.TXN_
   call,
 ) => run(txnOperation(request), { call, isStale: isStale(request) }, txnResponse);
 
-/** Whether a transaction asks no other node. */
+/** Whether a transaction has only serializable reads, which this node can answer alone. */
 export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUEST>): boolean {
   const operations = success.concat(failure);
   return operations.length > 0 &&
@@ -113,7 +117,9 @@ function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE
   return branchResponse(answered, { revision, present: isChanged ? revision - 1 : revision });
 }
 
-/** Each result has the revision of the state that it shows, so those before the first change differ. */
+/**
+ * Converts the results of a branch. Results before the first change carry the previous revision.
+ */
 function branchResponse(
   answered: Answered,
   revisions: { readonly revision: number; present: number },

@@ -1,4 +1,4 @@
-/** etcd's service Lease. Its times are whole seconds. */
+/** etcd's Lease service. Its times are whole seconds. */
 
 import { err, limits, ok } from "../../base/mod.ts";
 import type { RequestOptions } from "../../service/mod.ts";
@@ -9,10 +9,12 @@ import { withLeader } from "./failover.ts";
 import type * as messages from "./messages.ts";
 import { headerOf, listOf } from "./responses.ts";
 
-/** etcd grants no shorter lease. */
+/** The shortest time to live that etcd grants. */
 const SECONDS_MIN = 2;
 const MISSING = -1;
-/** A busy cluster may need so long for a renewal, however short its lease is. */
+/**
+ * The shortest timeout for a renewal. A busy cluster may need this long, even for a short lease.
+ */
 const RENEWAL_MS_MIN = 1_000;
 
 export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
@@ -36,7 +38,7 @@ export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.HEAD
   return revoked.ok ? ok({ header: headerOf(service, revoked.value.revision) }) : revoked;
 };
 
-/** All renewals that have arrived go into one command. A lease that has ended gets no `TTL`. */
+/** Renews all leases of a batch in one command. The response for an ended lease has no `TTL`. */
 export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.LEASE_RESPONSE> = (
   input,
   { service, caller, request },
@@ -59,7 +61,9 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
   });
 };
 
-/** A renewal that hangs must fail while there is time to renew the shortest lease on another node. */
+/**
+ * Shortens the timeout of renewals, so that a client can still renew on another node if one hangs.
+ */
 function inTimeFor(leases: readonly { ttlMs: number }[], options: RequestOptions): RequestOptions {
   const timeoutMs = Math.max(RENEWAL_MS_MIN, Math.min(...leases.map(({ ttlMs }) => ttlMs / 4)));
   return timeoutMs < (options.timeoutMs ?? limits.requestTimeoutMs) ? { timeoutMs } : options;
@@ -88,7 +92,9 @@ export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RES
   return ok({ header: headerOf(service, listed.value.revision), leases });
 };
 
-/** A lease from the HTTP API may be shorter than a second, but 0 would mean that it has ended. */
+/**
+ * Converts a TTL to seconds, but at least 1, because clients take 0 to mean that the lease ended.
+ */
 function seconds(ttlMs: number): number {
   return Math.max(1, Math.floor(ttlMs / 1000));
 }

@@ -2,7 +2,7 @@
 
 import type { Schema } from "../protobuf/schema.ts";
 
-/** The longest that a list of a transaction may be, as in etcd. */
+/** The maximum number of compares, or of operations in a branch, in a transaction, as in etcd. */
 export const OPERATIONS_MAX = 128;
 const ANY = Infinity;
 

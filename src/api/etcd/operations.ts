@@ -1,4 +1,6 @@
-/** etcd's requests about keys as operations of the service, with the checks that etcd makes. */
+/**
+ * Converts etcd's key-value requests to operations of the service, and validates them as etcd does.
+ */
 
 import { EMPTY, err, latin1Text, limits, ok } from "../../base/mod.ts";
 import type { ActionCheck, ActionStepRequest, Keys } from "../../service/mod.ts";
@@ -24,7 +26,7 @@ const RELATIONS = ["equal", "greater", "less", "notEqual"] as const;
 const TARGETS = ["version", "created", "revision", "value", "lease"] as const;
 const NO_KEY = err(refusal("keyEmpty", "A key has at least one byte."));
 
-/** An end of one zero byte stands for all keys from `key` on. */
+/** Converts etcd's key and range end. An end of one zero byte means all keys from `key` on. */
 export function keysOf(key: Uint8Array, end: Uint8Array): Keys {
   if (end.length === 0) return key;
   return { start: key, end: end.length === 1 && end[0] === 0 ? null : end };
@@ -87,7 +89,9 @@ function sizeOf({ compare, success, failure }: Decoded<typeof TXN_REQUEST>): num
   return failure.reduce(add, success.reduce(add, 1 + compare.length));
 }
 
-/** The longest list of a transaction reduces `countMax` for those inside of it. */
+/**
+ * Converts a transaction. As in etcd, its longest list reduces the limit for nested transactions.
+ */
 function nested(request: Decoded<typeof TXN_REQUEST>, countMax: number): Converted {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > countMax) return err(errors.tooManyOperations);
@@ -129,13 +133,15 @@ function compareOf(compare: Decoded<typeof COMPARE>): Reply<ActionCheck> {
   });
 }
 
-/** Keys are texts here, which compare faster. */
+/**
+ * The keys that an operation puts and the ranges that it deletes, as strings for fast comparison.
+ */
 type Writes = {
   readonly puts: readonly string[];
   readonly deletes: readonly (readonly [start: string, end: string | null])[];
 };
 
-/** What the operation may write; null if one run of it may put a key twice, or put and delete it. */
+/** Collects the possible writes of an operation. Returns null if they can conflict on a key. */
 function writesOf(operation: ActionStepRequest): Writes | null {
   if (operation.kind === "put") return { puts: [latin1Text(operation.key)], deletes: [] };
   if (operation.kind === "delete") return { puts: [], deletes: [textsOf(operation.keys)] };
@@ -181,7 +187,7 @@ function all<T, U>(values: readonly T[], convert: (value: T) => Reply<U>): Reply
   return ok(converted);
 }
 
-/** etcd takes a negative number for an absent one. */
+/** Clamps a number to the safe integers from 0 on. etcd treats a negative number as absent. */
 export function natural(number: number): number {
   return Math.min(Math.max(0, number), Number.MAX_SAFE_INTEGER);
 }

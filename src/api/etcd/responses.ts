@@ -11,10 +11,12 @@ export type KeyValueMessage = Encodable<typeof KEY_VALUE>;
 const FNV_OFFSET = 0xcbf29ce484222325n;
 const FNV_PRIME = 0x100000001b3n;
 
-/** Every response has these ids, so they are computed once. */
+/** Caches the cluster and member ids, because the header of every response contains them. */
 const ids = new WeakMap<Service, { origin: string | null; cluster: bigint; member: bigint }>();
 
-/** Without a revision: the last one that clients of this node may know. */
+/**
+ * The header of a response. `revision` defaults to the latest one that this node's clients know.
+ */
 export function headerOf(service: Service, revision?: Revision): Header {
   const position = service.position;
   const { id, origin, term } = position;
@@ -30,7 +32,9 @@ export function headerOf(service: Service, revision?: Revision): Header {
   };
 }
 
-/** A number for a member, the same on all nodes: 53 bits of FNV-1a, which also JavaScript keeps exact. */
+/**
+ * The numeric id of a member, equal on all nodes: an FNV-1a hash, cut to 53 bits for JavaScript.
+ */
 export function idOf(origin: string | null, member: string): bigint {
   let hash = FNV_OFFSET;
   for (const byte of utf8(`${origin} ${member}`)) {
@@ -66,7 +70,7 @@ export function listOf<T, U>(
   };
 }
 
-/** A response is never shortened, because clients take it for complete. */
+/** The error that aborts a long response. Clients would take a shortened response for complete. */
 export function overtaken(): NetworkError {
   return new NetworkError(
     "reset",

@@ -1,4 +1,7 @@
-/** etcd's service Watch: one stream on which a client creates and cancels many watches. */
+/**
+ * etcd's Watch service: one stream on which a client creates and cancels many watches. Each watch
+ * is a cursor into the node's history of changes (`service/watch/range_watches.ts`).
+ */
 
 import { compareBytes, limits, ok } from "../../base/mod.ts";
 import type {
@@ -27,7 +30,7 @@ type Watch = RangeWatchRequest & {
   readonly allowsFragments: boolean;
 };
 
-/** The types of events, and the filters that leave them out. */
+/** etcd's numbers for event types. The filters NOPUT and NODELETE have the same numbers. */
 const PUT = 0;
 const DELETE = 1;
 /** The watch id in responses that are about the whole stream, or about a watch that was refused. */
@@ -35,9 +38,9 @@ const NO_ID = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 /** etcd divides responses at the size of its largest request. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
-/** After so many responses at once, other clients are served. */
+/** After a batch of this many responses, the stream pauses so that other clients are served. */
 const BUSY_RESPONSES = 128;
-/** What an event takes besides keys and values. */
+/** The estimated size of an encoded event, without its keys and values. */
 const EVENT_BYTES = 96;
 
 export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> = async (
@@ -54,18 +57,18 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
 };
 
 class WatchSession implements MessageStream<Response> {
-  /** The Go client resumes from the last progress that it has got, so it gets one at the end. */
+  /** Set for the Go client, which resumes from its last progress event, and so gets a final one. */
   readonly hasLastMessages: boolean;
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
   readonly #input: MessageStream<Request>;
-  /** The watches by id. Null stands for one that has ended as compacted, and was not cancelled yet. */
+  /** The watches by id. Null marks a watch that ended by compaction, but is not yet cancelled. */
   readonly #watches = new Map<bigint, Watch | null>();
   #nextId = 0n;
-  /** Further requests are read when these were answered, so a client that does not read must wait. */
+  /** Unanswered requests. No more are read until they are answered, which gives backpressure. */
   #arrived: Reply<readonly Request[] | null> | null = null;
   #isEnded = false;
-  /** The responses that follow `end`. */
+  /** The final responses, which are sent after `end` was called. */
   readonly #last: Response[] = [];
   #wasBusy = false;
 
@@ -87,7 +90,7 @@ class WatchSession implements MessageStream<Response> {
       const arrived = this.#arrived ?? NONE;
       if (!arrived.ok) return arrived;
       this.#arrived = null;
-      // The watches go on after the last request.
+      // The watches continue even after the client has sent its last request.
       if (arrived.value !== null) void this.#read();
       const responses = arrived.value?.flatMap((request) => this.#answer(request) ?? []) ?? [];
       const events = this.#stream.take();
@@ -124,7 +127,7 @@ class WatchSession implements MessageStream<Response> {
   }
 
   #create(request: Decoded<typeof WATCH_CREATE>): Response {
-    // Copies, because the request may be a small part of a buffer.
+    // The keys are copied, so that the watch does not keep the whole request buffer in memory.
     const key = request.key.length === 0 ? FIRST_KEY : request.key.slice();
     const keys = keysOf(key, request.range_end.slice());
     if ("end" in keys && keys.end !== null && compareBytes(key, keys.end) >= 0) {
@@ -164,7 +167,7 @@ class WatchSession implements MessageStream<Response> {
     const service = this.#service;
     const watch_id = event.watch?.id ?? NO_ID;
     if (event.kind === "compacted") {
-      // As in etcd, the id is in use until the client cancels it, and that is answered.
+      // As in etcd, the id stays in use until the client cancels the watch and gets a response.
       if (this.#watches.size > limits.watchesPerStreamMax) this.#watches.delete(watch_id);
       else this.#watches.set(watch_id, null);
       const header = headerOf(service, 0);
@@ -191,10 +194,12 @@ const REASON_PREFIXES: Readonly<Record<string, string>> = {
   unauthenticated: "rpc error: code = Unauthenticated desc = ",
 };
 
-/** For the changes that several watches have got: their events without and with previous items. */
+/** Caches the encoded events that several watches share, both without and with previous items. */
 const shared = new WeakMap<readonly Change[], (Event[] | undefined)[]>();
 
-/** Undefined for the first watch that gets these changes, because it may be the only one. */
+/**
+ * Returns cached events, or undefined for the first watch of these changes: it may be the only one.
+ */
 function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undefined {
   const known = shared.get(changes);
   if (known === undefined) return void shared.set(changes, []);
@@ -214,7 +219,7 @@ function eventOf(change: Change, { wantsPrevious }: Watch): Event {
   };
 }
 
-/** `unwanted` has types of events. */
+/** Builds a filter that drops the event types in `unwanted`. */
 function filterOf(unwanted: readonly number[]): Watch["wants"] {
   if (unwanted.length === 0) return undefined;
   return ({ deleted }) => !unwanted.includes(deleted ? DELETE : PUT);

@@ -13,6 +13,7 @@ import {
   type Result,
   type Timer,
 } from "../../base/mod.ts";
+import { unescapeText } from "../http/target.ts";
 import { type Frame, FrameReader } from "../http2/frame_reader.ts";
 import {
   bigU32At,
@@ -31,15 +32,7 @@ import { HpackDecoder, writeField } from "../http2/hpack.ts";
 import { decodeMessage, encodeMessage } from "../protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { MESSAGE_HEAD_BYTES } from "./frames.ts";
-
-export const GrpcCode = {
-  unknown: 2,
-  deadlineExceeded: 4,
-  permissionDenied: 7,
-  resourceExhausted: 8,
-  unavailable: 14,
-  unauthenticated: 16,
-} as const;
+import { GrpcCode } from "./status.ts";
 
 /** A failed connection has the code `unavailable`, and a response that is too long `resourceExhausted`. */
 export type GrpcFailure = { readonly code: number; readonly message: string };
@@ -49,7 +42,7 @@ export type GrpcClientOptions = {
   readonly scheme: "http" | "https";
   /** Host and port. */
   readonly authority: string;
-  /** The connection fails if calls wait so long without any part of a response. */
+  /** The connection is closed if open calls receive nothing for this long. */
   readonly timeoutMs: number;
   readonly responseBytesMax: number;
 };
@@ -65,9 +58,11 @@ type Metadata = Readonly<Record<string, string>>;
 type Call = {
   readonly headers: Metadata;
   unsent: Uint8Array;
-  /** Bytes that were sent, less those that the server has added to the window. */
+  /** The used part of the stream's flow-control window: bytes sent, minus window updates. */
   usedBytes: number;
-  /** The buffer grows to the message's length when its head has arrived. */
+  /**
+   * The response so far. The buffer grows to its full length once the length prefix has arrived.
+   */
   response: Uint8Array;
   receivedBytes: number;
   readonly end: (response: Result<Uint8Array, GrpcFailure>) => void;
@@ -129,7 +124,7 @@ export class GrpcClient {
     return decoded.ok ? decoded : err(unknown(`its response is not valid: ${decoded.error}`));
   }
 
-  /** Fails all calls, also later ones. */
+  /** Closes the connection. Open calls and all later calls fail with `reason`. */
   close(reason = "the connection was closed"): void {
     const failure = this.#failure ??= { code: GrpcCode.unavailable, message: reason };
     this.#timer?.cancel();
@@ -158,7 +153,7 @@ export class GrpcClient {
       : clock.after(timeoutMs, () => this.close(`no answer within ${timeoutMs / 1000} s`));
   }
 
-  /** Sends as much as the server allows. */
+  /** Sends as many waiting requests as the server's stream limit and windows allow. */
   #send(): void {
     const writer = this.#writer;
     while (this.#waiting.length > 0 && this.#streams.size < this.#streamsMax) {
@@ -277,7 +272,8 @@ export class GrpcClient {
     if (!(flags & Flag.endStream)) return;
     const { response, receivedBytes } = call;
     if (code !== "0") {
-      const message = unescaped(fields.get("grpc-message") ?? "it does not speak gRPC");
+      const escaped = fields.get("grpc-message") ?? "it does not speak gRPC";
+      const message = unescapeText(escaped) ?? escaped;
       this.#end(stream, err({ code: Number(code ?? GrpcCode.unknown), message }));
     } else if (receivedBytes !== MESSAGE_HEAD_BYTES + bigU32At(response, 1) || response[0] !== 0) {
       this.#end(stream, err(unknown("its response is incomplete or compressed")));
@@ -297,12 +293,4 @@ export class GrpcClient {
 
 function unknown(message: string): GrpcFailure {
   return { code: GrpcCode.unknown, message };
-}
-
-function unescaped(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
 }

@@ -1,4 +1,4 @@
-/** The messages of a gRPC call as bytes. Each is preceded by whether it is compressed, and by its length. */
+/** The framing of gRPC messages: each has a prefix with a compression flag and its length. */
 
 import { concat, EMPTY, err, limits, ok, pooledBytes, type Result } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
@@ -10,12 +10,14 @@ import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 export const MESSAGE_HEAD_BYTES = 5;
 /** Clients count the length of a message in 31 bits. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
-/** The limit for a message in a stream of requests, which has two keys and some numbers. */
+/** The size limit of a streamed request message, which has at most two keys and some numbers. */
 const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;
-/** So many renewals of leases fit into one command. */
+/**
+ * The most messages decoded per event loop turn: as many lease renewals as fit into one command.
+ */
 const MESSAGES_PER_TURN_MAX = limits.leasesPerCommandMax;
 
-/** `length` is that of all `pieces`, which are made as they are read. */
+/** A message that is encoded piece by piece as it is sent. `length` is the total in bytes. */
 export type LongMessage = {
   readonly length: number;
   readonly pieces: AsyncGenerator<Uint8Array, void>;
@@ -40,7 +42,7 @@ export function messageIn<S extends Schema>(
   return message.ok ? message : err(invalidMessage(message.error));
 }
 
-/** Returns the next messages of a request, a few at a time; null after the last. */
+/** Returns a function that reads the next batch of request messages, or null after the last one. */
 export function messagesIn<S extends Schema>(
   schema: S,
   input: RequestStream,
@@ -92,7 +94,9 @@ export function framed<S extends Schema>(
   return bytes;
 }
 
-/** Rejects if a long list of the message cannot be read. */
+/**
+ * Prepares a long message for streaming. Rejects if one of its `LongList` fields cannot be read.
+ */
 export async function longMessage<S extends Schema>(
   encoder: MessageEncoder<S>,
 ): Promise<Result<LongMessage, HttpError>> {

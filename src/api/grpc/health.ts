@@ -15,7 +15,9 @@ const METHOD = {
   output: { status: [1, "int"] },
 } as const;
 
-/** The empty name stands for the whole server. */
+/**
+ * The health methods for the services of `others`. The empty service name means the whole server.
+ */
 export function healthMethods(others: readonly Endpoint[]): Endpoint[] {
   const names = new Set(["", ...others.map(({ path }) => path.split("/")[1])]);
   return [

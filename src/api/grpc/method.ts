@@ -8,17 +8,17 @@ import { problemResponse, type Response, wholeStream } from "../http/response.ts
 import type { Endpoint } from "../http/route.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { framed, longMessage, messageIn, messagesIn } from "./frames.ts";
-import { grpcStatus } from "./status.ts";
+import { GrpcCode, grpcStatus } from "./status.ts";
 
 export type Call = {
   readonly service: Service;
   readonly caller: Caller;
-  /** With the deadline of the client. */
+  /** The request options, which contain the client's deadline from `grpc-timeout`. */
   readonly options: RequestOptions;
   readonly request: Request;
 };
 
-/** `message` and `grpcCode` replace the usual ones, for clients that compare them. */
+/** The error of a call. `message` and `grpcCode` override the defaults, to match another server. */
 export type CallError = HttpError & { readonly message?: string; readonly grpcCode?: number };
 export type Reply<T> = Result<T, CallError>;
 
@@ -27,14 +27,16 @@ export interface MessageStream<T> {
   next(): Promise<Reply<readonly T[] | null>>;
   /** Called when the client or the node ends the call. May be called repeatedly. */
   end?(): void;
-  /** After `end`, `next` returns at once, and its messages are still sent. */
+  /**
+   * If true, `next` is still called after `end`, and returns the final messages without waiting.
+   */
   readonly hasLastMessages?: boolean;
 }
 
 type Method<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | "wrapsValues"> & {
   readonly input: In;
   readonly output: Out;
-  /** Lets a protocol replace every error by one of its own, also those of the transport. */
+  /** Lets a protocol rewrite every error of a call, including those of the transport. */
   readonly translator?: (request: Request) => Translate;
 };
 
@@ -65,8 +67,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 };
 /** Clients refuse more than 8 KiB of trailers, and a character may take 9 bytes. */
 const MESSAGE_LENGTH_MAX = 600;
-const RESOURCE_EXHAUSTED = 8;
-/** A response whose values are in the store anyway counts as at most so much memory. */
+/** The cap on the memory charged to a long response, since its values are in the store anyway. */
 const HELD_BYTES_MAX = limits.commandBytesMax;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
@@ -82,7 +83,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
     if (!reply.ok) return failure(method, request, reply.error);
     const body = framed(method.output, [reply.value]);
     if (body instanceof Uint8Array) {
-      return { status: 200, headers: HEADERS, body, trailers: success };
+      return { status: 200, headers: HEADERS, body, trailers: () => SUCCESS };
     }
     const long = await longMessage(body[0] as typeof body[number]).catch(interrupted);
     if (!long.ok) return failure(method, request, long.error);
@@ -93,7 +94,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
       body[0]?.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX,
     );
     const longBody = { length, heldBytes, pieces: wholeStream(pieces) };
-    return { status: 200, headers: HEADERS, body: null, longBody, trailers: success };
+    return { status: 200, headers: HEADERS, body: null, longBody, trailers: () => SUCCESS };
   });
 }
 
@@ -144,7 +145,7 @@ function streamOf<Out extends Schema>(
 ): Response {
   let error: CallError | null = null;
   let long: AsyncGenerator<Uint8Array, void> | null = null;
-  /** Ends the wait for messages, which may be a wait for the client. */
+  /** Ends a pending wait for messages, which could otherwise last until the client sends again. */
   let interrupt = (): void => {};
   const next = async (): Promise<Uint8Array | null> => {
     const piece = long && (await long.next()).value;
@@ -196,14 +197,10 @@ function endpointOf(
   return { method: "POST", path, permission, authorization, wrapsValues, handle, problem };
 }
 
-/** A long list throws a NetworkError if it cannot be completed. */
+/** Converts the NetworkError of an aborted `LongList` to an error reply, and rethrows others. */
 export function interrupted(error: unknown): Reply<never> {
   if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
   throw error;
-}
-
-function success(): typeof SUCCESS {
-  return SUCCESS;
 }
 
 function optionsOf(request: Request): Reply<RequestOptions> {
@@ -218,7 +215,9 @@ function optionsOf(request: Request): Reply<RequestOptions> {
   return ok({ timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
 }
 
-/** Without a message, the status is in the headers. Only then may a client retry by itself. */
+/**
+ * An error response with the status in its headers. Clients retry automatically only in this form.
+ */
 function failure(method: Method<unknown, unknown>, request: Request, error: CallError): Response {
   const headers = { ...HEADERS, ...statusFields(error, method.translator?.(request)) };
   return { status: 200, countedStatus: describeError(error).status, headers, body: null };
@@ -231,10 +230,10 @@ function statusFields(
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);
   const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
-  // dkv's REST routes keep the codes that they have always had for these.
+  // `grpcStatus` cannot map these statuses itself, because dkv's REST routes report other codes.
   const isExhausted = [413, 507].includes(describeError(error).status);
   return {
-    "grpc-status": String(error.grpcCode ?? (isExhausted ? RESOURCE_EXHAUSTED : code)),
+    "grpc-status": String(error.grpcCode ?? (isExhausted ? GrpcCode.resourceExhausted : code)),
     "grpc-message": text.replace(/[^ -$&-~]+| $/g, encodeURIComponent),
     "keva-code": error.code,
     "keva-effect": error.effect,

@@ -1,28 +1,45 @@
-/** Errors as statuses of gRPC. They follow from the HTTP statuses in `http/errors.ts`. */
+/** Maps errors to gRPC status codes, by way of their HTTP statuses in `http/errors.ts`. */
 
 import { describeError, type HttpError } from "../http/errors.ts";
 
+export const GrpcCode = {
+  unknown: 2,
+  invalidArgument: 3,
+  deadlineExceeded: 4,
+  notFound: 5,
+  permissionDenied: 7,
+  resourceExhausted: 8,
+  failedPrecondition: 9,
+  aborted: 10,
+  outOfRange: 11,
+  unimplemented: 12,
+  internal: 13,
+  unavailable: 14,
+  dataLoss: 15,
+  unauthenticated: 16,
+} as const;
+
 const CODES: Readonly<Record<number, number>> = {
-  400: 3, // INVALID_ARGUMENT
-  401: 16, // UNAUTHENTICATED
-  403: 7, // PERMISSION_DENIED
-  404: 5, // NOT_FOUND
-  408: 4, // DEADLINE_EXCEEDED
-  409: 10, // ABORTED
-  412: 9, // FAILED_PRECONDITION
-  413: 11, // OUT_OF_RANGE
-  421: 9, // FAILED_PRECONDITION
-  500: 13, // INTERNAL
-  501: 12, // UNIMPLEMENTED
-  503: 14, // UNAVAILABLE
-  504: 4, // DEADLINE_EXCEEDED
+  400: GrpcCode.invalidArgument,
+  401: GrpcCode.unauthenticated,
+  403: GrpcCode.permissionDenied,
+  404: GrpcCode.notFound,
+  408: GrpcCode.deadlineExceeded,
+  409: GrpcCode.aborted,
+  412: GrpcCode.failedPrecondition,
+  413: GrpcCode.outOfRange,
+  421: GrpcCode.failedPrecondition,
+  500: GrpcCode.internal,
+  501: GrpcCode.unimplemented,
+  503: GrpcCode.unavailable,
+  504: GrpcCode.deadlineExceeded,
 };
-const UNKNOWN = 2;
-const RESOURCE_EXHAUSTED = 8;
 
 export function grpcStatus(error: HttpError): { code: number; message: string } {
   const { status, title } = describeError(error);
   const doubt = error.effect === "unknown" ? " The write may have happened." : "";
-  const code = error.code === "quotaExceeded" ? RESOURCE_EXHAUSTED : CODES[status] ?? UNKNOWN;
+  const code = error.code === "quotaExceeded"
+    ? GrpcCode.resourceExhausted
+    : CODES[status] ?? GrpcCode.unknown;
   return { code, message: `${title}: ${error.detail}${doubt}` };
 }

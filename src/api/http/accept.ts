@@ -16,8 +16,8 @@ export class Accept {
   }
 
   /**
-   * Whether to respond with `types`, which are names of the same media type, instead of `other`:
-   * one of them is listed with at least the same weight, or `other` is excluded and they are not.
+   * Whether the client prefers a media type to `other`. `types` are aliases of that media type. It
+   * is preferred if it is listed with at least the same weight, or if only `other` is excluded.
    */
   prefers(types: readonly [string, ...string[]], other: string): boolean {
     const weight = this.#named(types);

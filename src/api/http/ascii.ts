@@ -20,7 +20,7 @@ const TARGET = byteSet((byte) => byte > 0x20 && byte < 0x7f && byte !== 0x23);
  */
 const HOST = byteSet((byte) => /[0-9A-Za-z.\-_~%:[\]]/.test(String.fromCharCode(byte)));
 
-/** The end of the token that starts at `at`. */
+/** Returns the offset after the HTTP token that starts at `at`. */
 export function tokenEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && TOKEN[bytes[at] as number] === 1) at++;
   return at;
@@ -51,7 +51,7 @@ export function lineEnd(bytes: Uint8Array, at: number, end: number): number {
 const MORE = -1;
 export const BAD = -2;
 
-/** `lower` must be in lower case. */
+/** Compares a range of bytes with `lower`, which must be in lower case. */
 export function equalsIgnoreCase(
   bytes: Uint8Array,
   start: number,
@@ -81,7 +81,7 @@ export function startsWith(
   return true;
 }
 
-/** -1: `byte` is not a hexadecimal digit. */
+/** Returns the value of a hexadecimal digit, or -1 for any other byte. */
 export function hexDigit(byte: number): number {
   if (byte >= 0x30 && byte <= 0x39) return byte - 0x30;
   const lower = byte | 0x20;

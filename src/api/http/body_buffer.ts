@@ -8,24 +8,24 @@ import { type HttpError, refusal } from "./errors.ts";
 import type { BodyMemory } from "./body_memory.ts";
 import { CHUNKED } from "./request.ts";
 
-/** Up to here a body gets all of its memory at once. */
+/** A body up to this length gets all of its memory at once. */
 const FIRST_BYTES_MAX = 64 * 1024;
-/** Copying a longer array would block other requests, so it gets its final length before. */
+/** Above this capacity the buffer jumps to its final size, because copying would block the node. */
 const COPIED_BYTES_MAX = 1024 * 1024;
-/** Unused bytes before a long body, so that the command which stores it need not copy it. */
+/** Spare bytes in front of a long body, so that the command header can be added without a copy. */
 const ROOM_BYTES = 8 * 1024;
 
 export class BodyBuffer {
   readonly #memory: BodyMemory;
   #bytesMax = 0;
   #bytes: Uint8Array = EMPTY;
-  /** How much of `#bytes` is reserved. The system provides memory only for what is written to. */
+  /** How much of `#bytes` counts as reserved. The OS only backs the pages that are written to. */
   #capacity = 0;
   #length = 0;
-  /** What the body can become: its Content-Length, or the limit. */
+  /** The most bytes that this body can have: its Content-Length, or else the size limit. */
   #lengthMax = 0;
   #exact = true;
-  /** Reserved for bodies that were handed over and not yet answered, and for the present one. */
+  /** The bytes reserved for the current body, and for earlier bodies that are not yet answered. */
   #reserved = 0;
 
   constructor(memory: BodyMemory) {
@@ -39,7 +39,7 @@ export class BodyBuffer {
     this.#lengthMax = this.#exact ? bodyLength : this.#bytesMax;
   }
 
-  /** Copies [start, end) of `from`; returns the refusal when a limit is hit. */
+  /** Appends the bytes of `from` between `start` and `end`. Returns an error if a limit is hit. */
   append(from: Uint8Array, start: number, end: number): HttpError | null {
     const needed = this.#length + end - start;
     if (needed > this.#lengthMax) {
@@ -53,7 +53,7 @@ export class BodyBuffer {
     return null;
   }
 
-  /** Reserved and unused: a fixed body can be read straight into it. */
+  /** The unused part of the buffer. A body of known length can be read directly into it. */
   free(): Uint8Array {
     return this.#bytes.subarray(this.#length, this.#capacity);
   }
@@ -71,7 +71,7 @@ export class BodyBuffer {
     return body;
   }
 
-  /** All requests so far are answered, or the connection is gone. */
+  /** Releases the reserved memory, when all requests are answered or the connection is closed. */
   release(): void {
     if (this.#reserved === 0) return;
     this.#memory.release(this.#reserved);

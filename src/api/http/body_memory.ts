@@ -1,7 +1,7 @@
 /**
- * Counts the request bodies in memory over all connections. What is reserved is what was allocated
- * for bytes that have come, never what a Content-Length promises: else a few idle connections that
- * each announce a large body would shut everybody else out.
+ * Limits the memory for request bodies over all connections. It counts the bytes that have arrived,
+ * not those that Content-Length announces. Otherwise a few idle connections that announce large
+ * bodies could shut out all other clients.
  */
 
 import { assert } from "../../base/mod.ts";

@@ -19,7 +19,7 @@ export interface Routing {
   handle(request: Request): Response | Promise<Response>;
 }
 
-/** What new requests must wait for before they are handled, or null. It takes seconds at most. */
+/** Returns a promise that new requests must wait for, at most for seconds, or null to go ahead. */
 export type Hold = () => Promise<void> | null;
 
 export type ServerContext = {
@@ -33,6 +33,6 @@ export type ServerContext = {
   readonly router: Routing;
   readonly hold?: Hold | undefined;
   readonly counters: HttpCounters;
-  /** True: every response closes its connection. */
+  /** While this is true, every response closes its connection. */
   draining: boolean;
 };

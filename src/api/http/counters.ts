@@ -14,7 +14,7 @@ class TrafficCounter {
   readonly #durationMs = Histogram.ofLatency();
   #errors = 0;
 
-  /** Counts both here and in `route`. */
+  /** Returns a counter that records each response both in this total and in `route`. */
   with(route: RouteCounter): AnswerCounter {
     return {
       answered: (status, durationMs) => {
@@ -63,7 +63,7 @@ export class RouteCounter {
   }
 }
 
-/** Updated by the TLS listener. */
+/** The counters that the TLS listener updates. */
 export type TlsCounters = {
   /** Connections whose TLS handshake failed. */
   handshakesFailed: number;

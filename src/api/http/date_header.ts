@@ -2,7 +2,7 @@
 
 import { type Clock, EMPTY, latin1Bytes } from "../../base/mod.ts";
 
-/** It is formatted once a second for all connections. */
+/** Caches the Date header, so that it is formatted once a second for all connections. */
 export class DateHeader {
   readonly #clock: Pick<Clock, "wallTime">;
   #second = NaN;
@@ -13,7 +13,7 @@ export class DateHeader {
     this.#clock = clock;
   }
 
-  /** Includes the line end. */
+  /** The whole HTTP/1.1 header line, including CR LF. */
   line(): Uint8Array {
     this.text();
     return this.#line;

@@ -18,20 +18,20 @@ import type { Parameters, Target } from "./target.ts";
 
 export type Parsed<T> = Result<T, HttpError>;
 
-/** `parse` gets all parameters, because some exclude each other. */
+/** A query parameter with its parser. `parse` sees all parameters, as some exclude each other. */
 export type QueryParameter<T> = ParameterDoc & {
   readonly parse: (parameters: Parameters, name: string, service: Service) => Parsed<T>;
 };
 
-/** The values of the parameters have the types of the fields of `Query`. */
+/** The declared query parameters of a route, one for each field of `Query`. */
 type QueryParameters<Query> = { readonly [Name in keyof Query]: QueryParameter<Query[Name]> };
 
-/** Request headers by their names. One with `read` adds to the options of the call. */
+/** The declared request headers, by name. `read` converts a header to options of the call. */
 export type HeaderParameters = Readonly<
   Record<string, ParameterDoc & { readonly read?: (request: Request) => CallOptions }>
 >;
 
-/** What `?timeout=` and the declared headers say, in the form that the service takes. */
+/** The options for the service that come from `?timeout=` and from the declared headers. */
 type CallOptions = RequestOptions & {
   readonly idempotencyKey?: string;
   readonly asOf?: string | undefined;
@@ -43,12 +43,12 @@ export type JsonBody<T> = {
   readonly example: unknown;
   /** A longer body is not decoded, and `parse` gets an error. Absent: the limit of the server. */
   readonly bytesMax?: number;
-  /** It gets the decoded JSON, or a sentence that says why the body is none. */
+  /** Validates the body. It receives the decoded JSON, or the reason why decoding failed. */
   readonly parse: (json: Result<unknown, string>) => Parsed<T>;
 };
 
 export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
-  /** Its headers can only be read before the first `await`, and not at all on a route with a body. */
+  /** The raw request. Read its headers before the first `await`, and only if it has no body. */
   readonly request: Request;
   readonly service: Service;
   readonly caller: Caller;
@@ -61,7 +61,7 @@ export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
 type Declaration<Key, Query, Body, Answer> =
   & Omit<Route, "handle" | "key" | "query" | "headers" | "body" | "responses">
   & {
-    /** It is asked before anything is parsed, and returns why the request is refused, or null. */
+    /** Runs before anything is parsed. Returns an error to refuse the request, or null. */
     readonly check?: (request: Request) => HttpError | null;
     /** Without `parse`, `run` gets the bytes of the key. */
     readonly key?: ParameterDoc & { readonly parse?: (key: Uint8Array) => Parsed<Key> };
@@ -88,7 +88,9 @@ export function jsonRoute<Schema extends ZodType, Query, Body, Key = Uint8Array>
   });
 }
 
-/** A route that makes its own response, because that has headers, is long, or is no JSON. */
+/**
+ * A route that builds its own response, to set headers, stream, or send something else than JSON.
+ */
 export function defineRoute<Query, Body, Key = Uint8Array>(
   declaration: Declaration<Key, Query, Body, Response> & Pick<Route, "responses">,
 ): Route {
@@ -153,7 +155,7 @@ async function parseBody<T>(
   return body;
 }
 
-/** A body for which `schema` is the only check. Every error says "It must be JSON", and `form`. */
+/** A JSON body that only `schema` validates. `form` completes the error "It must be JSON …". */
 export function smallBody<T>(
   { schema, example, form, bytesMax = 4096 }: Omit<JsonBody<T>, "parse"> & {
     readonly schema: ZodType<T>;

@@ -16,7 +16,7 @@ export type HttpError = Omit<ServiceError, "code"> & { readonly code: ErrorCode 
 type Row = {
   readonly status: number;
   readonly title: string;
-  /** What the client can do about it. */
+  /** Advice on what the client can do about the error. */
   readonly next: string;
 };
 
@@ -210,7 +210,7 @@ export type ErrorCode = keyof typeof TABLE;
 
 export const errorCodes = Object.keys(TABLE) as ErrorCode[];
 
-/** As in the service, which does not know the errors that only HTTP has. */
+/** Extends the service's table of retry delays by the errors that only HTTP has. */
 const RETRY_AFTER_SECONDS: Readonly<Partial<Record<ErrorCode, number | null>>> = {
   ...retryAfterSeconds,
   requestTimeout: 0,
@@ -219,7 +219,7 @@ const RETRY_AFTER_SECONDS: Readonly<Partial<Record<ErrorCode, number | null>>> =
 };
 
 export type ErrorDescription = Row & {
-  /** Null: the same request must not be sent again, or would fail again. */
+  /** When to retry. Null if the request must not be repeated, or would fail again. */
   readonly retryAfterSeconds: number | null;
 };
 

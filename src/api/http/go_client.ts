@@ -3,12 +3,12 @@
 import type { Request } from "./request.ts";
 
 /**
- * With the code UNAVAILABLE, this text makes the client send any call again, to its next endpoint.
- * After other texts it repeats only reads. So it must never answer a call that may have had an effect.
+ * The error text that, with the code UNAVAILABLE, makes the Go client repeat any call on its next
+ * endpoint. It must never be sent for a call that may have had an effect.
  */
 export const SEND_AGAIN = "there is no connection available";
 
-/** The client names its version in every call. */
+/** Recognises the Go client by the version header that it sends with every gRPC call. */
 export function isOfGoClient(request: Request): boolean {
   return request.isHttp2 === true && request.header("client-api-version") !== null;
 }

@@ -3,9 +3,9 @@
 type Holder = { resetLargestResponse(): void };
 
 export class Http2Budget {
-  /** Open streams. */
+  /** The number of open streams on all connections. */
   streams = 0;
-  /** Streams that have the window for a long body. */
+  /** The number of streams whose flow-control window was opened for a long request body. */
   longBodies = 0;
   readonly #unsentBytesMax: number;
   readonly #unsent = new Map<Holder, number>();
@@ -16,8 +16,9 @@ export class Http2Budget {
   }
 
   /**
-   * Counts bytes of responses that wait for their client; negative when they are gone. Above the
-   * limit, the connection with the most loses responses, so that clients which read are not affected.
+   * Adds `bytes` to the unsent response bytes of a connection; a negative number subtracts. Above
+   * the limit, responses of the connection with the most unsent bytes are reset, which spares the
+   * clients that keep reading.
    */
   countUnsent(holder: Holder, bytes: number): void {
     const held = (this.#unsent.get(holder) ?? 0) + bytes;

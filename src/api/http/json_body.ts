@@ -49,7 +49,7 @@ export async function pauseIfLong(
   if (body.length > TURN_BYTES_MAX) await service.pause();
 }
 
-/** Counts values by what is before them: a comma, or the start of an object or array. */
+/** Counts JSON values without parsing: each one follows a comma, a bracket or a brace. */
 function hasMoreValuesThan(json: Uint8Array, max: number): boolean {
   let values = 1;
   for (let at = 0; at < json.length; at++) {
@@ -62,7 +62,7 @@ function hasMoreValuesThan(json: Uint8Array, max: number): boolean {
   return false;
 }
 
-/** The closing quote of the string that begins at `at`. */
+/** Returns the offset of the closing quote of the string that begins at `at`. */
 function endOfText(json: Uint8Array, at: number): number {
   while (at < json.length && json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
   return at;

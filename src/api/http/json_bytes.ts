@@ -9,31 +9,45 @@
 import { fromUtf8, utf8 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
 
-/**
- * Longer values are split. A multiple of three, so that there is no padding between pieces of
- * base64.
- */
+/** Longer values are written in pieces. It is a multiple of 3, so base64 pieces need no padding. */
 const PIECE_BYTES = 48 * 1024;
-/** The most that is written in one turn of the event loop. */
+/** The most bytes that are written in one turn of the event loop. */
 const TURN_BYTES = 512 * 1024;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-/** `JSON.stringify` has already escaped most control characters. */
+/** The characters that still need escaping after `JSON.stringify`. */
 const NOT_ASCII = /[\x7f-\uffff]/;
 /** The length of an escaped character, as in `\u00fc`. */
 const ESCAPE_BYTES = 6;
 const HEX = utf8("0123456789abcdef");
 
-/** `{ "key": "text" }` or `{ "keyBase64": "…" }`. */
+/** Returns `{ key: "text" }` if the bytes are UTF-8, and `{ keyBase64: "…" }` otherwise. */
 function jsonBytes(name: string, bytes: Uint8Array): Record<string, string> {
   const text = fromUtf8(bytes);
   return text.ok ? { [name]: text.value } : { [`${name}Base64`]: bytes.toBase64() };
 }
 
+type Fields = Readonly<Record<string, unknown>>;
+
+/** A JSON object with `fields`, followed by a named array that may be very long. */
+export async function jsonWithArray(
+  service: Pick<Service, "pause">,
+  fields: Fields,
+  [name, objects]: readonly [string, Iterable<Fields>],
+): Promise<Uint8Array> {
+  const writer = new JsonWriter(service).raw(`${JSON.stringify(fields).slice(0, -1)},"${name}":[`);
+  let separator = "";
+  for (const object of objects) {
+    await writer.raw(separator).object(object);
+    separator = ",";
+  }
+  return await writer.raw("]}\n").finish();
+}
+
 export class JsonWriter {
   readonly #pause: () => Promise<void>;
   readonly #written: Uint8Array[] = [];
-  /** Not yet in `#written`. */
+  /** JSON text that has not been encoded and moved to `#written` yet. */
   #text = "";
   #turnBytes = 0;
 
@@ -49,7 +63,7 @@ export class JsonWriter {
   }
 
   /** Writes an object whose fields are bytes or anything that `JSON.stringify` accepts. */
-  async object(fields: Readonly<Record<string, unknown>>): Promise<void> {
+  async object(fields: Fields): Promise<void> {
     const short: Record<string, unknown> = {};
     const long: [string, Uint8Array][] = [];
     for (const name in fields) {
@@ -93,7 +107,7 @@ export class JsonWriter {
     this.raw('"');
   }
 
-  /** Everything that was written. */
+  /** Returns everything that was written, as one array. */
   async finish(): Promise<Uint8Array> {
     this.#flush();
     const [first, ...others] = this.#written;
@@ -128,7 +142,7 @@ export class JsonWriter {
     this.#turnBytes += bytes.length;
   }
 
-  /** Called between pieces. `bytes` were processed but not written. */
+  /** Counts `bytes` of work, and yields to other requests when this turn has done enough. */
   async #worked(bytes: number): Promise<void> {
     this.#turnBytes += bytes;
     if (this.#turnBytes < TURN_BYTES) return;

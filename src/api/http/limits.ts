@@ -34,7 +34,7 @@ export type HeadLimits = {
   readonly hosts?: Hosts;
 };
 
-/** The paths whose requests are not treated like the others; see `Endpoint`. */
+/** The paths that the transport treats specially, derived from the flags of each `Endpoint`. */
 export type SpecialPaths = {
   readonly duplex: ReadonlySet<string>;
   readonly wrappingValues: ReadonlySet<string>;
@@ -47,7 +47,7 @@ export type RequestLimits = HeadLimits & {
   readonly paths?: SpecialPaths | undefined;
 };
 
-/** The room for keys and other fields in a message that also has a value in base64. */
+/** The extra body size allowed for keys and other fields, in a message with a base64 value. */
 const WRAPPING_BYTES = 64 * 1024;
 
 export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLimits): number {

@@ -8,24 +8,24 @@ export interface Request {
   readonly method: string;
   /** Path and query, still percent-encoded. */
   readonly target: Uint8Array;
-  /** Valid until the response has been sent. */
+  /** The request body. Its bytes are valid until the response has been sent. */
   readonly body: Uint8Array;
-  /** Replaces `body` on a route that answers while the request arrives. It needs HTTP/2. */
+  /** The body as a stream, in place of `body`, on duplex routes. Only HTTP/2 has these. */
   readonly input?: RequestStream | undefined;
-  /** So many bytes before `body` in its buffer are unused, and may be overwritten. */
+  /** The number of unused bytes in front of `body` in its buffer, which may be overwritten. */
   readonly bodyRoomBytes?: number | undefined;
   /** The common name of the verified client certificate, if there is one. */
   readonly certified?: string | undefined;
-  /** The fingerprint of that certificate, if the cluster has issued it. */
+  /** The fingerprint of the client certificate, if the cluster's own authority issued it. */
   readonly fingerprint?: string | undefined;
-  /** Whether it came over TLS. */
+  /** Whether the request arrived over TLS. */
   readonly isSecure?: boolean;
   readonly isHttp2?: boolean;
-  /** `name` is in lower case. */
+  /** Returns the value of a header, or null. `name` must be in lower case. */
   header(name: string): string | null;
 }
 
-/** The client may send more only when bytes are taken, so nothing piles up. */
+/** A request body that is read as it arrives. The client can only send more after it was read. */
 export interface RequestStream {
   /** Waits for the next bytes; null at the end, and when the response has ended. */
   next(): Promise<Uint8Array | null>;

@@ -3,24 +3,28 @@
 import { NetworkError } from "../../base/mod.ts";
 import { describeError, type HttpError } from "./errors.ts";
 
-/** The response writer adds the framing and the headers that every response has. */
+/**
+ * What a handler returns. The transport adds the framing and the headers that all responses have.
+ */
 export type Response = {
   readonly status: number;
-  /** For metrics, if a protocol reports an error with another status than the HTTP API. */
+  /** The status that metrics count, if a protocol sends an error under another HTTP status. */
   readonly countedStatus?: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** Text must be ASCII. Null for the statuses that have no body: 204 and 304. */
+  /**
+   * The body; a string must be ASCII. It is null for a stream, and for the statuses 204 and 304.
+   */
   readonly body: Uint8Array | string | null;
-  /** Instead of `body`, if its bytes are made as the client reads. */
+  /** Replaces `body` for a body of known length that is produced as the client reads it. */
   readonly longBody?: {
     readonly length: number;
-    /** The memory that it keeps in use until it is sent. */
+    /** The bytes of memory that the response keeps in use until it is sent. */
     readonly heldBytes: number;
     readonly pieces: ResponseStream;
   };
-  /** Sent instead of a body. An HTTP/1.1 connection is closed after it. */
+  /** Replaces `body` for a body of unknown length. HTTP/1.1 closes the connection after it. */
   readonly stream?: ResponseStream;
-  /** Called after the body or stream. Only HTTP/2 sends them. */
+  /** Returns the trailers, once the body has been sent. Only HTTP/2 sends trailers. */
   readonly trailers?: () => Readonly<Record<string, string>>;
   /**
    * Close the connection after this response, because a body was not read or the bytes that follow
@@ -33,13 +37,16 @@ export type Response = {
 export interface ResponseStream {
   /** Waits for the next bytes; null at the end. */
   next(): Promise<Uint8Array | null>;
-  /** Ends the stream; a pending `next` resolves to null, or rejects if the client needs the rest. May be called repeatedly. */
+  /**
+   * Ends the stream, and may be called repeatedly. A pending `next` resolves to null, or rejects if
+   * a truncated body would mislead the client.
+   */
   end(): void;
 }
 
-const JSON_HEADERS = { "Content-Type": "application/json" };
-const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
-/** Set if a request was repeated with its idempotency key, and this is the first response again. */
+export const JSON_HEADERS = { "Content-Type": "application/json" };
+export const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
+/** The header that marks a stored response, sent again for a repeated idempotency key. */
 export const REPLAYED = "Idempotency-Replayed";
 /** Without this, nginx would buffer the response instead of passing it on at once. */
 export const UNBUFFERED = { "X-Accel-Buffering": "no" } as const;
@@ -82,7 +89,7 @@ export function problemResponse(
   return { status, headers: { ...headers, ...extra }, body: `${jsonText(problem)}\n` };
 }
 
-/** For a body of which the client needs all: if it is ended early, `next` rejects. */
+/** Streams a body that is useless if truncated: after an early `end`, `next` rejects. */
 export function wholeStream(pieces: AsyncIterator<Uint8Array, void>): ResponseStream {
   let state: "open" | "complete" | "broken" = "open";
   return {
@@ -98,7 +105,7 @@ export function wholeStream(pieces: AsyncIterator<Uint8Array, void>): ResponseSt
   };
 }
 
-/** All other responses are sent with `no-store`, because caches must not keep old values. */
+/** Whether a response sets `Cache-Control`. All others get `no-store`, to prevent stale values. */
 export function isCacheable({ headers }: Response): boolean {
   return headers["Cache-Control"] !== undefined;
 }

@@ -23,24 +23,24 @@ export type Handler = (
 export type Route = {
   /** A GET route serves HEAD too. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** If it ends in `{key}`, the rest of the path is a key. */
+  /** The path. If it ends in `{key}`, the rest of a request's path is passed as the key. */
   readonly path: string;
   /** The name of the operation in the OpenAPI document, where it must be unique. */
   readonly id: string;
   readonly summary: string;
   readonly description: string;
   /**
-   * What the caller must be allowed to do. The service checks it. `public`: nothing, and the caller
-   * need not be known; the route reveals nothing about keys, values or members. `own`: every known
-   * caller, as for the results of its own requests.
+   * The permission that the caller needs, which the service checks. `public` routes need no
+   * credentials, and reveal nothing about keys, values or members. `own` routes are open to every
+   * authenticated caller.
    */
   readonly permission: Action | "public" | "own";
-  /** It changes something, although its permission does not say so. */
+  /** Marks a route that changes data although its permission is neither `write` nor `admin`. */
   readonly isChange?: true;
   readonly handle: Handler;
-  /** The `{key}` in the path. */
+  /** The documentation of the `{key}` in the path. */
   readonly key?: ParameterDoc;
-  /** Any other query parameter is refused. */
+  /** The allowed query parameters. A request with any other parameter is refused. */
   readonly query?: ParameterDocs;
   /** Request headers that have a meaning for this route. */
   readonly headers?: ParameterDocs;
@@ -51,23 +51,23 @@ export type Route = {
   };
   /** Successful responses by status. */
   readonly responses: Responses;
-  /** The errors that it can report besides those of every route. */
+  /** The errors that this route can report, besides those that all routes have. */
   readonly errors: readonly ErrorCode[];
-  /** How it reports an error. Absent: as a problem document (RFC 9457). */
+  /** Formats the errors of this route. The default is a problem document (RFC 9457). */
   readonly problem?: (error: HttpError, request: Request) => Response;
 };
 
-/** What the router needs of a route. Protocols with a description of their own have only this. */
+/** The part of a route that the router needs. Protocols outside of OpenAPI declare only this. */
 export type Endpoint =
   & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
   & {
-    /** Returns what counts as the header `Authorization`, if a protocol sends tokens in its own way. */
+    /** Replaces the `Authorization` header, for protocols that send tokens in their own way. */
     readonly authorization?: ((request: Request) => string | null) | undefined;
     /** Tells the metrics whether a request reads or writes, if a path has several operations. */
     readonly countsAs?: (request: Request) => Route["permission"];
-    /** It gets `Request.input` in place of a body. */
+    /** The handler reads `Request.input` while it responds, and gets no `body`. */
     readonly isDuplex?: boolean;
-    /** Its body is a message that contains values, so it may be longer than the longest value. */
+    /** The body is a message that wraps values, so it may exceed the size limit of a value. */
     readonly wrapsValues?: boolean | undefined;
   };
 
@@ -81,7 +81,7 @@ export type ParameterDoc = {
   readonly required?: true;
 };
 
-/** The keys are the names of the parameters or headers. */
+/** The documentation of query parameters or headers, by their names. */
 export type ParameterDocs = Readonly<Record<string, ParameterDoc>>;
 
 export type Responses = Readonly<
@@ -123,5 +123,5 @@ export const IDEMPOTENCY_ERRORS: readonly ErrorCode[] = [
   "idempotencyKeyInvalid",
   "idempotencyKeyReused",
 ];
-/** Changes of records, such as tokens and rules, can report these. */
+/** The errors of administrative changes, such as creating a token or adding a policy rule. */
 export const RECORD_ERRORS: readonly ErrorCode[] = [...WRITE_ERRORS, "recordsFull", "outdated"];

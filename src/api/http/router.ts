@@ -15,7 +15,9 @@ import { closing, problemResponse, type Response } from "./response.ts";
 import type { Endpoint } from "./route.ts";
 import { isKeyTarget, KEY_PATH, quote, REST, splitTarget, targetParser } from "./target.ts";
 
-/** A connection cannot go on after these: CONNECT wants a tunnel, TRACE an echo of credentials. */
+/**
+ * Methods that close the connection: CONNECT asks for a tunnel, and TRACE would echo credentials.
+ */
 const REFUSED_METHODS = ["CONNECT", "TRACE"];
 const NOBODY = ok(nobody);
 const ALL_METHODS = "GET, HEAD, PUT, POST, DELETE, OPTIONS";
@@ -41,7 +43,7 @@ export class Router {
   readonly #options: RouterOptions;
   readonly #paths = new Map<string, Map<string, Entry>>();
   /** Routes whose path ends in a key, except {@link KEY_PATH}, which is looked up first. */
-  readonly #prefixes: (readonly [prefix: string, Methods])[] = [];
+  readonly #prefixes: (readonly [prefix: string, Methods])[];
   #counter: AnswerCounter;
 
   constructor(options: RouterOptions) {
@@ -58,15 +60,11 @@ export class Router {
       const methods = this.#paths.get(path) ?? new Map<string, Entry>();
       methods.set(method, entry);
       if (method === "GET") methods.set("HEAD", entry);
-      if (!this.#paths.has(path)) this.#add(path, methods);
+      this.#paths.set(path, methods);
     }
-  }
-
-  #add(path: string, methods: Map<string, Entry>): void {
-    this.#paths.set(path, methods);
-    if (path.endsWith(REST) && path !== KEY_PATH) {
-      this.#prefixes.push([path.slice(0, -REST.length), methods]);
-    }
+    this.#prefixes = [...this.#paths]
+      .filter(([path]) => path.endsWith(REST) && path !== KEY_PATH)
+      .map(([path, methods]) => [path.slice(0, -REST.length), methods]);
   }
 
   /** The counter for the route of the last request. */
@@ -110,7 +108,7 @@ export class Router {
     }
   }
 
-  /** Does not look at credentials if the result would not matter. */
+  /** Identifies the caller. Credentials are not read on public routes or without access control. */
   #callerOf(
     request: Request,
     { permission, authorization }: Endpoint,
@@ -142,7 +140,8 @@ export class Router {
     const entry = methods?.get(request.method);
     if (entry === undefined) return withoutRoute(request.method, methods, path);
     if (withKey !== undefined) return entry;
-    // Without a key this is fast, and an invalid query is refused before the body is read.
+    // A path without a key is cheap to parse, so an invalid query is refused before the body is
+    // read.
     const target = entry.parseTarget(request.target);
     return target.ok ? { ...entry, target } : problemOf(entry.route, request, target.error);
   }
@@ -169,7 +168,9 @@ function countersOf(route: Endpoint, counters: HttpCounters): Entry["counterOf"]
   return countsAs === undefined ? () => usual : (request) => counterFor(countsAs(request));
 }
 
-/** The method alone does not tell, because gRPC also reads with POST. */
+/**
+ * Whether a route can change data. The HTTP method does not tell, since gRPC reads use POST too.
+ */
 function mayChange({ method, permission, isChange }: Endpoint): boolean {
   return isChange === true || permission === "write" ||
     (permission === "admin" && method !== "GET");
@@ -184,7 +185,7 @@ function checkForeignPage(request: Request): HttpError | null {
   if (origin === null) return null;
   const isOwn = request.header("sec-fetch-site") === "same-origin" ||
     origin.replace(/^https?:\/\//, "") === request.header("host");
-  // Then a proxy in front of the node has given the permission.
+  // A browser sends these headers only after a CORS preflight, which a proxy must have allowed.
   const hasAsked = request.header("authorization") !== null ||
     !FORM_TYPES.test(request.header("content-type") ?? "");
   if (isOwn || hasAsked) return null;

@@ -33,7 +33,7 @@ import { type HttpError, refusal } from "./errors.ts";
 import { hexDigit, startsWith } from "./ascii.ts";
 
 export const KEY_PREFIX = "/v1/storage/key/";
-/** The path of a route ends in this if the rest of the path is a key. */
+/** The placeholder at the end of a route's path that stands for the key. */
 export const REST = "{key}";
 export const KEY_PATH = `${KEY_PREFIX}${REST}`;
 
@@ -42,7 +42,7 @@ const QUESTION = 0x3f;
 
 export type Parameters = ReadonlyMap<string, string>;
 
-/** `key` is empty if the path of the route has none. */
+/** A parsed request target. `key` is empty if the route's path has no `{key}`. */
 export type Target = { readonly key: Uint8Array; readonly parameters: Parameters };
 
 type Parse = (target: Uint8Array) => Result<Target, HttpError>;
@@ -50,7 +50,7 @@ type Parse = (target: Uint8Array) => Result<Target, HttpError>;
 const NO_PARAMETERS: Parameters = new Map();
 const BROKEN_ESCAPE = refusal("badTarget", "A % is not followed by two hex digits.");
 const KEY64 = "key64";
-/** How many unknown parameters an error names. */
+/** The most unknown query parameters that an error message lists. */
 const UNKNOWN_SHOWN_MAX = 3;
 
 /**
@@ -125,7 +125,7 @@ function decodeKey64(
   return wrong("key64 is not unpadded base64url.");
 }
 
-/** The path is not decoded, because the paths of routes are compared literally. */
+/** Splits a target into path and query. The path stays encoded, as routes are matched literally. */
 export function splitTarget(target: Uint8Array): { path: string; query: string } {
   const text = latin1Text(target);
   const mark = text.indexOf("?");
@@ -155,7 +155,7 @@ export function parseQuery(
       return err(refusal("parameterInvalid", `${quote(name)} is given twice.`));
     }
     parameters.set(name, value);
-    // Enough of them are unknown to say so.
+    // Stop early: there are already enough unknown parameters for the error message.
     if (parameters.size >= known.length + UNKNOWN_SHOWN_MAX) break;
   }
   return checkNames(parameters, known);
@@ -180,7 +180,7 @@ export function quote(text: string): string {
   return `"${printableText(short)}"`;
 }
 
-/** Null if an escape is not valid. `escapes` is the number of percent signs. */
+/** Percent-decodes a range with `escapes` percent signs. Returns null for an invalid escape. */
 function unescape(
   bytes: Uint8Array,
   start: number,
@@ -204,7 +204,8 @@ function unescape(
   return out;
 }
 
-function unescapeText(text: string): string | null {
+/** Percent-decodes UTF-8. Returns null if `text` is not valid. */
+export function unescapeText(text: string): string | null {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -1,11 +1,10 @@
 /**
- * Where a request body ends, and which of the bytes that come are its content (RFC 9112 §6, §7).
+ * Finds the content and the end of a request body, with or without chunks (RFC 9112, sections 6 and
+ * 7).
  *
- * Every byte given is consumed, so nothing has to be looked at twice however the body is cut.
- * Chunk extensions are skipped, as RFC 9112 section 7.1.1 wants those that one does not know. They
- * and the trailers together have a bound, and no control byte: so nobody can hide a line end there
- * in the hope that two parsers disagree.
- * Trailers are checked like header lines, counted, and dropped.
+ * The decoder consumes every byte that it is given, so it scans nothing twice. Chunk extensions and
+ * trailers are dropped. Their total length is limited, and they must not contain control bytes,
+ * because a hidden line end could make two parsers disagree.
  */
 
 import { type HttpError, refusal } from "../http/errors.ts";
@@ -17,7 +16,7 @@ const SPACE = 0x20;
 const SEMICOLON = 0x3b;
 const CR = 0x0d;
 const LF = 0x0a;
-/** Hexadecimal digits of a chunk size: 4 GiB, far beyond what any limit on bodies lets through. */
+/** The most hexadecimal digits in a chunk size. They allow 4 GiB, far more than any body limit. */
 const SIZE_DIGITS_MAX = 8;
 
 type State =
@@ -36,10 +35,10 @@ type State =
   | "failed";
 
 export class BodyDecoder {
-  /** Content found by the last `next()`, when it returned "data". */
+  /** The range of the content that `next()` found, if it returned "data". */
   dataStart = 0;
   dataEnd = 0;
-  /** Where `next()` stopped. */
+  /** The offset at which the last call of `next()` stopped. */
   at = 0;
   error: HttpError | null = null;
 
@@ -77,13 +76,13 @@ export class BodyDecoder {
     return this.#state === "failed" ? "error" : "more";
   }
 
-  /** The bytes of a fixed body that were read straight to their place. */
+  /** Accounts for body bytes that the caller has read directly into the body's buffer. */
   skip(count: number): void {
     this.#left -= count;
     if (this.#left === 0) this.#state = "done";
   }
 
-  /** Content that is sure to come next without framing in between, as far as is known. */
+  /** The number of bytes that remain of a body with a Content-Length; 0 for a chunked body. */
   get contiguous(): number {
     return this.#state === "fixed" ? this.#left : 0;
   }
@@ -140,7 +139,7 @@ export class BodyDecoder {
     else if (isControl(byte)) this.#fail("A control byte stands in a chunk extension.");
   }
 
-  /** Counts a byte that is dropped. */
+  /** Counts a byte of an extension or trailer. Fails and returns false if there are too many. */
   #fits(): boolean {
     if (++this.#droppedBytes <= this.#droppedBytesMax) return true;
     const detail = `Chunk extensions and trailers have at most ${this.#droppedBytesMax} bytes.`;

@@ -41,7 +41,7 @@ type Pending = {
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Longer bodies are not copied into the buffer with the headers, but written on their own. */
 const COPIED_BYTES_MAX = 16 * 1024;
-/** Bytes that are not needed are read into this. */
+/** A scratch buffer for reading bytes that are thrown away. */
 const DISCARDED = new Uint8Array(16 * 1024);
 
 export class ServerConnection {
@@ -51,9 +51,9 @@ export class ServerConnection {
   readonly #writer: ResponseWriter;
   /** Requests whose responses are not written completely. */
   #pending: Pending[] = [];
-  /** Bytes of a body that were read since others were served. */
+  /** The body bytes read since this connection last yielded to the event loop. */
   #bytesOfTurn = 0;
-  /** A new connection is not idle, so a client has to send its first request soon. */
+  /** A new connection starts in "head", not "idle", so its first request has the short timeout. */
   #phase: Phase = "head";
   #phaseStartMs: number;
   /** The last response has been written; further bytes are discarded. */
@@ -116,8 +116,8 @@ export class ServerConnection {
     const unfinished = (this.#phase === "head" || this.#phase === "body") &&
       this.#reader.midRequest;
     if (!unfinished) return this.close();
-    // `#serve` is waiting in a read. It returns when the client has received this and closed its
-    // side.
+    // `#serve` is blocked in a read, which returns when the client closes its side after this
+    // error.
     const detail = `The ${this.#phase} of the request took more than ${timeoutMs} ms.`;
     this.#sendLast(problemResponse(refusal("requestTimeout", detail))).catch(() => this.close());
   }
@@ -177,7 +177,7 @@ export class ServerConnection {
     return this.#ending || this.#phase === "closed";
   }
 
-  /** False if the client has closed its side, or if the connection ended during the read. */
+  /** Reads more bytes. Returns false if the client has closed its side or the connection ended. */
   async #fill(): Promise<boolean> {
     const reader = this.#reader;
     if (reader.inBody) this.#enter("body");
@@ -214,7 +214,7 @@ export class ServerConnection {
     reader.acceptBody();
   }
 
-  /** Starts a request. If it returns a promise, the next request has to wait for it. */
+  /** Starts handling a request. If a promise is returned, the next request must wait for it. */
   #dispatch(): Promise<void> | null {
     const safe = SAFE_METHODS.includes(this.#reader.method);
     const hold = this.#context.hold?.();
@@ -350,7 +350,9 @@ export class ServerConnection {
     await this.#connection.write(body);
   }
 
-  /** The buffer must not be changed until the promise has settled. */
+  /**
+   * Sends the buffered responses. Nothing may be written to `#writer` until the promise settles.
+   */
   #send(): Promise<void> {
     this.#enter("writing");
     return this.#connection.write(this.#writer.take());
@@ -389,7 +391,7 @@ export class ServerConnection {
   }
 }
 
-/** None while a request is served, because the service has its own deadlines. */
+/** The timeout of each phase. Serving has no timeout, because the service has its own deadlines. */
 function phaseTimeoutMs(phase: Phase, limits: HttpLimits): number {
   switch (phase) {
     case "idle":

@@ -48,9 +48,7 @@ export class HeadParser {
   error: HttpError | null = null;
 
   readonly #limits: HeadLimits;
-  /**
-   * The start of the first incomplete line, and the offset up to which it was searched for its end.
-   */
+  /** The offset of the current line, and the offset up to which it was searched for a line end. */
   #line = 0;
   #scanned = 0;
   #targetStart = 0;
@@ -142,7 +140,7 @@ export class HeadParser {
       : this.#fail("headersTooLarge", `A header section has at most ${headerBytesMax} bytes.`);
   }
 
-  /** If the last byte is a CR, it is parsed again together with the next one. */
+  /** Records how far the line was scanned. A final CR is scanned again when more bytes arrive. */
   #wait(bytes: Uint8Array, start: number, end: number): "more" {
     const endsInCr = end > start + this.#scanned && bytes[end - 1] === 0x0d;
     this.#scanned = end - start - (endsInCr ? 1 : 0);
@@ -232,8 +230,8 @@ export class HeadParser {
   }
 
   /**
-   * Handles the headers about the body and the connection. Comparing lengths first rules out most
-   * others.
+   * Handles the headers that affect framing and the connection. The switch on the length of the
+   * name skips most other headers quickly.
    */
   #interpret(bytes: Uint8Array, line: number, nameEnd: number, from: number, to: number): void {
     switch (nameEnd - line) {
@@ -299,7 +297,7 @@ export class HeadParser {
     }
   }
 
-  /** Checks that need all headers. */
+  /** Runs the checks that need all headers, and completes the head. */
   #finish(): "done" | "error" {
     const chunked = this.#chunkedCount > 0;
     if (chunked && this.#lengthCount > 0) {

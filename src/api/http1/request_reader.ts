@@ -24,9 +24,11 @@ import { HeadParser } from "./head_parser.ts";
 import { bodyBytesMaxAt, type RequestLimits } from "../http/limits.ts";
 import { CHUNKED, type Request } from "../http/request.ts";
 
-/** For most requests. Every connection has such a buffer, and a longer head makes it grow. */
+/**
+ * The initial size of each connection's buffer. It fits most requests, and grows for longer heads.
+ */
 const BUFFER_BYTES = 2 * 1024;
-/** Reads into less than this are not worth their system call. */
+/** With less free space than this, the buffer is compacted or grown before the next read. */
 const SPACE_BYTES_MIN = 1024;
 
 export class RequestReader implements Request {
@@ -42,13 +44,13 @@ export class RequestReader implements Request {
   readonly #gathered: BodyBuffer;
   #state: "head" | "decide" | "body" | "request" | "error" = "head";
   #buffer: Uint8Array = new Uint8Array(BUFFER_BYTES);
-  /** The present head starts at #start; what comes after it was parsed up to #at. */
+  /** Offsets in the buffer: the start of the current head, the first unparsed byte, and the end. */
   #start = 0;
   #at = 0;
   #end = 0;
-  /** `space()` gave out memory of the body itself. */
+  /** Whether the last `space()` returned the body's own buffer, to read into it without a copy. */
   #direct = false;
-  /** The whole body came along with its head, and stays in the buffer too. */
+  /** Whether the whole body arrived with the head, so that it is used in place, without a copy. */
   #inPlace = false;
   #isFirst = true;
 
@@ -97,7 +99,7 @@ export class RequestReader implements Request {
     return this.#state === "body" || (this.#state === "head" && this.#end > this.#start);
   }
 
-  /** After an error: all bytes so far if they begin like HTTP/2, otherwise null. */
+  /** After a parse error: the bytes received so far if they start the HTTP/2 preface, or null. */
   get http2Bytes(): Uint8Array | null {
     const isHttp2 = this.#isFirst && startsWith(this.#buffer, 0, this.#end, "PRI * HTTP/2.0\r\n");
     return isHttp2 ? this.#buffer.subarray(0, this.#end) : null;
@@ -107,12 +109,12 @@ export class RequestReader implements Request {
     return this.#state === "body";
   }
 
-  /** The client holds its body back until it is asked for it. */
+  /** Whether the client waits for `100 Continue` before it sends the body. */
   get awaitsContinue(): boolean {
     return this.#head.expectsContinue && this.#at === this.#end;
   }
 
-  /** Memory for the next read: never empty. */
+  /** Returns the buffer for the next read, which is never empty. */
   space(): Uint8Array {
     if (this.#state === "body") {
       assert(this.#at === this.#end, "a body is consumed as it comes");
@@ -161,7 +163,7 @@ export class RequestReader implements Request {
     this.#gathered.start(bodyLength, this.#bodyBytesMax());
   }
 
-  /** Makes way for the next request. */
+  /** Discards the handled request, so that the next one can be parsed. */
   finish(): void {
     assert(this.#state === "request", "a complete request");
     this.#start = this.#at;
@@ -171,12 +173,12 @@ export class RequestReader implements Request {
     this.#state = "head";
   }
 
-  /** All requests so far are answered: their bodies no longer count. */
+  /** Releases the memory reserved for bodies. Call it when all requests so far are answered. */
   release(): void {
     this.#gathered.release();
   }
 
-  /** The connection is gone. Frees the memory before the garbage collector finds the reader. */
+  /** Drops the buffers when the connection ends, even if the reader itself is still referenced. */
   close(): void {
     this.release();
     this.#buffer = EMPTY;
@@ -231,7 +233,7 @@ export class RequestReader implements Request {
     return "request";
   }
 
-  /** Moves what is there to the front, or into a larger buffer. */
+  /** Moves the unprocessed bytes to the front of the buffer, or into a larger buffer. */
   #makeRoom(): void {
     const kept = this.#buffer.subarray(this.#start, this.#end);
     const fits = this.#buffer.length - kept.length >= SPACE_BYTES_MIN;

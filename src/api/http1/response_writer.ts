@@ -10,7 +10,7 @@ import type { DateHeader } from "../http/date_header.ts";
 import { isCacheable, type Response } from "../http/response.ts";
 
 export type Framing = {
-  /** For HEAD: the body is left out. */
+  /** Whether the body is left out, as in a response to HEAD. */
   readonly headOnly: boolean;
   /** The header `Connection`. Only HTTP/1.0 needs `keep-alive`. */
   readonly connection: "close" | "keep-alive" | null;
@@ -48,7 +48,9 @@ const REASONS: Readonly<Record<number, string>> = {
   507: "Insufficient Storage",
 };
 
-/** Browsers must not guess another content type. */
+/**
+ * The first lines of a response, by status. `nosniff` stops browsers from guessing content types.
+ */
 const PREFIXES = new Map(
   Object.entries(REASONS).map(([status, reason]) => [
     Number(status),
@@ -62,9 +64,11 @@ const CHUNKED = latin1Bytes("Transfer-Encoding: chunked\r\n");
 const CONTENT_LENGTH = latin1Bytes("Content-Length: ");
 const CONTINUE = latin1Bytes("HTTP/1.1 100 Continue\r\n\r\n");
 
-/** For most responses. Every connection has such a buffer, and a longer response makes it grow. */
+/**
+ * The initial size of each connection's buffer. It fits most responses, and grows for longer ones.
+ */
 const BUFFER_BYTES = 1024;
-/** A larger buffer is released after use. */
+/** A buffer that has grown beyond this size is replaced by a small one after use. */
 const BUFFER_BYTES_KEPT = 64 * 1024;
 
 /** Whether a response with this status can be written. */
@@ -85,7 +89,7 @@ export class ResponseWriter {
     return this.#length;
   }
 
-  /** Head and body. */
+  /** Writes a whole response: status line, headers and body. */
   write(response: Response, framing: Framing): void {
     this.writeHead(response, framing);
     if (framing.headOnly || response.body === null) return;
@@ -93,7 +97,7 @@ export class ResponseWriter {
     else this.#bytes(response.body);
   }
 
-  /** Without the body. */
+  /** Writes the status line and the headers, but not the body. */
   writeHead(response: Response, framing: Framing): void {
     const prefix = PREFIXES.get(response.status);
     assert(prefix !== undefined, "an answer has a status of REASONS");
@@ -107,7 +111,8 @@ export class ResponseWriter {
       this.#text(response.headers[name] as string);
       this.#lineEnd();
     }
-    // Without a length, the client would wait for the end of the connection. gRPC's refusals have none.
+    // An empty 200 response, such as a gRPC error, needs a length too, or the client would keep
+    // waiting.
     const isEmpty = response.status === 200 && response.stream === undefined && !framing.headOnly;
     const body = response.longBody ?? response.body ?? (isEmpty ? "" : null);
     if (body !== null) {
@@ -129,7 +134,7 @@ export class ResponseWriter {
     this.endChunk();
   }
 
-  /** What comes before the bytes of a chunk. */
+  /** Writes the size line of a chunk. */
   beginChunk(lengthBytes: number): void {
     this.#ascii(lengthBytes.toString(16));
     this.#lineEnd();
@@ -151,7 +156,7 @@ export class ResponseWriter {
     return bytes;
   }
 
-  /** The connection is gone. Frees the memory before the garbage collector finds the writer. */
+  /** Drops the buffer when the connection ends, even if the writer itself is still referenced. */
   close(): void {
     this.#buffer = EMPTY;
     this.#length = 0;

@@ -5,6 +5,9 @@
  * - a stream above the number in the last GOAWAY is never handled, so its client may repeat it;
  * - every header block is decoded, also that of a refused stream, because later ones refer to it;
  * - while a client does not read, no more frames are read from it.
+ *
+ * HTTP/2 is implemented here because this runtime's `node:http2` has no working flow control, and
+ * `Deno.serve` sends no trailers, which gRPC needs. Both versions of HTTP use the same router.
  */
 
 import { type Connection, limits } from "../../base/mod.ts";
@@ -36,10 +39,10 @@ import { Uploads } from "./uploads.ts";
 const RECEIVE_WINDOW = 16 * 1024 * 1024;
 /** A client may answer each frame of a response with a ping and two window updates. */
 const CONTROL_FRAMES_PER_ANSWER = 3;
-/** In the work of a turn, each frame counts as so many bytes more. */
+/** The fixed cost of a frame, in bytes, when the work per event loop turn is limited. */
 const FRAME_WORK_BYTES = 256;
 
-/** Differs from the ping after a GOAWAY. */
+/** The payload of keep-alive pings, which tells them from the all-zero ping after a GOAWAY. */
 const PROBE = new Uint8Array(8).fill(1);
 
 export type Http2Start = {
@@ -60,18 +63,18 @@ export class Http2Connection implements StreamOwner {
   readonly #reader: FrameReader;
   readonly #hpack = new HpackDecoder();
   readonly #streams = new Map<number, Stream>();
-  /** `announced`: the client is told to open no more streams. `finishing`: they are ignored. */
+  /** `announced`: a first GOAWAY was sent. `finishing`: new streams are refused. */
   #phase: "open" | "announced" | "finishing" | "lingering" | "closed" = "open";
   #highestStream = 0;
   #lastAccepted = 0;
-  /** DATA since the window of the connection was last extended. */
+  /** The bytes of DATA frames received since the last window update for the connection. */
   #receivedBytes = 0;
   #workBytes = 0;
   #controlFrames = 0;
   #countedSince: number;
   #incompleteSince: number;
   #idleSince: number;
-  /** When the client was last heard, or asked whether it is there. */
+  /** When the client last sent something, or was last sent a keep-alive ping. */
   #heardAt = 0;
   /** When the first GOAWAY is due, and when it was sent. */
   #drainAt = Infinity;
@@ -95,7 +98,9 @@ export class Http2Connection implements StreamOwner {
     this.#closeAt = clock.now() + limits.lingerTimeoutMs;
   }
 
-  /** Until the client has answered the ping after a GOAWAY, a request may be on its way. */
+  /**
+   * Whether the connection has no work. After a GOAWAY, requests may arrive until the ping returns.
+   */
   get idle(): boolean {
     return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
   }
@@ -150,7 +155,7 @@ export class Http2Connection implements StreamOwner {
     this.sender.responseFrames >>= 1; // the answers to some are still on their way
   }
 
-  /** Streams that ask at the same time share one pause, because each takes some time. */
+  /** Yields to the event loop. Concurrent callers share one pause, because each pause is costly. */
   pause(): Promise<void> {
     return this.#pausing ??= this.context.clock.yield().then(() =>
       void (this.#pausing = undefined)
@@ -166,8 +171,8 @@ export class Http2Connection implements StreamOwner {
   }
 
   /**
-   * Also refuses waiting requests, which would only add more. The connection stays, because its client
-   * would not know the outcome of its open writes.
+   * Frees memory by resetting the largest unsent response and refusing the queued requests. The
+   * connection stays open, or its client would not learn the outcome of its pending writes.
    */
   resetLargestResponse(): void {
     for (const stream of this.#streams.values()) {
@@ -184,7 +189,7 @@ export class Http2Connection implements StreamOwner {
     this.#connection.close();
   }
 
-  /** A duplex stream may be silent for days. Only a write shows that the client's machine is gone. */
+  /** Pings the client of a silent duplex stream, because only a write detects a dead machine. */
   #probe(nowMs: number): void {
     if (nowMs - this.#heardAt < this.context.limits.idleTimeoutMs) return;
     this.#heardAt = nowMs;
@@ -197,7 +202,7 @@ export class Http2Connection implements StreamOwner {
     return this.#phase === "lingering" || this.#phase === "closed";
   }
 
-  /** False if the client has closed its side. */
+  /** Reads more bytes. Returns false if the client has closed its side. */
   async #fill(): Promise<boolean> {
     if (this.#isOver) this.#reader.discard();
     else if (this.#reader.isIncomplete) {
@@ -209,7 +214,7 @@ export class Http2Connection implements StreamOwner {
     return count !== null;
   }
 
-  /** True if it stops early, so that other connections are served. */
+  /** Handles the buffered frames. Returns true if it stopped early to let other connections run. */
   #takeFrames(): boolean {
     try {
       while (!this.#isOver) {
@@ -270,8 +275,9 @@ export class Http2Connection implements StreamOwner {
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
     if (this.#phase !== "open" || (!draining && this.#refused === null)) return;
-    // The Go client connects again at once, and fails a write that meets a GOAWAY twice. So it gets
-    // one only from `expire`, which is soon enough to let a load balancer choose another node.
+    // The Go client reconnects at once, and fails a write that meets a GOAWAY twice. So its GOAWAY
+    // is delayed until the next `expire`, which still lets a load balancer choose another node
+    // soon.
     if (isOfGoClient(request)) this.#drainAt = clock.now();
     else this.drain();
   }
@@ -340,7 +346,9 @@ export class Http2Connection implements StreamOwner {
     else this.sender.data(stream);
   }
 
-  /** Undefined if it is closed, which the client may not have known yet. */
+  /**
+   * The stream of a frame, or undefined if it is closed. The client may not have known that yet.
+   */
   #streamOf({ stream }: Frame): Stream | undefined {
     if (stream % 2 === 1 && stream <= this.#highestStream) return this.#streams.get(stream);
     throw new ConnectionError(Code.protocol, `stream ${stream} was never opened`);

@@ -21,9 +21,9 @@ import {
 } from "./frames.ts";
 
 export type Frame = Required<FrameHead> & {
-  /** Valid until the next `space`. */
+  /** The payload without padding. Its bytes are valid until the next call of `space`. */
   readonly payload: Uint8Array;
-  /** With padding, as flow control counts it. */
+  /** The length of the payload including padding, which is what flow control counts. */
   readonly length: number;
 };
 
@@ -39,19 +39,19 @@ export class FrameReader {
   /** The header block that is not complete yet. */
   #block: { readonly first: Frame; readonly parts: Uint8Array[] } | null = null;
 
-  /** `first`: the bytes that have been read already. */
+  /** `first` has the bytes that were read from the connection before this reader took over. */
   constructor(first: Uint8Array) {
     this.#buffer = new Uint8Array(Math.max(BUFFER_BYTES, first.length));
     this.#buffer.set(first);
     this.#end = first.length;
   }
 
-  /** The client has begun something that it has to finish. */
+  /** Whether the client still owes the rest of a frame or header block, or its first SETTINGS. */
   get isIncomplete(): boolean {
     return this.#at < this.#end || this.#block !== null || !this.#hasSettings;
   }
 
-  /** Memory for the next read, after `next` has returned null. */
+  /** Returns the buffer for the next read. Call it only after `next` has returned null. */
   space(): Uint8Array {
     this.#buffer.copyWithin(0, this.#at, this.#end);
     this.#end -= this.#at;
@@ -67,7 +67,7 @@ export class FrameReader {
     this.#at = this.#end;
   }
 
-  /** Null if more bytes are needed. Throws ConnectionError. */
+  /** Returns the next frame, or null if more bytes are needed. Throws ConnectionError. */
   next(): Frame | null {
     while (this.#prefaceBytes < PREFACE.length && this.#at < this.#end) {
       if (this.#buffer[this.#at++] !== PREFACE[this.#prefaceBytes++]) {
@@ -143,7 +143,7 @@ function fitsLength({ type, flags = 0 }: FrameHead, length: number): boolean {
   }
 }
 
-/** The streams of clients have odd numbers, and this server opens none. */
+/** Whether a frame type is allowed on a stream. Only clients open streams, with odd numbers. */
 function fitsStream(type: number, stream: number): boolean {
   switch (type) {
     case FrameType.data:

@@ -4,7 +4,7 @@ import { EMPTY, latin1Bytes } from "../../base/mod.ts";
 
 export const PREFACE = latin1Bytes("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 export const FRAME_HEAD_BYTES = 9;
-/** The default limit, which every peer accepts. */
+/** The default maximum size of a frame's payload, which every peer accepts. */
 export const FRAME_PAYLOAD_BYTES_MAX = 16_384;
 export const WINDOW_DEFAULT = 65_535;
 export const WINDOW_MAX = 2 ** 31 - 1;
@@ -33,7 +33,7 @@ export const Setting = {
   maxFrameSize: 5,
 } as const;
 
-/** Why a stream or a connection ends. */
+/** The error codes of RST_STREAM and GOAWAY frames. */
 export const Code = {
   none: 0,
   protocol: 1,
@@ -47,7 +47,7 @@ export const Code = {
   enhanceYourCalm: 11,
 } as const;
 
-/** Ends the connection. The client gets code and message in a GOAWAY frame. */
+/** A protocol violation that ends the connection. Code and message are sent in a GOAWAY frame. */
 export class ConnectionError extends Error {
   readonly code: number;
 
@@ -71,7 +71,7 @@ export class FrameWriter {
   #buffer: Uint8Array = EMPTY;
   #frameAt = 0;
 
-  /** The payload follows, and then `end`. */
+  /** Starts a frame. Write its payload next, and then call `end`. */
   begin({ type, flags = 0, stream = 0 }: FrameHead): this {
     this.#frameAt = this.length;
     return this.u32(type).u8(flags).u32(stream);
@@ -94,7 +94,7 @@ export class FrameWriter {
     return this.end();
   }
 
-  /** Stream 0 is the whole connection. */
+  /** Writes a WINDOW_UPDATE frame. Stream 0 stands for the whole connection. */
   windowUpdate(stream: number, increment: number): this {
     return this.begin({ type: FrameType.windowUpdate, stream }).u32(increment).end();
   }
@@ -118,7 +118,9 @@ export class FrameWriter {
     return this;
   }
 
-  /** Replaces all but visible ASCII and spaces by "?", because a proxy may convert it to HTTP/1.1. */
+  /**
+   * Writes header text. Unprintable characters become "?", as a proxy may convert it to HTTP/1.1.
+   */
   text(text: string): this {
     const buffer = this.#room(text.length);
     let at = this.length;

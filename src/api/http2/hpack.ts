@@ -11,7 +11,7 @@ import { CODE_BITS, type Field, STATIC_FIELDS } from "./hpack_tables.ts";
 
 const INDEXED = 0x80;
 const WITH_INDEXING = 0x40;
-/** As a byte of its own, it sets the size of the dynamic table to 0. */
+/** The prefix of a dynamic table size update. As a whole byte, it sets the size to 0. */
 export const SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
 const TABLE_BYTES_MAX = 4_096;
@@ -19,7 +19,7 @@ const FIELD_EXTRA_BYTES = 32;
 
 const NAME_INDEXES = new Map(STATIC_FIELDS.map(([name], at) => [name, at + 1]));
 
-/** `name` is in lower case. */
+/** Encodes one header field. `name` must be in lower case. */
 export function writeField(writer: FrameWriter, name: string, value: string): void {
   const index = NAME_INDEXES.get(name) ?? 0;
   writeInteger(writer, index, 0x0f);
@@ -27,7 +27,7 @@ export function writeField(writer: FrameWriter, name: string, value: string): vo
   writeInteger(writer, value.length, 0x7f).text(value);
 }
 
-/** `mask` has the bits of the first byte that belong to the number. */
+/** Encodes an integer with a prefix. `mask` has the bits of the first byte that it may use. */
 function writeInteger(writer: FrameWriter, value: number, mask: number): FrameWriter {
   if (value < mask) return writer.u8(value);
   writer.u8(mask);
@@ -35,14 +35,16 @@ function writeInteger(writer: FrameWriter, value: number, mask: number): FrameWr
   return writer.u8(value);
 }
 
-/** It must get every header block of a connection, and cannot be used after an error. */
+/**
+ * Decodes header blocks. It must see every block of a connection, and is unusable after an error.
+ */
 export class HpackDecoder {
   /** The dynamic table; the newest field is the last one. */
   readonly #table: Field[] = [];
   #tableBytes = 0;
   #tableBytesMax = TABLE_BYTES_MAX;
 
-  /** Fields of the tables are not copied, so a short block cannot take much memory. */
+  /** Decodes one block. Indexed fields are shared, so a short block cannot take much memory. */
   decode(block: Uint8Array): Result<Field[], string> {
     const reader = new ByteReader(block);
     const fields: Field[] = [];
@@ -110,9 +112,9 @@ function readText(reader: ByteReader): string {
 }
 
 const END_MARK = 256;
-/** In the order of their codes. */
+/** The Huffman symbols, sorted by their codes. */
 const SYMBOLS = [...CODE_BITS.keys()].sort((a, b) => CODE_BITS[a]! - CODE_BITS[b]!);
-/** The number of codes of each length. */
+/** The number of Huffman codes of each bit length. */
 const CODE_COUNTS = new Uint8Array(31);
 for (const bits of CODE_BITS) CODE_COUNTS[bits]!++;
 const SHORT_TEXT = new Uint8Array(1024);
@@ -120,7 +122,8 @@ const SHORT_TEXT = new Uint8Array(1024);
 function decodeHuffman(bytes: Uint8Array): string {
   const text = 2 * bytes.length > SHORT_TEXT.length ? new Uint8Array(2 * bytes.length) : SHORT_TEXT;
   let length = 0;
-  // Of the current code: its bits so far, the number of shorter codes, and its rank among the others.
+  // The code being read: its length so far, the number of shorter codes, and its rank among the
+  // rest.
   let bits = 0, shorter = 0, rank = 0;
   for (let at = 0; at < 8 * bytes.length; at++) {
     rank = rank << 1 | bytes[at >> 3]! >> (7 - (at & 7)) & 1;

@@ -2,7 +2,7 @@
 
 export type Field = readonly [name: string, value: string];
 
-/** Appendix A. The first field has the index 1. */
+/** The static table from appendix A. Its first field has the index 1. */
 export const STATIC_FIELDS: readonly Field[] = [
   [":authority", ""],
   [":method", "GET"],

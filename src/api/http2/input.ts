@@ -1,4 +1,7 @@
-/** The bytes of a request that its handler takes as they arrive. They fit into the stream's window. */
+/**
+ * The request body of a duplex stream, which the handler reads as it arrives. Flow control limits
+ * the unread bytes to one stream window.
+ */
 
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { BodyMemory } from "../http/body_memory.ts";
@@ -8,7 +11,7 @@ import { WINDOW_DEFAULT } from "./frames.ts";
 
 export class Input implements RequestStream {
   readonly #buffer: BodyBuffer;
-  /** Lets the client send more. */
+  /** Called when the handler wants more bytes, to reopen the stream's flow-control window. */
   readonly #onTaken: () => void;
   #isEmpty = true;
   #hasEnded = false;
@@ -28,7 +31,7 @@ export class Input implements RequestStream {
     return this.#isEmpty ? null : this.#take();
   }
 
-  /** Returns the refusal if there is no memory for the bytes. */
+  /** Buffers received bytes. Returns an error if there is no memory for them. */
   add(bytes: Uint8Array): HttpError | null {
     const error = bytes.length === 0 ? null : this.#buffer.append(bytes, 0, bytes.length);
     this.#isEmpty &&= bytes.length === 0 || error !== null;
@@ -36,13 +39,13 @@ export class Input implements RequestStream {
     return error;
   }
 
-  /** No more bytes will be added. */
+  /** Marks the end of the request body. */
   end(): void {
     this.#hasEnded = true;
     this.#wake?.();
   }
 
-  /** Also drops the bytes that were not taken. */
+  /** Ends the body, and drops the bytes that the handler has not read. */
   close(): void {
     this.#take();
     this.end();

@@ -23,7 +23,7 @@ const NAME = /^[-a-z0-9!#$%&'*+.^_`|~]+$/;
 const METHOD = /^[-\w!#$%&'*+.^`|~]{1,16}$/;
 const SCHEME = /^[a-z][-a-z0-9+.]*$/i;
 const WRONG_IN_VALUE = /[^\t -~\x80-\xff]|^[\t ]|[\t ]$/;
-/** What HTTP/1.1 needs for colon, space and line end. */
+/** The bytes that HTTP/1.1 adds to each header, so that both versions have the same size limit. */
 const LINE_EXTRA_BYTES = 4;
 
 export class Http2Request implements Request {
@@ -31,16 +31,16 @@ export class Http2Request implements Request {
   readonly isSecure: boolean;
   readonly certified: string | undefined;
   readonly fingerprint: string | undefined;
-  /** Why it is refused. Method and target may then be empty. */
+  /** Why the request is refused, or null. If it is refused, method and target may be empty. */
   readonly error: HttpError | null;
   method = "";
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
   input: RequestStream | undefined;
-  /** This and `bodyBytesMax` follow from the path. */
+  /** Whether the path belongs to a duplex route. The path also determines `bodyBytesMax`. */
   isDuplex = false;
   bodyBytesMax: number;
-  /** From Content-Length. */
+  /** The value of Content-Length, or null if there is none. */
   bodyLength: number | null = null;
   #fields: readonly Field[] = [];
 

@@ -14,10 +14,12 @@ import { SIZE_UPDATE, writeField } from "./hpack.ts";
 /** A stream with bytes to send. */
 export interface Source {
   readonly id: number;
-  /** Negative if the client has reduced the initial window. */
+  /**
+   * The stream's flow-control window. It is negative if the client has reduced the initial size.
+   */
   sendWindow: number;
   unsent: Uint8Array;
-  /** The stream ends with the last of these bytes. */
+  /** Whether the frame with the last of the `unsent` bytes ends the stream. */
   readonly endsWithData: boolean;
   /** Called when `unsent` has become empty. */
   sent(): void;
@@ -34,7 +36,7 @@ export class Sender {
   window = WINDOW_DEFAULT;
   /** The client has set the size of its HPACK table, which the next header block must confirm. */
   owesTableSize = false;
-  /** HEADERS and DATA so far. */
+  /** The number of HEADERS and DATA frames sent recently. The connection halves it every second. */
   responseFrames = 0;
   /** When the write in progress began, or Infinity. */
   writingSince = Infinity;
@@ -53,7 +55,7 @@ export class Sender {
     this.#onBroken = onBroken;
   }
 
-  /** What is written to it is sent at the end of the turn. */
+  /** The writer for outgoing frames. They are sent together at the end of the event loop turn. */
   get frames(): FrameWriter {
     this.#flushing ??= this.#flush();
     return this.#batch;
@@ -64,7 +66,9 @@ export class Sender {
     return this.#flushing;
   }
 
-  /** If the client does not read, its frames must wait, because they cause further answers. */
+  /**
+   * Returns a promise if the client is not reading, and so no more of its frames should be handled.
+   */
   room(): Promise<void> | null {
     if (this.#batch.length < 2 * this.#context.limits.responseBatchBytes) return null;
     return new Promise((resolve) => this.#onRoom = resolve);
@@ -87,7 +91,7 @@ export class Sender {
     endBlock(this.#beginBlock(stream, true), fields);
   }
 
-  /** Sends `unsent` of the source. Call it again when the window of the source has grown. */
+  /** Sends the unsent bytes of a stream. Call it again when the stream's window has grown. */
   data(source: Source): void {
     if (source.unsent.length > 0) this.#waiting.add(source);
     this.resume();
@@ -125,7 +129,7 @@ export class Sender {
     else this.#waiting.add(source);
   }
 
-  /** The headers of all routes fit into one frame. */
+  /** Starts a HEADERS frame. The headers of every route fit into one, without CONTINUATION. */
   #beginBlock(stream: number, isLast: boolean): FrameWriter {
     const flags = Flag.endHeaders | (isLast ? Flag.endStream : 0);
     const frames = this.frames.begin({ type: FrameType.headers, flags, stream });

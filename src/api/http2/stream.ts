@@ -32,7 +32,7 @@ import type { Uploads } from "./uploads.ts";
 export interface StreamOwner {
   readonly context: ServerContext;
   readonly sender: Sender;
-  /** For `handle`. */
+  /** Limits how many streams of the connection run their handlers at a time. */
   readonly handlers: Turns<Stream>;
   readonly uploads: Uploads;
   readonly initialWindow: number;
@@ -47,7 +47,10 @@ const LONG_BYTES = 64 * 1024;
 const WRONG_LENGTH = malformed("The body differs from Content-Length.");
 const ENDLESS_TRAILERS = malformed("A second header block must end the request.");
 
-/** The refusal for etcd's Go client, which repeats a write neither after 503 nor after a second REFUSED_STREAM. */
+/**
+ * A gRPC refusal that etcd's Go client retries. It would not retry a write after a 503, or after a
+ * second REFUSED_STREAM.
+ */
 export const NOT_HANDLED: Response = {
   status: 200,
   headers: {
@@ -58,7 +61,7 @@ export const NOT_HANDLED: Response = {
   },
   body: null,
 };
-/** DATA_LOSS, which no client repeats. Unlike a response, trailers need no window. */
+/** Trailers with DATA_LOSS, which no client retries. Unlike a body, trailers need no window. */
 const RESPONSE_LOST = {
   "grpc-status": "15",
   "grpc-message": "keva: The response was given up. The write may have happened.",
@@ -70,7 +73,7 @@ export class Stream implements Source {
   sendWindow: number;
   unsent: Uint8Array = EMPTY;
   endsWithData = false;
-  /** Its part of the server's unsent bytes. */
+  /** The bytes that this stream counts towards the server's limit on unsent responses. */
   countedBytes = 0;
   readonly #owner: StreamOwner;
   readonly #request: Http2Request;
@@ -80,11 +83,11 @@ export class Stream implements Source {
   #isMalformed = false;
   #receiveWindow = WINDOW_DEFAULT;
   #receivedBytes = 0;
-  /** Since when nothing of the body has arrived, and how many bytes it had then. */
+  /** When body bytes last arrived, and how many had been received by then. */
   #silentSince = Infinity;
   #silentBytes = 0;
   #body: BodyBuffer | null = null;
-  /** A duplex stream has this in place of a body. */
+  /** The incoming bytes of a duplex stream, which has no `#body`. */
   #input: Input | null = null;
   #response: Response | null = null;
   /** Since when the stream waits for the client, and how many bytes were received or unsent then. */
@@ -98,7 +101,7 @@ export class Stream implements Source {
     this.sendWindow = owner.initialWindow;
   }
 
-  /** `refused`: the response to every request of this connection. */
+  /** Starts the request. `refused` is the response to send if the whole connection is refused. */
   begin(isComplete: boolean, refused: Response | null): void {
     const request = this.#request;
     this.#isRequestComplete = isComplete;
@@ -173,7 +176,9 @@ export class Stream implements Source {
     else this.#refuse(error);
   }
 
-  /** Whether the content of a further frame of the request is needed. */
+  /**
+   * Records that another frame of the request arrived, and returns whether its content is needed.
+   */
   #takesMore(isLast: boolean): boolean {
     if (this.#isRequestComplete) this.reset(Code.streamClosed);
     else this.#isRequestComplete = isLast;
@@ -192,7 +197,9 @@ export class Stream implements Source {
     this.#openWindow();
   }
 
-  /** The window exceeds the longest body, so that a longer one is refused and does not hang. */
+  /**
+   * Opens the window beyond the body limit, so that an oversized body gets an error, not a hang.
+   */
   #openWindow(): void {
     const more = 2 * this.#request.bodyBytesMax;
     this.#receiveWindow += more;
@@ -213,7 +220,7 @@ export class Stream implements Source {
     // Handlers that need not wait would otherwise all run in one turn of the event loop.
     if ((response.body?.length ?? 0) > LONG_BYTES) await this.#owner.pause();
     this.#isHandling = false;
-    // A long response keeps the turn until it is sent, so that no more are made than the client reads.
+    // A long response keeps its handler slot until it is sent, so responses cannot pile up.
     const heldBytes = this.#phase === "closed" ? 0 : response.longBody?.length ?? this.countedBytes;
     if (heldBytes <= LONG_BYTES || response.stream !== undefined) this.#release();
   }
@@ -245,7 +252,7 @@ export class Stream implements Source {
     this.#fail(refusal("requestTimeout", detail));
   }
 
-  /** A deadline applies to the next `LONG_BYTES`, because many streams may share a slow connection. */
+  /** Restarts the deadline after every `LONG_BYTES`, because many streams may share a slow link. */
   #noteProgress(nowMs: number): void {
     const bytes = this.#phase === "body" ? this.#receivedBytes : this.unsent.length;
     if (bytes > 0 && Math.abs(bytes - this.#waitingBytes) >= LONG_BYTES) {
@@ -256,7 +263,7 @@ export class Stream implements Source {
     }
   }
 
-  /** Ends a stream whose handler has not begun. */
+  /** Refuses a stream whose handler has not started, in a way that lets the client retry. */
   turnAway(): void {
     if (!isOfGoClient(this.#request)) return this.reset(Code.refusedStream);
     this.#owner.sender.head(this.id, NOT_HANDLED, true);
@@ -264,8 +271,9 @@ export class Stream implements Source {
   }
 
   /**
-   * Ends a response that is not complete, usually with `code`. Clients of etcd decide by the code: they
-   * resume a watch after INTERNAL_ERROR, and repeat any call after CANCEL. Some repeat after every code.
+   * Aborts an incomplete response, usually with `code`. The code matters to etcd clients: they
+   * resume a watch after INTERNAL_ERROR, and repeat any call after CANCEL. Some repeat after every
+   * code, so a write ends with trailers instead.
    */
   giveUp(code: number): void {
     if (this.#phase === "closed") return;
@@ -339,7 +347,7 @@ export class Stream implements Source {
     if (this.unsent.length === 0) return;
     this.#waitingSince = this.#owner.context.clock.now();
     this.#waitingBytes = this.unsent.length;
-    // The value of a key is sent from the memory of the store.
+    // A stored value is sent from the store's own memory, so it does not count as unsent bytes.
     if (isKeyTarget(this.#request.target)) return;
     this.#countUnsent(this.#response?.longBody?.heldBytes ?? bytes.length);
   }
@@ -370,7 +378,10 @@ export class Stream implements Source {
     this.#finish();
   }
 
-  /** The rest of a refused request is discarded for a while, because curl fails on an early reset. */
+  /**
+   * Ends the stream. The rest of a refused request is drained first, as curl fails on an early
+   * reset.
+   */
   #finish(): void {
     if (this.#isRequestComplete) return this.close();
     this.#phase = "lingering";

@@ -1,4 +1,4 @@
-/** Lets only some streams of a connection do something at a time. The others wait in order. */
+/** Limits how many streams of a connection are active at a time. The others wait in order. */
 
 export class Turns<T> {
   readonly #countMax: number;
@@ -11,7 +11,7 @@ export class Turns<T> {
     this.#start = start;
   }
 
-  /** May be called repeatedly. */
+  /** Starts `one`, or queues it if all slots are taken. May be called repeatedly. */
   enter(one: T): void {
     if (this.#active.has(one)) return;
     if (this.#active.size >= this.#countMax) return void this.#waiting.add(one);
@@ -23,7 +23,7 @@ export class Turns<T> {
     return this.#waiting.has(one);
   }
 
-  /** Ends the turn of `one`, or its wait. */
+  /** Frees the slot of `one` for the next in the queue, or removes `one` from the queue. */
   leave(one: T): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
     if (this.#waiting.size === 0) return;
@@ -32,7 +32,7 @@ export class Turns<T> {
     this.enter(next);
   }
 
-  /** Those that wait get no turn. */
+  /** Empties the queue, so that nothing more is started. */
   close(): void {
     this.#waiting.clear();
   }

@@ -1,12 +1,13 @@
 /**
- * Decides which streams of a connection get the window for a long body.
+ * Decides which streams of a connection may send a long request body, by opening their flow-control
+ * windows.
  *
- * Bodies that arrive side by side all take memory, and none can be answered. So only some get their
- * window, and the others wait. But a proxy such as HAProxy passes frames on in their order: behind
- * one that has no window, it also holds back the bodies that have one.
+ * Bodies that arrive side by side all take memory before any of them can be answered. So only some
+ * streams get a window, and the others wait. But a proxy such as HAProxy forwards frames in order,
+ * so a stream without a window also blocks the bodies behind it.
  *
- * Invariant: no stream waits for bodies that have stopped arriving. All get their windows then, and
- * as with HTTP/1.1, a body that does not fit into `BodyMemory` is refused.
+ * Invariant: no stream waits for bodies that have stalled. After a stall all streams get their
+ * windows, and as with HTTP/1.1, a body that does not fit into `BodyMemory` is refused.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -14,7 +15,7 @@ import type { ServerContext } from "../http/context.ts";
 import type { Http2Budget } from "../http/http2_budget.ts";
 
 type Upload = {
-  /** Since when nothing of its body has arrived, or Infinity if no more is expected. */
+  /** When bytes of the body last arrived, or Infinity if no more are expected. */
   readonly silentSince: number;
   allowLongBody(): void;
 };
@@ -24,7 +25,9 @@ export class Uploads {
   readonly #waiting = new Set<Upload>();
   readonly #budget: Http2Budget;
   readonly #longBodiesMax: number;
-  /** Lasts until the connection has no long body left, because each further one would stall again. */
+  /**
+   * Set after a stall, and kept until no long body is left, because the next one would stall too.
+   */
   #hasStalled = false;
 
   constructor({ http2, limits: { bodyBytesInFlightMax, bodyBytesMax } }: ServerContext) {
@@ -32,7 +35,7 @@ export class Uploads {
     this.#longBodiesMax = Math.floor(limits.longBodiesShare * bodyBytesInFlightMax / bodyBytesMax);
   }
 
-  /** May be called repeatedly. */
+  /** Requests a window for a long body. May be called repeatedly. */
   enter(one: Upload): void {
     if (this.#active.has(one)) return;
     this.#waiting.add(one);
@@ -43,7 +46,7 @@ export class Uploads {
     return this.#waiting.has(one);
   }
 
-  /** Call it when the memory of the body is free. */
+  /** Gives the place of an upload to the next one. Call it when the memory of its body is free. */
   leave(one: Upload): void {
     if (!this.#active.delete(one)) return void this.#waiting.delete(one);
     this.#budget.longBodies--;
@@ -51,7 +54,7 @@ export class Uploads {
     this.#admit();
   }
 
-  /** Call it regularly. A few slow bodies are no stall, because the others make room. */
+  /** Detects a stall: at least half of the active bodies are silent. Call it regularly. */
   review(nowMs: number): void {
     if (this.#waiting.size === 0) return;
     const silent = [...this.#active].filter((one) => nowMs - one.silentSince >= limits.bodyStallMs);

@@ -18,7 +18,7 @@ export async function exposition(families: readonly Family[]): Promise<Expositio
   return { contentType: registry.contentType, text: await registry.metrics() };
 }
 
-/** Has only the fields that the registry needs to format a metric. */
+/** Wraps a family in an object with just the fields that the registry needs to format it. */
 function finished({ name, help, type, samples }: Family): Metric {
   const values = samples.map(({ suffix = "", labels, value }) => ({
     metricName: name + suffix,

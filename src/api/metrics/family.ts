@@ -7,7 +7,7 @@ export type Labels = Readonly<Record<string, string>>;
 export type Sample = {
   readonly labels: Labels;
   readonly value: number;
-  /** Of a histogram: appended to the name of the family. */
+  /** The suffix that a histogram sample adds to the name of the family, such as `_bucket`. */
   readonly suffix?: string;
 };
 

@@ -1,6 +1,6 @@
 /**
- * A module of its own, because the bundler changes the exports of a CommonJS package that is
- * imported dynamically.
+ * Re-exports prom-client's registry for a dynamic import. Importing the CommonJS package itself
+ * dynamically would not work, because the bundler changes its exports.
  */
 
 export { Registry } from "prom-client";

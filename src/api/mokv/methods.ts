@@ -37,7 +37,7 @@ const remove = unary(
   },
 );
 
-/** Reads a page whenever the client has taken the one before. */
+/** Streams all items. The next page is read when the client has received the previous one. */
 const list = streaming(
   { path: "/api.KV/List", permission: "read", input: {}, output: PAIR },
   (_input, { service, caller, options }) => {

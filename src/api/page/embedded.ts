@@ -11,5 +11,5 @@ export type EmbeddedFile = {
   readonly gzip64: string;
 };
 
-/** By their names under `/ui/`. Null in a program that runs from the sources. */
+/** The files by their names under `/ui/`. Null if the program runs from the sources. */
 export const files: Readonly<Record<string, EmbeddedFile>> | null = null;

@@ -1,15 +1,17 @@
 /** Serves the files of the web page. They are public, because they contain no data of the cluster. */
 
+import { latin1Text } from "../../base/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, textResponse } from "../http/response.ts";
-import { quote } from "../http/target.ts";
+import type { Endpoint } from "../http/route.ts";
+import { quote, REST } from "../http/target.ts";
 import type { EmbeddedFile } from "./embedded.ts";
 
 export const PAGE_PATH = "/ui/";
 
-/** The page holds a token, so it may neither run nor contact anything but what its server sends. */
+/** The Content Security Policy. The page holds a token, so it may only use its own server. */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -25,7 +27,7 @@ const POLICY = [
 ].join("; ");
 
 const HEADERS = {
-  // Browsers ask each time, so that they get the new page after an upgrade.
+  // Browsers revalidate on each load, so that they get the new page after an upgrade.
   "Cache-Control": "no-cache",
   "Vary": "Accept-Encoding",
   "Content-Security-Policy": POLICY,
@@ -42,7 +44,7 @@ type Embedded = Readonly<Record<string, EmbeddedFile>> | null;
 
 export class PageFiles {
   readonly #load: () => Promise<Embedded>;
-  /** Decoded at the first request, by tag. */
+  /** Caches of the compressed and the plain content of each file, by its tag. */
   readonly #compressed = new Map<string, Uint8Array<ArrayBuffer>>();
   readonly #plain = new Map<string, Promise<Uint8Array>>();
 
@@ -50,7 +52,7 @@ export class PageFiles {
     this.#load = load;
   }
 
-  /** `name` is the rest of the path after {@link PAGE_PATH}. */
+  /** Responds with a file. `name` is the rest of the path after {@link PAGE_PATH}. */
   async respond(request: Request, name: string): Promise<Response> {
     const takesGzip = new Accept(request.header("accept-encoding")).names("gzip");
     const known = request.header("if-none-match") ?? "";
@@ -61,7 +63,7 @@ export class PageFiles {
     if (file === undefined) {
       return problemResponse(refusal("routeUnknown", `Nothing is at ${quote(PAGE_PATH + name)}.`));
     }
-    // Weak, because it stands for both encodings.
+    // The ETag is weak, because it covers both the compressed and the plain content.
     const common = { ...HEADERS, "ETag": `W/"${file.tag}"` };
     if (known.includes(`"${file.tag}"`)) return { status: 304, headers: common, body: null };
     const headers = { ...common, "Content-Type": file.type };
@@ -83,7 +85,20 @@ export class PageFiles {
   }
 }
 
-/** From `/` and from `/ui`. The location is relative, so that it holds under a proxy's path prefix. */
+const nodeFiles = new PageFiles();
+
+/** The routes of the web page. They are not part of the API, so OpenAPI leaves them out. */
+export const pageEndpoints: readonly Endpoint[] = [
+  { method: "GET", path: "/ui", permission: "public", handle: redirectToPage },
+  {
+    method: "GET",
+    path: `${PAGE_PATH}${REST}`,
+    permission: "public",
+    handle: (request, _service, _caller, { key }) => nodeFiles.respond(request, latin1Text(key)),
+  },
+];
+
+/** Redirects to the web page. The location is relative, so it works under a proxy's path prefix. */
 export function redirectToPage(): Response {
   const { headers, body } = textResponse(302, "The web page is at ui/.");
   return { status: 302, headers: { ...headers, "Location": "ui/" }, body };

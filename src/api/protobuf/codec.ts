@@ -1,6 +1,9 @@
 /**
- * The binary form of Protocol Buffers. Bytes are decoded as views, and a long message is encoded piece
- * by piece, without a copy of its long fields.
+ * The binary format of Protocol Buffers, driven by the tables of `schema.ts`.
+ *
+ * No message may stall the node. So the decoder limits repeated fields and recursion while it
+ * decodes, and returns bytes as views. A long message is encoded piece by piece as the client reads
+ * it, without copying its long fields.
  */
 
 import {
@@ -39,7 +42,7 @@ const PIECE_BYTES = 64 * 1024;
 
 // --- Decoding ------------------------------------------------------------------------------------
 
-/** Unknown fields are skipped. */
+/** Decodes a message, and skips unknown fields. The error is a phrase that says what is wrong. */
 export function decodeMessage<S extends Schema>(
   schema: S,
   bytes: Uint8Array,
@@ -56,7 +59,9 @@ export function decodeMessage<S extends Schema>(
 class MessageDecoder {
   #recursions = 0;
 
-  /** A message that occurs again is merged into the earlier `values`. */
+  /**
+   * Decodes the fields into `values`. A repeated occurrence of a message is merged into the first.
+   */
   fields(reader: MessageReader, table: FieldTable, values = defaultsOf(table)): FieldValues {
     while (reader.next()) {
       const field = table.byNumber[reader.number];
@@ -114,11 +119,11 @@ export class MessageReader {
   wireType = 0;
   /** The value of the current field, if it is a number. */
   value = 0;
-  /** The position of its content otherwise. */
+  /** The range of the current field's content in `bytes`, if the field is not a varint. */
   start = 0;
   end = 0;
   readonly bytes: Uint8Array;
-  /** The halves of the last number. */
+  /** The low and high 32 bits of the last varint. */
   #low = 0;
   #high = 0;
   #at: number;
@@ -162,7 +167,7 @@ export class MessageReader {
     return false;
   }
 
-  /** The content of the current field. */
+  /** Returns a reader for the content of the current field. */
   inner(): MessageReader {
     return new MessageReader(this.bytes, this.start, this.end);
   }
@@ -208,7 +213,7 @@ export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>
 
 const ENCODED = Symbol("encoded");
 
-/** Attaches its bytes to a message that is part of many others, so that it is encoded only once. */
+/** Attaches the encoded bytes to a message, so that many outer messages can reuse them. */
 export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): Encodable<S> {
   const encoder = new MessageEncoder(schema, message);
   const bytes = pooledBytes(encoder.length);
@@ -220,7 +225,7 @@ export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): 
 type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: LongList };
 
 export class MessageEncoder<S extends Schema> {
-  /** With long lists, the length is right only after `measure`. */
+  /** The encoded length. If the message has long lists, it is only correct after `measure`. */
   length: number;
   readonly #table: FieldTable;
   readonly #message: FieldValues;
@@ -249,7 +254,9 @@ export class MessageEncoder<S extends Schema> {
     return at;
   }
 
-  /** Reads the long lists to find their lengths. Rejects if they do. */
+  /**
+   * Reads the long lists once to find the length, which gRPC sends first. Rejects if a list fails.
+   */
   async measure(): Promise<void> {
     if (!this.hasLongLists) return;
     const measured = new Parts();
@@ -285,10 +292,10 @@ export class MessageEncoder<S extends Schema> {
   }
 }
 
-/** Each method returns the length of what it has added. */
+/** Collects the parts of an encoded message. Each method returns the number of bytes it added. */
 class Parts {
   readonly all: Part[] = [];
-  /** The lengths of the long lists, as far as they are known. Undefined: there are none. */
+  /** The measured length of each long list. Undefined if the message has no long lists. */
   listBytes: Map<LongList, number> | undefined;
 
   addFields({ fields }: FieldTable, values: FieldValues): number {
@@ -339,7 +346,7 @@ class Parts {
   }
 }
 
-/** Puts parts together into pieces of about `PIECE_BYTES`. Long bytes are divided instead. */
+/** Packs parts into pieces of about `PIECE_BYTES`. Longer byte fields are split, not copied. */
 class Pieces {
   #bytes = new Uint8Array(PIECE_BYTES);
   #length = 0;
@@ -387,7 +394,9 @@ function writeVarint(bytes: Uint8Array, start: number, value: number): number {
   return at + 1;
 }
 
-/** For a number beyond ±2^53. Its lowest 28 bits fill four bytes, and the rest is a safe integer. */
+/**
+ * Encodes a varint beyond ±2^53. Its low 28 bits fill four bytes, and the rest is a safe integer.
+ */
 function longVarint(value: bigint): Uint8Array {
   const unsigned = BigInt.asUintN(64, value);
   const [low, high] = [Number(unsigned & 0xfff_ffffn), Number(unsigned >> 28n)];

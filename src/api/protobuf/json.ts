@@ -1,6 +1,6 @@
 /**
- * The JSON form of Protocol Buffers, as gRPC gateways have it: integers as strings, bytes in base64,
- * enumerations by name, and nothing that is 0 or empty.
+ * The JSON format of Protocol Buffers, as gRPC gateways use it: integers are strings, bytes are
+ * base64, enumerations are names, and fields that are 0 or empty are left out.
  */
 
 import { DecodeError, err, ok, type Result, utf8 } from "../../base/mod.ts";
@@ -29,7 +29,10 @@ export function keepDigits(_name: string, value: unknown, context?: { source?: s
   return typeof value === "number" && !Number.isSafeInteger(value) ? context?.source : value;
 }
 
-/** Names may be in camel case, and integers and enumerations may be numbers. Unknown fields are skipped. */
+/**
+ * Decodes a message from parsed JSON. Names may be in camel case, integers and enumerations may be
+ * numbers, and unknown fields are skipped.
+ */
 export function messageFromJson<S extends Schema>(
   schema: S,
   json: unknown,
@@ -89,7 +92,7 @@ function valueFrom(field: FieldInfo, given: unknown, counter: Counter): unknown 
   throw new DecodeError(`the field ${name} must be ${names ? "one of " : ""}${expected}`);
 }
 
-/** Also from `1.0` and `1e3`, as programs print them that have only floating-point numbers. */
+/** Parses an integer. It accepts `1.0` and `1e3`, which languages with only floats may send. */
 function integerFrom(text: string): bigint | undefined {
   const [, whole, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
   if (whole === undefined) return undefined;
@@ -135,7 +138,7 @@ export async function* jsonPieces<S extends Schema>(
   if (text !== "") yield utf8(text);
 }
 
-/** Collects a text. Its lists are left for later, because they may not fit into memory. */
+/** Builds the JSON of a message. Lists are encoded lazily, because they may not fit into memory. */
 class Texts {
   readonly #parts: (string | AsyncIterable<string>)[] = [];
   #text: string;

@@ -1,4 +1,4 @@
-/** A message of Protocol Buffers (proto3) is described by a table of its fields, from which its type follows. */
+/** Describes proto3 messages as tables of fields, from which their TypeScript types are derived. */
 
 type Scalars = {
   /** Any integer type without zigzag encoding. Exact between ±2^53. */
@@ -10,14 +10,15 @@ type Scalars = {
   string: string;
 };
 
-/** The names of an enumeration from 0 on. Its values are numbers, which may be beyond these. */
+/** The names of an enumeration, for the values from 0 on. Decoded values may be beyond the list. */
 type Enumeration = readonly string[];
 /** The type of a field in a message that contains itself. Its values are `unknown`. */
 type Recursion = () => Schema;
 
 /**
- * A field with a count is repeated, and a message with more of it is refused. Of the `oneof` fields of
- * a message, at most one is present, and it is sent even if it is 0 or empty.
+ * A field: its number, its type, and optionally a maximum count, which makes it a repeated field.
+ * Of the `oneof` fields of a message, at most one is present, and it is sent even if it is 0 or
+ * empty.
  */
 type Field = readonly [
   number: number,
@@ -48,7 +49,7 @@ export type Encodable<S> = S extends keyof Scalars ? Scalars[S]
       : never;
   };
 
-/** The values of a repeated field, some at a time. Each call must give the same ones. */
+/** A repeated field whose values are produced in batches. Every call must yield the same values. */
 export type LongList<T = unknown> = () => AsyncIterable<readonly T[]>;
 
 export type FieldValues = Record<string, unknown>;
@@ -64,7 +65,7 @@ export type FieldInfo = {
   /** Returns the table of the inner message, if the field is one. */
   readonly table: () => FieldTable;
   readonly isRecursive: boolean;
-  /** 0 if the field is not repeated. */
+  /** The maximum count of a repeated field, or 0 if the field is not repeated. */
   readonly countMax: number;
   readonly isOneof: boolean;
 };
@@ -78,7 +79,9 @@ export type FieldTable = {
   readonly containers: readonly FieldInfo[];
 };
 
-/** How many values of recursive fields a message may have in all. This bounds stack and work. */
+/**
+ * The most values of recursive fields in one message, in total. This bounds stack depth and work.
+ */
 export const RECURSIONS_MAX = 128;
 
 const DEFAULTS: Scalars = { int: 0, bigint: 0n, bool: false, bytes: new Uint8Array(), string: "" };

@@ -1,9 +1,9 @@
 /**
- * The server of `keva ui`: it serves the web page on this machine, and forwards the requests of the page
- * to a cluster with the credentials of the command.
+ * The server of `keva ui`: it serves the web page on this machine, and forwards the requests of the
+ * page to a cluster with the credentials of the command.
  *
- * Invariant: nothing is forwarded without a token of `Sessions`. That is no cookie, so browsers do not
- * add it to the requests of other pages.
+ * Invariant: nothing is forwarded without a token from `Sessions`. The token is not a cookie, so
+ * browsers do not add it to the requests of other pages.
  */
 
 import {
@@ -31,13 +31,13 @@ export type PageProxyOptions = UpstreamOptions & {
   readonly hash: Hash;
   readonly random: Random;
   readonly log: Log;
-  /** 0: any free one. */
+  /** The port to listen on; 0 picks a free port. */
   readonly port: number;
 };
 
 export type PageProxy = {
   readonly address: Address;
-  /** A URL that opens the page logged in, once. */
+  /** Returns a single-use URL that opens the page already logged in. */
   newLink(): string;
   close(): void;
 };
@@ -46,7 +46,7 @@ const HOST = "127.0.0.1";
 const SESSION_PATH = `${PAGE_PATH}session`;
 const NEW_LINK = "press Enter in the terminal of keva ui for a new link.";
 
-/** Rejects with a NetworkError if it cannot listen. */
+/** Starts the server of `keva ui`. Rejects with a NetworkError if it cannot listen. */
 export async function servePageProxy(options: PageProxyOptions): Promise<PageProxy> {
   const sessions = new Sessions(options);
   const upstream = new Upstream(options);
@@ -62,7 +62,7 @@ export async function servePageProxy(options: PageProxyOptions): Promise<PagePro
   const { address } = server;
   return {
     address,
-    // Browsers do not send what follows the #.
+    // The code is in the URL fragment, which browsers do not send to servers.
     newLink: () => `http://${HOST}:${address.port}${PAGE_PATH}#code=${sessions.newCode()}`,
     close: () => {
       server.close();
@@ -116,7 +116,8 @@ class ProxyRouter implements Routing {
   #checkSession(request: Request): Response | null {
     if (this.#sessions.accepts(request.header("authorization"))) return null;
     const error = refusal("unauthenticated", `This tab is not logged in; ${NEW_LINK}`);
-    // The realm tells the page not to ask for a token of the cluster, which is of no use here.
+    // The realm tells the page not to prompt for a cluster token, which this proxy would not
+    // accept.
     return problemResponse(error, { "WWW-Authenticate": 'Bearer realm="keva ui"' });
   }
 }

@@ -1,4 +1,4 @@
-/** Who may use the proxy: a code works once and briefly, and gives a token for as long as it runs. */
+/** Logins to `keva ui`: a short-lived, single-use code buys a token that lasts until the exit. */
 
 import { type Clock, type Hash, hex, limits, type Random, utf8 } from "../../base/mod.ts";
 
@@ -23,7 +23,7 @@ export class Sessions {
     return code;
   }
 
-  /** A new token, or null if the code is unknown, used or expired. */
+  /** Exchanges a code for a new token. Returns null if the code is unknown, used or expired. */
   redeem(code: string): string | null {
     const hashed = this.#hashOf(code);
     // This uses the wall clock, because the monotonic one stands still while a laptop sleeps.

@@ -22,14 +22,18 @@ export type UpstreamOptions = {
   readonly clock: Clock;
   /** The URLs of the nodes. */
   readonly endpoints: readonly string[];
-  /** It has the trusted authorities and the client certificate. */
+  /**
+   * A `fetch` that is set up with the trusted certificate authorities and the client certificate.
+   */
   readonly fetch: Fetch;
   readonly token: Secret | undefined;
   /** A node that does not answer `/livez` in this time is given up. */
   readonly timeoutMs: number;
 };
 
-/** Credentials, cookies and the origin of the browser are not among them. */
+/**
+ * The request headers that are forwarded. The browser's credentials, cookies and origin are not.
+ */
 const REQUEST_HEADERS = [
   ...["accept", "content-type", "content-encoding", "content-range", "if-match", "if-none-match"],
   ...["idempotency-key", "keva-as-of", "keva-expires", "keva-keep-admin", "last-event-id"],
@@ -37,14 +41,16 @@ const REQUEST_HEADERS = [
 const RESPONSE_HEADERS =
   /^(keva-.*|content-type|etag|allow|retry-after|www-authenticate|idempotency-replayed)$/;
 
-/** Requests may take long for good reasons, so after this time the node is asked if it is alive. */
+/**
+ * After this long without a response, `/livez` is probed to tell a slow request from a dead node.
+ */
 const SILENCE_MS = 1_000;
 
 type Outgoing = {
   readonly method: string;
   readonly target: string;
   readonly headers: Record<string, string>;
-  /** Null for a request that changes nothing. */
+  /** The request body. Null marks a read, which is safe to repeat on another node. */
   readonly body: Uint8Array<ArrayBuffer> | null;
 };
 
@@ -58,7 +64,7 @@ export class Upstream {
     this.#options = options;
   }
 
-  /** `target` begins with a slash. Never rejects. */
+  /** Forwards a request to `target`, which begins with a slash. Never rejects. */
   async forward(request: Request, target: string): Promise<Response> {
     const { endpoints } = this.#options;
     const outgoing = this.#outgoing(request, target);
@@ -67,10 +73,11 @@ export class Upstream {
       const at = (first + i) % endpoints.length;
       const endpoint = endpoints[at] as string;
       const response = await this.#attempt(endpoint, outgoing);
-      // After a 503 the page's client asks again, and a node that is cut off would refuse forever.
+      // The page retries after a 503, so move on: a node that is cut off would refuse forever.
       const hasFailed = response === null || response.status === 503;
       if (hasFailed && this.#current === at) this.#current = (at + 1) % endpoints.length;
-      // The token of an operator is valid on one node only, and the command has checked the first.
+      // An operator's token is valid on one node only. `keva ui` has checked it on the first
+      // endpoint.
       if (response?.status === 401) this.#current = 0;
       if (response !== null) return response;
       if (outgoing.body === null) continue;
@@ -99,7 +106,7 @@ export class Upstream {
     return { method, target, headers, body: isRead ? null : new Uint8Array(request.body) };
   }
 
-  /** Null if the node has not answered. */
+  /** Sends the request to one node. Returns null if the node does not answer. */
   async #attempt(endpoint: string, outgoing: Outgoing): Promise<Response | null> {
     const { method, target, headers, body } = outgoing;
     const call = new AbortController();
@@ -118,7 +125,7 @@ export class Upstream {
       signal: call.signal,
     }).catch(() => null);
     stopProbes();
-    // A status that no node sends is from a proxy in front of it, which has not reached it.
+    // Nodes never send this status, so it comes from a proxy that could not reach the node.
     if (answer === null || !hasReason(answer.status)) {
       end();
       return null;
@@ -126,7 +133,7 @@ export class Upstream {
     const fields = [...answer.headers].filter(([name]) => RESPONSE_HEADERS.test(name));
     const response = {
       status: answer.status,
-      // Whatever the node says, nothing that it sends may run as a page of this origin.
+      // The sandbox keeps anything that the node sends from running as a page of this origin.
       headers: { ...Object.fromEntries(fields), "Content-Security-Policy": "sandbox" },
       body: null,
     };
@@ -159,7 +166,7 @@ export class Upstream {
   }
 }
 
-/** If the node breaks off, the browser's connection is broken too, so that the response looks incomplete. */
+/** Relays a response body. If it is cut off, the browser's connection breaks too, to show that. */
 function streamOf(body: ReadableStream<Uint8Array>, end: () => void): ResponseStream {
   const reader = body.getReader();
   let isEnded = false;

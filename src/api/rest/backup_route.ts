@@ -1,14 +1,8 @@
 /** GET /v1/backup: the state of the cluster as a snapshot file. */
 
 import { NetworkError } from "../../base/mod.ts";
-import type { Backup, Caller, Service } from "../../service/mod.ts";
-import type { Request } from "../http/request.ts";
-import {
-  problemResponse,
-  type Response,
-  type ResponseStream,
-  UNBUFFERED,
-} from "../http/response.ts";
+import type { Backup } from "../../service/mod.ts";
+import { problemResponse, type ResponseStream, UNBUFFERED } from "../http/response.ts";
 import { READ_ERRORS, type Route, success } from "../http/route.ts";
 
 export const backupRoute: Route = {
@@ -19,30 +13,27 @@ export const backupRoute: Route = {
   description: "Items, tokens, policy and remembered requests as of one moment, after all writes " +
     "acknowledged before, as a snapshot file that keva restore reads.",
   permission: "admin",
-  handle: backUp,
+  async handle({ method }, service, caller) {
+    const backup = await service.admin.backup(caller);
+    if (!backup.ok) return problemResponse(backup.error);
+    const { cluster, clusterId, origin, revision } = backup.value;
+    const headers = {
+      "Content-Type": "application/octet-stream",
+      "Keva-Cluster": cluster,
+      "Keva-Cluster-Id": clusterId,
+      "Keva-Origin": origin,
+      "Keva-Revision": String(revision),
+      ...UNBUFFERED,
+    };
+    const stream = new BackupStream(backup.value);
+    if (method === "HEAD") stream.end();
+    return { status: 200, headers, body: null, ...method !== "HEAD" && { stream } };
+  },
   responses: success("The file.", { "application/octet-stream": null }),
   errors: [...READ_ERRORS, "diskFull"],
 };
 
-async function backUp(request: Request, service: Service, caller: Caller): Promise<Response> {
-  const { method } = request;
-  const backup = await service.admin.backup(caller);
-  if (!backup.ok) return problemResponse(backup.error);
-  const { cluster, clusterId, origin, revision } = backup.value;
-  const headers = {
-    "Content-Type": "application/octet-stream",
-    "Keva-Cluster": cluster,
-    "Keva-Cluster-Id": clusterId,
-    "Keva-Origin": origin,
-    "Keva-Revision": String(revision),
-    ...UNBUFFERED,
-  };
-  const stream = new BackupStream(backup.value);
-  if (method === "HEAD") stream.end();
-  return { status: 200, headers, body: null, ...method !== "HEAD" && { stream } };
-}
-
-/** The state as of the request stays in memory until the client has read it or is gone. */
+/** Streams a backup. Its view of the state stays in memory until the client finishes or leaves. */
 class BackupStream implements ResponseStream {
   readonly #backup: Backup;
   #state: "open" | "complete" | "ended" = "open";
@@ -53,7 +44,7 @@ class BackupStream implements ResponseStream {
 
   async next(): Promise<Uint8Array | null> {
     await this.#backup.pause();
-    // An incomplete file must not end like a complete one, so the connection breaks.
+    // Throwing breaks the connection, so that the client cannot mistake the file for complete.
     if (this.#state === "ended") throw new NetworkError("reset", "the backup was given up");
     const frame = this.#backup.frames.next();
     if (frame.done !== true) return frame.value;

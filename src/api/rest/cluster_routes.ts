@@ -12,7 +12,7 @@ const ms = z.number();
 
 const requestCounts = () => z.looseObject({ errors: count, durations: z.array(count) });
 
-/** The type checker refuses this list if it lacks a field of the type, or has another. */
+/** The schemas of all fields of `NodeStatus`. The type checker ensures that none is missing. */
 const statusFields = () => ({
   id: text,
   version: text,

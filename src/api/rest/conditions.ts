@@ -1,6 +1,4 @@
-/**
- * Conditional requests (RFC 9110 §13): an ETag is the revision in quotes.
- */
+/** Conditional requests (RFC 9110, section 13). An ETag is the revision in quotes. */
 
 import { err, ok, type Result } from "../../base/mod.ts";
 import type { Revision, WriteConditions } from "../../service/mod.ts";
@@ -9,8 +7,8 @@ import type { Request } from "../http/request.ts";
 import { type ParameterDocs, textParameter } from "../http/route.ts";
 
 /**
- * ETags are compared as text, so leading zeros are not allowed. A number holds integers of up to 15
- * digits exactly.
+ * A revision as an ETag. ETags are compared as text, so leading zeros are not allowed. At most 15
+ * digits are allowed, so that the number is exact.
  */
 const REVISION_TAG = /^"([1-9][0-9]{0,14})"$/;
 
@@ -54,10 +52,7 @@ export function writeConditions(
   return ok({ revision: Number(tag[1]) });
 }
 
-/**
- * Whether the If-Match or If-None-Match of a read contains `revision`; `weak`: weak ETags match
- * too.
- */
+/** Whether an If-Match or If-None-Match list contains `revision`. With `weak`, `W/` tags count. */
 export function namesRevision(list: string, revision: Revision, weak: boolean): boolean {
   if (list === "*") return true;
   const wanted = entityTag(revision);

@@ -1,14 +1,10 @@
 /** For monitoring: metrics and the probes of load balancers. */
 
 import { utf8 } from "../../base/mod.ts";
-import type { Caller, Service } from "../../service/mod.ts";
 import { exposition, nodeFamilies } from "../metrics/mod.ts";
-import type { HttpCounters } from "../http/counters.ts";
 import { httpFamilies } from "../metrics/http_families.ts";
-import type { Request } from "../http/request.ts";
-import { problemResponse, type Response, textResponse } from "../http/response.ts";
+import { problemResponse, textResponse } from "../http/response.ts";
 import { READ_ERRORS, type Route, success, TEXT } from "../http/route.ts";
-import type { Target } from "../http/target.ts";
 
 export const healthRoutes: readonly Route[] = [
   {
@@ -18,7 +14,13 @@ export const healthRoutes: readonly Route[] = [
     summary: "What this node has counted, for Prometheus",
     description: "Counters and gauges of this node in the text format of Prometheus.",
     permission: "inspect",
-    handle: metrics,
+    async handle(_request, service, caller, _target, counters) {
+      const node = service.admin.metrics(caller);
+      if (!node.ok) return problemResponse(node.error);
+      const families = [...nodeFamilies(node.value), ...httpFamilies(counters)];
+      const { contentType, text } = await exposition(families);
+      return { status: 200, headers: { "Content-Type": contentType }, body: utf8(text) };
+    },
     responses: success("The metrics.", { "text/plain": null }),
     errors: [],
   },
@@ -40,30 +42,14 @@ export const healthRoutes: readonly Route[] = [
     summary: "Whether linearizable reads work here",
     description: "Whether this node serves linearizable reads just now, and its disk answers.",
     permission: "public",
-    handle: ready,
+    async handle(_request, service) {
+      const answer = await service.ready();
+      if (answer.ok) return textResponse(200, "ready");
+      // The error leaves out the leader's name, because this route is public.
+      const { code, effect, detail } = answer.error;
+      return problemResponse({ code, effect, detail });
+    },
     responses: success("It does.", TEXT),
     errors: READ_ERRORS,
   },
 ];
-
-async function metrics(
-  _request: Request,
-  service: Service,
-  caller: Caller,
-  _target: Target,
-  counters: HttpCounters,
-): Promise<Response> {
-  const node = service.admin.metrics(caller);
-  if (!node.ok) return problemResponse(node.error);
-  const families = [...nodeFamilies(node.value), ...httpFamilies(counters)];
-  const { contentType, text } = await exposition(families);
-  return { status: 200, headers: { "Content-Type": contentType }, body: utf8(text) };
-}
-
-/** Leaves out the leader, because everybody may call this route. */
-async function ready(_request: Request, service: Service): Promise<Response> {
-  const answer = await service.ready();
-  if (answer.ok) return textResponse(200, "ready");
-  const { code, effect, detail } = answer.error;
-  return problemResponse({ code, effect, detail });
-}

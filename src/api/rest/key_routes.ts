@@ -1,6 +1,6 @@
 /**
- * GET, PUT, POST and DELETE of one key. Most requests go here, so these handlers do
- * without `defineRoute`, which looks at every declared parameter.
+ * GET, PUT, POST and DELETE of one key. Most requests go here, so for speed these handlers avoid
+ * `defineRoute`, which parses every declared parameter.
  */
 
 import * as z from "zod";
@@ -190,7 +190,7 @@ async function deleteKey(
   return written(answer.value, body, false);
 }
 
-/** `tagged` adds an ETag, which only an existing item has. */
+/** The response to a write. `tagged` adds an ETag, which a deleted item does not have. */
 function written({ revision, replayed }: WriteAnswer, body: string, tagged: boolean): Response {
   const headers: Record<string, string> = { "Content-Type": "application/json" };
   if (tagged) headers["ETag"] = entityTag(revision);
@@ -200,12 +200,10 @@ function written({ revision, replayed }: WriteAnswer, body: string, tagged: bool
 }
 
 function itemResponse(
-  answer: ReadAnswer,
+  { item, consistency }: ReadAnswer,
   { missingStatus, versions }: ReadQuery,
-  preconditions: Preconditions,
+  { ifMatch, ifNoneMatch }: Preconditions,
 ): Response {
-  const { item, consistency } = answer;
-  const { ifMatch, ifNoneMatch } = preconditions;
   const revision = item === null ? 0 : item.revision;
   if (ifMatch !== null && (item === null || !namesRevision(ifMatch, revision, false))) {
     const detail = item === null
@@ -216,7 +214,7 @@ function itemResponse(
   if (item === null) return missingResponse(missingStatus, consistency);
   const headers = {
     "Content-Type": item.contentType === "" ? DEFAULT_CONTENT_TYPE : item.contentType,
-    // Any client can store HTML. Without this, a browser would run its scripts as a page of this
+    // Any client can store HTML, whose scripts a browser would otherwise run as a page of this
     // node.
     "Content-Security-Policy": "sandbox",
     "ETag": entityTag(revision),
@@ -268,7 +266,7 @@ function writeOptions(
   return ok({ ...timeout.value, ...once, conditions: conditions.value });
 }
 
-/** Refuses headers that say that the body is not the value itself: they cannot be obeyed. */
+/** Refuses Content-Range and Content-Encoding, because the body is stored as the whole value. */
 export function checkContentHeaders(request: Request): HttpError | null {
   if (request.header("content-range") !== null) {
     return refusal("notImplemented", "A part of a value cannot be written.");

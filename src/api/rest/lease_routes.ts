@@ -1,13 +1,13 @@
-/** Leases: grant, list, describe, renew, revoke. An item gets one by `?lease=` of its put. */
+/** Leases: grant, list, describe, renew, revoke. A put attaches its item to one with `?lease=`. */
 
 import * as z from "zod";
 import { err, latin1Text, leaseText, ok } from "../../base/mod.ts";
-import { type Lease, REFUSALS, type Service } from "../../service/mod.ts";
+import { type Lease, REFUSALS } from "../../service/mod.ts";
 import type { Lease as LeaseJson } from "../../wire/mod.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { JsonWriter } from "../http/json_bytes.ts";
-import { jsonResponse, REPLAYED, type Response } from "../http/response.ts";
+import { jsonWithArray } from "../http/json_bytes.ts";
+import { JSON_HEADERS, jsonResponse, REPLAYED } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -80,9 +80,9 @@ export const leaseRoutes: readonly Route[] = [
       const listed = await service.leases.list(caller, options);
       if (!listed.ok) return listed;
       const { revision, leases } = listed.value;
-      return ok(
-        await longResponse(service, { revision }, ["leases", leases.values().map(fieldsOf)]),
-      );
+      const all = leases.values().map(fieldsOf);
+      const body = await jsonWithArray(service, { revision }, ["leases", all]);
+      return ok({ status: 200, headers: JSON_HEADERS, body });
     },
   }),
   defineRoute({
@@ -115,7 +115,9 @@ export const leaseRoutes: readonly Route[] = [
       if (lease === null) return err(REFUSALS.leaseMissing);
       const fields = { revision, ...fieldsOf(lease), remainingMs: Math.floor(lease.remainingMs) };
       if (!withKeys) return ok(jsonResponse(fields));
-      return ok(await longResponse(service, fields, ["items", lease.keys.map((key) => ({ key }))]));
+      const items = lease.keys.map((key) => ({ key }));
+      const body = await jsonWithArray(service, fields, ["items", items]);
+      return ok({ status: 200, headers: JSON_HEADERS, body });
     },
   }),
   jsonRoute({
@@ -159,24 +161,6 @@ export const leaseRoutes: readonly Route[] = [
   }),
 ];
 
-type Fields = Record<string, unknown>;
-
 function fieldsOf({ id, ttlMs, expiresMs }: Lease): LeaseJson {
   return { id: leaseText(id), ttlMs, expiresMs };
-}
-
-/** Writes `fields`, and a list that may be so long that other requests must be served in between. */
-async function longResponse(
-  service: Service,
-  fields: Fields,
-  [name, objects]: readonly [string, Iterable<Fields>],
-): Promise<Response> {
-  const writer = new JsonWriter(service).raw(`${JSON.stringify(fields).slice(0, -1)},"${name}":[`);
-  let separator = "";
-  for (const object of objects) {
-    await writer.raw(separator).object(object);
-    separator = ",";
-  }
-  const body = await writer.raw("]}\n").finish();
-  return { status: 200, headers: { "Content-Type": "application/json" }, body };
 }

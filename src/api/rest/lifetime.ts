@@ -28,7 +28,7 @@ export const expiresHeader: ParameterDocs = {
   },
 };
 
-/** A write that names a lease can fail with these. */
+/** The errors that a write with a lease can report. */
 export const LEASE_ERRORS = ["leaseMissing", "leaseLimit", "upgradeIncomplete"] as const;
 
 export function leaseParameter(what: string): ParameterDoc {
@@ -40,7 +40,7 @@ export function leaseParameter(what: string): ParameterDoc {
 }
 
 const SECONDS = /^[0-9]{1,9}(?:\.[0-9]{1,3})?$/;
-/** A number holds integers of up to 15 digits exactly. */
+/** Milliseconds since 1970, with at most 15 digits so that the number is exact. */
 const TIME = /^[1-9][0-9]{0,14}$/;
 
 export function lifetimeOf(

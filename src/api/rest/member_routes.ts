@@ -31,7 +31,7 @@ const removed = { name: text, isComplete: z.boolean(), voters: z.array(text) };
 
 const name = required(anyText("The name of the member.", "host4"), "the name of the member");
 
-// The service refuses these two if they are missing or invalid, and says what it allows.
+// The service itself validates `count` and `to`, so that its errors can say what is allowed.
 const count: QueryParameter<number> = {
   ...textParameter("How many nodes it admits.", "2"),
   required: true,
@@ -194,7 +194,7 @@ function watch({ method }: Request, service: Service, caller: Caller): Response 
     async next() {
       const update = await opened.value.next();
       if (update === null) return null;
-      // A comment shows the client and proxies that the connection is alive.
+      // An empty SSE comment shows the client and proxies that the connection is alive.
       return utf8(
         update === "unchanged" ? ":\n\n" : `event: members\ndata: ${jsonText(update)}\n\n`,
       );

@@ -8,12 +8,12 @@ import { type ParameterDoc, textParameter } from "../http/route.ts";
 import { type Parameters, quote } from "../http/target.ts";
 
 const SECONDS = /^[0-9]{1,6}(?:\.[0-9]{1,3})?$/;
-/** A number holds integers of up to 15 digits exactly. */
+/** A revision above 0, with at most 15 digits so that the number is exact. */
 export const REVISION = /^[1-9][0-9]{0,14}$/;
 
 type ParseText<T> = (text: string, name: string) => Parsed<T>;
 
-/** Its value is undefined if the request lacks it. */
+/** An optional query parameter. Its value is undefined if the request lacks it. */
 export function optional<T>(doc: ParameterDoc, parse: ParseText<T>): QueryParameter<T | undefined> {
   return {
     ...doc,
@@ -24,7 +24,7 @@ export function optional<T>(doc: ParameterDoc, parse: ParseText<T>): QueryParame
   };
 }
 
-/** A request that lacks it is refused, and told its `meaning`. */
+/** Makes a parameter required. The error for a missing parameter explains it with `meaning`. */
 export function required<T>(
   { parse, ...doc }: QueryParameter<T | undefined>,
   meaning: string,
@@ -47,7 +47,7 @@ export function anyText(description: string, example: string): QueryParameter<st
   return optional(textParameter(description, example), (text) => ok(text));
 }
 
-/** Its value is the first of `values` if the request lacks it. */
+/** A query parameter with two allowed values, of which the first is the default. */
 export function choice<const T extends string>(
   description: string,
   values: readonly [usual: T, other: T],
@@ -64,7 +64,7 @@ export function choice<const T extends string>(
   };
 }
 
-/** Its value is false if the request lacks it. */
+/** A query parameter that is `true` or `false`, and false by default. */
 export function flag(description: string): QueryParameter<boolean> {
   return {
     description,
@@ -79,7 +79,7 @@ export function flag(description: string): QueryParameter<boolean> {
   };
 }
 
-/** Bytes as UTF-8 text, or as base64url in the parameter that has the same name with `64`. */
+/** A parameter with bytes, given as UTF-8 text in `NAME` or as base64url in `NAME64`. */
 export function bytes(
   description: string,
   example: string,
@@ -87,7 +87,7 @@ export function bytes(
   return { ...textParameter(description, example), parse: bytesOf };
 }
 
-/** The other form of {@link bytes}, or of the key in the path. Its value is reported there. */
+/** Declares the `NAME64` form of a key or of a bytes parameter, whose own parser reads it. */
 export function base64url(name: string, example: string): QueryParameter<void> {
   return {
     description: `${name} in base64url, for bytes that are no text; excludes ${name}.`,
@@ -140,7 +140,7 @@ export const timeout: QueryParameter<RequestOptions> = {
   parse: (parameters, _name, service) => timeoutOf(parameters, service),
 };
 
-/** `?timeout=` in seconds, fractions allowed. */
+/** Parses `?timeout=`, which is in seconds and may have a fraction. */
 export function timeoutOf(parameters: Parameters, service: Service): Parsed<RequestOptions> {
   const text = parameters.get("timeout");
   if (text === undefined) return ok({});
@@ -150,8 +150,9 @@ export function timeoutOf(parameters: Parameters, service: Service): Parsed<Requ
 }
 
 /**
- * With this header, an administrative change says what its caller knew. It is no query parameter,
- * because nodes of earlier versions refuse those that they do not know.
+ * The header `Keva-As-Of` says which state the caller of an administrative change has seen, so that
+ * a late request cannot undo newer changes. It is not a query parameter, because older nodes refuse
+ * unknown parameters.
  */
 export const asOfHeader: HeaderParameters = {
   "Keva-As-Of": {

@@ -7,7 +7,7 @@ import { jsonRoute, smallBody } from "../http/define_route.ts";
 import { READ_ERRORS, RECORD_ERRORS, type Route, textParameter } from "../http/route.ts";
 import { anyText, asOfHeader, required } from "./parameters.ts";
 
-/** This is enough for the longest rule, with every character escaped. */
+/** The size limit of request bodies. It fits the longest rule, with every character escaped. */
 const BODY_BYTES_MAX = 16 * 1024;
 
 const questionSchema = z.lazy(() => {

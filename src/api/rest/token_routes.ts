@@ -170,7 +170,7 @@ export const tokenRoutes: readonly Route[] = [
   }),
 ];
 
-/** Nothing else may reveal the text of a token. */
+/** Converts the token from a `Secret` to text, for the one response that may contain it. */
 function revealToken(created: NewToken): Omit<NewToken, "token"> & { readonly token: string } {
   return { ...created, token: created.token.reveal() };
 }

@@ -1,8 +1,19 @@
 /**
- * Converts a transaction in JSON to a request of the service. An error names the place in the JSON.
+ * The JSON of a transaction, and its conversion to a request of the service. Bytes are text, or base64
+ * in a field of the same name with `Base64`, as in responses. Errors name the invalid field.
  */
 
-import { EMPTY, err, ok, parseLeaseText, type Result, utf8 } from "../../base/mod.ts";
+import * as z from "zod";
+import {
+  EMPTY,
+  err,
+  fromBase64,
+  limits,
+  ok,
+  parseLeaseText,
+  type Result,
+  utf8,
+} from "../../base/mod.ts";
 import {
   checkOperationCount,
   type KeyCheck,
@@ -11,9 +22,60 @@ import {
   type TransactRequest,
 } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { type JsonCheck, type JsonStep, transactionSchema } from "./txn_schema.ts";
 
-/** The schema describes some errors at great length. */
+/** Base64 is checked when it is decoded, because Zod's own check takes much longer. */
+const base64 = z.string().meta({ format: "base64", contentEncoding: "base64" });
+
+const key = () => ({ key: z.string().optional(), keyBase64: base64.optional() });
+const value = () => ({ value: z.string().optional(), valueBase64: base64.optional() });
+/** Numbers above 2^53 have to be text, because JSON numbers are not exact there. */
+const number = () => z.union([z.int(), z.string().regex(/^-?[0-9]{1,19}$/)]);
+
+const checkSchema = () =>
+  z.discriminatedUnion("check", [
+    z.strictObject({ check: z.literal("revision"), ...key(), revision: z.int().min(0) }),
+    z.strictObject({ check: z.literal("exists"), ...key() }),
+    z.strictObject({ check: z.literal("absent"), ...key() }),
+    z.strictObject({ check: z.literal("value"), ...key(), ...value() }),
+  ]);
+
+const stepSchema = () =>
+  z.discriminatedUnion("op", [
+    z.strictObject({ op: z.literal("get"), ...key() }),
+    z.strictObject({
+      op: z.literal("put"),
+      ...key(),
+      ...value(),
+      contentType: z.string().default(""),
+      ttl: z.number().min(0.001).max(limits.ttlMsMax / 1000).optional(),
+      lease: z.string().optional(),
+    }),
+    z.strictObject({ op: z.literal("delete"), ...key() }),
+    z.strictObject({
+      op: z.literal("delete-range"),
+      prefix: z.string().optional(),
+      prefixBase64: base64.optional(),
+      start: z.string().optional(),
+      startBase64: base64.optional(),
+      end: z.string().optional(),
+      endBase64: base64.optional(),
+    }),
+    z.strictObject({ op: z.enum(["sum", "min", "max"]), ...key(), value: number() }),
+    z.strictObject({ op: z.literal("append"), ...key(), ...value() }),
+  ]);
+
+export const transactionSchema = z.lazy(() =>
+  z.strictObject({
+    checks: z.array(checkSchema()).default([]),
+    then: z.array(stepSchema()).default([]),
+    else: z.array(stepSchema()).default([]),
+  })
+);
+
+type JsonCheck = z.infer<ReturnType<typeof checkSchema>>;
+type JsonStep = z.infer<ReturnType<typeof stepSchema>>;
+
+/** Error details are cut to this length, because some of Zod's messages are very long. */
 const DETAIL_CHARS_MAX = 300;
 
 /** Thrown while a field is decoded, and caught in this file. */
@@ -42,10 +104,7 @@ export function transactRequest(json: unknown): Result<TransactRequest, HttpErro
   }
 }
 
-/**
- * The number of checks and steps. It is checked first, because the schema takes long for many of
- * them.
- */
+/** Counts checks and steps before validation, because Zod is slow on very long lists. */
 function countOf(json: unknown): number {
   if (typeof json !== "object" || json === null) return 0;
   const lists = ["checks", "then", "else"].map((name) => (json as Fields)[name]);
@@ -111,7 +170,7 @@ function lifetimeOf({ ttl, lease }: Extract<JsonStep, { op: "put" }>): { lifetim
   return { lifetime: { lease: id } };
 }
 
-/** To delete every key, a client must send an empty prefix: a step without a range is a mistake. */
+/** Decodes a `delete-range` step. Deleting every key takes an explicit empty prefix, for safety. */
 function rangeOf(step: Fields): StepRequest {
   const prefix = optionalBytes(step, "prefix");
   const start = optionalBytes(step, "start");
@@ -139,22 +198,15 @@ function optionalBytes(fields: Fields, name: string): Uint8Array | undefined {
   if (text !== undefined && encoded !== undefined) {
     throw new InvalidField(`${name} and ${name}Base64 exclude each other.`);
   }
-  if (typeof text === "string") return textBytes(text, name);
-  return typeof encoded === "string" ? base64Bytes(encoded, name) : undefined;
-}
-
-function base64Bytes(encoded: string, name: string): Uint8Array {
-  try {
-    return Uint8Array.fromBase64(encoded);
-  } catch {
-    throw new InvalidField(`${name}Base64 is not base64.`);
+  if (typeof text === "string") {
+    // A lone surrogate cannot be encoded as UTF-8: the key would silently become another one.
+    if (!text.isWellFormed()) throw new InvalidField(`${name} is no well-formed text.`);
+    return utf8(text);
   }
-}
-
-function textBytes(text: string, name: string): Uint8Array {
-  // A lone surrogate cannot be encoded as UTF-8: the key would silently become another one.
-  if (!text.isWellFormed()) throw new InvalidField(`${name} is no well-formed text.`);
-  return utf8(text);
+  if (typeof encoded !== "string") return undefined;
+  const bytes = fromBase64(encoded);
+  if (bytes === undefined) throw new InvalidField(`${name}Base64 is not base64.`);
+  return bytes;
 }
 
 function placeOf(path: readonly PropertyKey[]): string {

@@ -9,8 +9,8 @@ import type { Service, StepResult, TransactAnswer } from "../../service/mod.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
-import { JsonWriter } from "../http/json_bytes.ts";
-import { REPLAYED, type Response } from "../http/response.ts";
+import { jsonWithArray } from "../http/json_bytes.ts";
+import { JSON_HEADERS, REPLAYED, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -22,8 +22,7 @@ import {
 import { checkContentHeaders } from "./key_routes.ts";
 import { LEASE_ERRORS } from "./lifetime.ts";
 import { timeout } from "./parameters.ts";
-import { transactRequest } from "./txn_body.ts";
-import { transactionSchema } from "./txn_schema.ts";
+import { transactionSchema, transactRequest } from "./txn_body.ts";
 
 const count = z.int().min(0);
 
@@ -93,15 +92,10 @@ async function transactionResponse(
   service: Service,
 ): Promise<Response> {
   const branch = failedCheck === null ? { branch: "then" } : { branch: "else", failedCheck };
-  const start = JSON.stringify({ done: "true", revision, ...branch }).slice(0, -1);
-  const writer = new JsonWriter(service).raw(`${start},"results":[`);
-  for (const [position, result] of results.entries()) {
-    if (position > 0) writer.raw(",");
-    await writer.object(fieldsOf(result));
-  }
-  const body = await writer.raw("]}\n").finish();
+  const fields = { done: "true", revision, ...branch };
+  const body = await jsonWithArray(service, fields, ["results", results.map(fieldsOf)]);
   const headers = {
-    "Content-Type": "application/json",
+    ...JSON_HEADERS,
     "Keva-Revision": String(revision),
     ...replayed === true && { [REPLAYED]: "true" },
   };
@@ -113,8 +107,7 @@ function fieldsOf(result: StepResult): Record<string, unknown> {
     case "got": {
       if (result.item === null) return { found: false };
       const { revision, contentType, value, expiresMs } = result.item;
-      const expires = expiresMs === undefined ? {} : { expiresMs };
-      return { found: true, revision, contentType, ...expires, value };
+      return { found: true, revision, contentType, expiresMs, value };
     }
     case "changed":
       return { existed: result.existed };

@@ -47,7 +47,7 @@ export const watchRoute: Route = defineRoute({
   permission: "watch",
   query: {
     ...prefixParameters,
-    // It is checked only if there is no Last-Event-ID, which takes its place.
+    // `from` is validated later, and only if no Last-Event-ID overrides it.
     from: optional({
       description: "Begin with the changes of this revision.",
       schema: { type: "integer", minimum: 1 },
@@ -71,7 +71,8 @@ export const watchRoute: Route = defineRoute({
     if (!after.ok) return after;
     const resumes = lastEventId !== null;
     const watch = { prefix, initial, after: after.value, resumes, consistency };
-    // A client without an id reconnects to the same URL. With `from` in it, it would miss the items.
+    // A client without an event id reconnects to the same URL, and `from` would then skip the
+    // items.
     const idBeforeItems = from === undefined ? "" : "0";
     const stream = new EventStream({ service, caller, request: watch, idBeforeItems });
     const waits = waitsForLeader(request);
@@ -87,8 +88,7 @@ export const watchRoute: Route = defineRoute({
 /** Makes a browser reconnect after 1 s; its default is 3 s. */
 const RETRY_LINE = "retry: 1000\n";
 /**
- * How often a watch tries to begin while there is no leader. One attempt takes up to a request
- * timeout.
+ * How often a watch tries to start without a leader. Each attempt takes up to a request timeout.
  */
 const WAITS_MAX = 2;
 const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
@@ -107,7 +107,9 @@ type EventStreamOptions = {
   readonly service: Service;
   readonly caller: Caller;
   readonly request: WatchRequest;
-  /** The id of the `reset` before the initial items; see above. */
+  /**
+   * The event id of the `reset` before the initial items. An empty id clears the client's last id.
+   */
   readonly idBeforeItems: string;
 };
 
@@ -123,12 +125,12 @@ class EventStream implements ResponseStream {
     this.#options = options;
   }
 
-  /** The position of a watch that has begun. */
+  /** The revision that the watch has reached, or 0 if it has not started. */
   get revision(): number {
     return this.#watch?.revision ?? 0;
   }
 
-  /** Why the watch cannot begin, or null. */
+  /** Starts the watch. Returns an error if it cannot start, or null. */
   async begin(timeout: { readonly timeoutMs?: number } = {}): Promise<ServiceError | null> {
     const { service, caller, request } = this.#options;
     const watch = await service.watch(caller, request, timeout);
@@ -180,7 +182,8 @@ class EventStream implements ResponseStream {
   }
 
   /**
-   * An event that gives the client the id of the beginning, or clears its id before initial items.
+   * The first event, which gives the client an id to resume from, or clears it before initial
+   * items.
    */
   #opening(): WatchEvent | null {
     const { initial, after } = this.#options.request;
@@ -221,7 +224,7 @@ function dataOf(event: WatchEvent): Record<string, unknown> {
   }
 }
 
-/** The line is empty for an event after which a watch cannot resume. */
+/** The `id:` line of an event, or nothing if a watch cannot resume after this event. */
 function idLine(event: WatchEvent): string {
   if (event.kind === "closed") return "";
   if (event.kind !== "put" && event.kind !== "delete") return `id: ${event.revision}\n`;
@@ -232,7 +235,7 @@ function idText({ revision, position }: Cursor): string {
   return position === Infinity ? `${revision}` : `${revision}.${position}`;
 }
 
-/** `from` is the first revision whose changes are sent. */
+/** Converts `?from=`, the first revision whose changes are sent, to a cursor. */
 function startOf(from: string | undefined): Parsed<Cursor | undefined> {
   if (from === undefined) return ok(undefined);
   if (!REVISION.test(from)) {

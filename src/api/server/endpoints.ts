@@ -5,7 +5,7 @@ import { dkvMethods } from "../dkv/methods.ts";
 import { etcdGateway, etcdMethods } from "../etcd/endpoints.ts";
 import { healthMethods } from "../grpc/health.ts";
 import { mokvMethods } from "../mokv/methods.ts";
-import { pageEndpoints } from "../page/endpoints.ts";
+import { pageEndpoints } from "../page/files.ts";
 import type { SpecialPaths } from "../http/limits.ts";
 import type { Endpoint } from "../http/route.ts";
 import { routes } from "./routes.ts";

@@ -1,6 +1,9 @@
 /**
  * The HTTP API as a `fetch` function, without a connection, for programs that embed a node. The
  * client library uses it like the real `fetch`.
+ *
+ * `KevaNode.client()` is the normal `KevaClient` with this function. A second set of methods for
+ * embedded nodes would duplicate errors, watches and permissions.
  */
 
 import { type Log, utf8 } from "../../base/mod.ts";
@@ -36,7 +39,7 @@ export class InProcessHttp {
     if (this.#closed) throw notListening();
     const request = new Request(input, init);
     const { method, headers, signal } = request;
-    // Not from a `URL`, which would change keys that contain "..".
+    // The target is not parsed with `URL`, which would change keys that contain "..".
     const url = typeof input === "string" ? input : request.url;
     const target = utf8(url.replace(/^\w+:\/\/[^/]*/, ""));
     const body = new Uint8Array(await request.arrayBuffer());
@@ -96,7 +99,7 @@ function contentOf(body: Answer["body"]): BodyInit | null {
   return typeof body === "string" ? body : body && body.slice() as BodyInit;
 }
 
-/** The error of Node's `fetch` for a refused connection. */
+/** Imitates the error that Node's `fetch` throws for a refused connection. */
 function notListening(): TypeError {
   const cause = Object.assign(new Error("the node has stopped"), { code: "ECONNREFUSED" });
   return new TypeError("fetch failed", { cause });

@@ -1,6 +1,7 @@
 /**
- * The HTTP server of a node that loads its data. It has no service, so it can give nothing away:
- * `/livez` succeeds, and every other request is refused in the form of its protocol.
+ * The HTTP server of a node whose start takes long, while it loads its data. It has no service, so
+ * it cannot reveal data: `/livez` succeeds, and every other request is refused in the format of its
+ * protocol.
  */
 
 import { limits } from "../../base/mod.ts";
@@ -14,10 +15,10 @@ import { REST, splitTarget } from "../http/target.ts";
 import { endpoints, specialPaths } from "./endpoints.ts";
 import { type HttpOptions, type HttpServer, serveConnections } from "./server.ts";
 
-/** Clients of all versions go to another node after this code. */
+/** The error uses the code `joining`, after which clients of all versions try another node. */
 const LOADING = refusal("joining", "The node has started, and is loading its data.");
 
-/** Rejects with a NetworkError if it cannot listen on `address`. */
+/** Starts the temporary server. Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveWhileLoading(
   options: Omit<HttpOptions, "service">,
 ): Promise<Pick<HttpServer, "drain">> {

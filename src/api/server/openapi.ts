@@ -10,7 +10,7 @@ import type { JsonSchema, ParameterDoc, ParameterDocs, Route } from "../http/rou
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Of the API, as in its paths; not of the program. */
+/** The version of the API, as in `/v1/`. It is not the version of the program. */
 const VERSION = "1";
 /** Errors that every route can report. */
 const EVERYWHERE: readonly ErrorCode[] = [
@@ -116,7 +116,7 @@ function successes({ responses }: Route): Json {
   );
 }
 
-/** By status, with the titles of all errors that have it. */
+/** The error responses of a route by status, each with the titles of its errors. */
 function problems({ problem, errors }: Route, codes: readonly ErrorCode[]): Json {
   const titles = new Map<number, Set<string>>();
   for (const code of codes) {

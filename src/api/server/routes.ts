@@ -68,7 +68,7 @@ export const routes: readonly Route[] = [
   ...dkvRoutes,
 ];
 
-/** Made at the first request, because most nodes are never asked for it. */
+/** The OpenAPI document. It is built at the first request, because most nodes never need it. */
 let document: Response | null = null;
 
 function describeApi(): Response {
@@ -77,7 +77,7 @@ function describeApi(): Response {
 }
 
 function describe(request: Request): Response {
-  // Browsers name both types of HTML. Java's HttpURLConnection names text/html for every request.
+  // Browsers are recognised by XHTML, because Java's HttpURLConnection also accepts text/html.
   if (new Accept(request.header("accept")).names("application/xhtml+xml")) return redirectToPage();
   const lines = routes.map(({ method, path, summary }) =>
     `  ${method.padEnd(6)} ${path.padEnd(24)}  ${summary}`

@@ -47,7 +47,7 @@ export type HttpOptions = {
 };
 
 export type HttpServer = {
-  /** Has the actual port if the requested one was 0. */
+  /** The listening address, with the actual port if port 0 was requested. */
   readonly address: Address;
   readonly counters: HttpCounters;
   /**
@@ -68,7 +68,7 @@ type ConnectionOptions = Omit<HttpOptions, "service" | "limits"> & {
 };
 
 type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
-  /** Whether the node serves no clients although it runs. Do not call it after `drain`. */
+  /** Sets whether the running node is out of service for clients. Do not call it after `drain`. */
   setOutage(isOut: boolean): void;
 };
 
@@ -77,7 +77,7 @@ type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
  * more expensive. A timeout can take effect this much too late, but never too early.
  */
 const SWEEP_INTERVAL_MS = 250;
-/** A sweep that is so late shows that the process has not run. */
+/** If a sweep comes this much too late, the process must have been paused. */
 const PAUSE_MS = 1_000;
 
 /**
@@ -86,12 +86,14 @@ const PAUSE_MS = 1_000;
  * executed.
  */
 const DRAIN_GRACE_MS = 200;
-/** The grace passes in steps, so that a pause of this process cannot use it up while requests wait. */
+/** The grace period is slept in steps, so that one pause of the process cannot use it all up. */
 const DRAIN_STEP_MS = 20;
-/** The runtime looks at its sockets at least every 61 turns, and accepting takes some more. */
+/**
+ * Event loop turns that suffice to accept a connection. The runtime polls sockets every 61 turns.
+ */
 const ACCEPT_TURNS = 128;
 
-/** Rejects with a NetworkError if it cannot listen on `address`. */
+/** Starts the server for clients. Rejects with a NetworkError if it cannot listen on `address`. */
 export async function serveHttp(options: HttpOptions): Promise<HttpServer> {
   const { log, service } = options;
   const limits = httpLimits(service.valueBytesMax, options.limits ?? {});
@@ -155,8 +157,8 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
   return {
     address: listener.address,
     setOutage(isOut: boolean): void {
-      // Idle connections stay open: their next request is refused safely, while it would be lost if it
-      // were on its way when they are closed.
+      // Idle connections stay open. Closing one could lose a request that is on its way, whereas an
+      // open one refuses the request with a clear error.
       context.draining = isOut;
       if (isOut) connections.endStreams();
     },
@@ -235,7 +237,7 @@ class Connections {
     if (this.#whenEmpty !== null) this.#closeIdle();
   }
 
-  /** From now on, new connections get a refusal. */
+  /** Ends all streams, and refuses new connections from now on. */
   refuse(): void {
     this.#isRefusing = true;
     this.endStreams();
