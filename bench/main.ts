@@ -3,7 +3,6 @@
 import { existsSync } from "node:fs";
 import { buildBinary, isSingleBinary } from "../tools/build.ts";
 import { orUsage } from "../tools/command_line.ts";
-import { ROOT } from "../tools/paths.ts";
 import { BINARY } from "../tests/e2e/support/cluster.ts";
 import { etcdKind } from "./etcd/target.ts";
 import { floorKind } from "./floor/target.ts";
