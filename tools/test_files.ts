@@ -21,7 +21,6 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
   "tests/embedding/newest_deno_test.ts": 80,
   "tests/e2e/members_test.ts": 80,
   "tests/e2e/tls_test.ts": 80,
-  "tests/e2e/deno_kv_test.ts": 70,
   "tests/e2e/expiry_test.ts": 70,
   "tests/e2e/damage_test.ts": 60,
   "tests/e2e/drain_test.ts": 60,
@@ -47,7 +46,7 @@ export const LONG_FILES: Readonly<Record<string, number>> = {
 const END_TO_END_SECONDS = 25;
 const UNIT_SECONDS = 1;
 /** The end-to-end files that `deno task test` runs. Other short tests cover every protocol. */
-const SHORT_END_TO_END = ["reads", "majority", "init", "etcdctl", "dkv", "distkv"]
+const SHORT_END_TO_END = ["reads", "majority", "leader_kills", "init", "etcdctl", "dkv", "distkv"]
   .map((name) => `${END_TO_END}${name}_test.ts`);
 /** `deno task test` runs it, although it is long. */
 const NEW_SEEDS = "tests/sim/new_seeds_test.ts";
