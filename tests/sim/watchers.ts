@@ -193,7 +193,11 @@ class Watcher {
     if (session.over) return;
     if (!opened.ok) {
       // A node that has confirmed a read knows all cursors of the other nodes.
-      assert.notEqual(opened.error.code, "parameterInvalid", `${this.name}, after ${after}`);
+      assert.notEqual(
+        opened.error.code,
+        "parameterInvalid",
+        `${this.name} cannot resume after ${JSON.stringify(after)}`,
+      );
       return;
     }
     session.watch = opened.value;

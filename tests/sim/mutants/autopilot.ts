@@ -13,6 +13,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("autopilot/founding.ts"),
     find: 'if (promise !== "" && promise !== claim) {',
     replace: "if (false) {",
+    expects: /a second cluster was founded/,
   },
   {
     name: "autopilot-majority-founds",
@@ -27,6 +28,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
         const isEmpty = survey.found.every(({ holds }) => holds === "nothing");
         if (isEmpty) return await volume.update({ stage: "founding" });
       }`,
+    expects: /a second cluster was founded/,
   },
   {
     name: "autopilot-one-voter-serves",
@@ -34,6 +36,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("node/outage.ts"),
     find: "!node.needsTwoVoters",
     replace: "true",
+    expects: /one voter took a write/,
   },
   {
     name: "quota-forgotten-by-snapshots",
@@ -41,6 +44,7 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: ">= ACTIONS_LEVEL;\n    this.#followQuota();",
     replace: ">= ACTIONS_LEVEL;",
+    expects: /disagrees about entry/,
   },
   {
     name: "autopilot-half-discarded-data",
@@ -48,5 +52,6 @@ export const AUTOPILOT_MUTANTS: readonly Mutant[] = [
     ...of("autopilot/volume.ts"),
     find: 'this.#state.stage !== "joining" || ',
     replace: "true || ",
+    expects: /has not joined its cluster yet/,
   },
 ];

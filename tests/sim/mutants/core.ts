@@ -13,6 +13,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("quorum.ts"),
     find: "Math.floor(voters / 2) + 1",
     replace: "Math.ceil(voters / 2)",
+    expects: /commits .* durable on/,
   },
   {
     name: "commits-what-it-lacks",
@@ -20,6 +21,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "core.commitTo(Math.min(message.commit, matched));",
     replace: "core.commitTo(message.commit);",
+    expects: /invariant R8 broken: commit/,
   },
   {
     name: "heartbeat-commit-unmatched",
@@ -27,6 +29,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "commit: Math.min(progress.matched, core.commit),",
     replace: "commit: core.commit,",
+    expects: /acknowledged entries were lost/,
   },
   {
     name: "snapshot-accepted-before-write",
@@ -34,6 +37,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot.ts"),
     find: "core.sendAfterWrite.push({",
     replace: "core.send.push({",
+    expects: /not durable/,
   },
   {
     name: "hard-state-without-entries-lost",
@@ -41,6 +45,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: "const hard = core.hardDirty ? core.takeHard() : null;",
     replace: "const hard = core.hardDirty && core.log.hasUnwritten ? core.takeHard() : null;",
+    expects: /is not on its way to disk/,
   },
   {
     name: "logs-compared-by-length",
@@ -49,6 +54,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     find:
       "return other.term > last.term || (other.term === last.term && other.index >= last.index);",
     replace: "return other.index >= last.index;",
+    expects: /leader completeness/,
   },
   {
     name: "second-vote-in-a-term",
@@ -56,6 +62,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: ": core.vote === from || (core.vote === null && core.leader === null);",
     replace: ": true;",
+    expects: /second vote in term/,
   },
   {
     name: "old-terms-taken-for-current",
@@ -63,6 +70,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: "if (term >= core.term) return true;",
     replace: "if (term >= core.term - 1) return true;",
+    expects: /both .* lead in term/,
   },
   {
     name: "election-without-pre-vote",
@@ -70,6 +78,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "campaign(core, { pre: true, transfer: false });",
     replace: "campaign(core, { pre: false, transfer: false });",
+    expects: /lost its office/,
   },
   {
     name: "vote-despite-leader",
@@ -77,6 +86,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "return core.leader !== null && core.ticksQuiet < core.options.electionTicks;",
     replace: "return false;",
+    expects: /lost its office/,
   },
   {
     name: "leads-without-a-majority",
@@ -84,6 +94,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "if (!reachesMajority(core, leadership)) core.becomeFollower(core.term, null);",
     replace: "reachesMajority(core, leadership);",
+    expects: /nobody takes over/,
   },
   {
     name: "known-entries-truncated",
@@ -91,6 +102,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "if (known === entry.term) return;",
     replace: "",
+    expects: /not durable/,
   },
   {
     name: "stable-survives-truncation",
@@ -98,6 +110,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("log.ts"),
     find: "this.#stable = Math.min(this.#stable, index - 1);",
     replace: "",
+    expects: /pointers out of order/,
   },
   {
     name: "snapshot-truncation-not-stored",
@@ -105,6 +118,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("log.ts"),
     find: "if (this.#written > previous) this.#truncatedFrom = previous + 1;",
     replace: "",
+    expects: /the disk will hold/,
   },
   {
     name: "old-snapshot-installed",
@@ -112,6 +126,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot.ts"),
     find: "if (position.index > core.commit)",
     replace: "if (position.index > core.snapshot.position.index)",
+    expects: /invariant R8 broken: old snapshot/,
   },
   {
     name: "entries-after-snapshot-dropped",
@@ -119,13 +134,15 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("core.ts"),
     find: "if (this.log.matches(position)) {",
     replace: "if (this.log.matches(position) && this.log.last.index === position.index) {",
+    expects: /truncates .* which is committed/,
   },
   {
-    name: "own-snapshot-not-marked",
+    name: "own-snapshot-not-referenced",
     story: "The log on disk does not get the new start after the node's own snapshot.",
     ...of("snapshot.ts"),
     find: "core.snapshot = core.snapshotToStore = snapshot;",
     replace: "core.snapshot = snapshot;",
+    expects: /the disk will hold/,
   },
   {
     name: "truncated-membership-kept",
@@ -133,6 +150,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("core.ts"),
     find: "this.memberships.truncate(index);",
     replace: "",
+    expects: /acts on .* its log says/,
   },
   {
     name: "second-change-before-commit",
@@ -140,6 +158,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: 'if (core.memberships.index > core.commit) return err("pending");',
     replace: "",
+    expects: /makes change .* over another/,
   },
   {
     name: "change-before-own-commit",
@@ -147,6 +166,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: 'if (!core.committedInOwnTerm) return err("notReady");',
     replace: "",
+    expects: /changes members before its first commit/,
   },
   {
     name: "two-voters-changed-at-once",
@@ -154,6 +174,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("membership.ts"),
     find: "if (added + removed > 1)",
     replace: "if (added + removed > 2)",
+    expects: /an illegal change/,
   },
   {
     name: "snapshot-with-newest-membership",
@@ -161,6 +182,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: "membership = this.#core.memberships.at(index)",
     replace: "membership = this.#core.memberships.current",
+    expects: /snapshot .* is not/,
   },
   {
     name: "leads-after-its-removal",
@@ -168,6 +190,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "if (removed) {",
     replace: "if (removed && core.halted !== null) {",
+    expects: /is no voter after/,
   },
   {
     name: "asking-counts-for-all-reads",
@@ -175,6 +198,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "id === self || id === asker",
     replace: "id === self || reads.asked.has(id)",
+    expects: /stale read/,
   },
   {
     name: "appends-without-flow-control",
@@ -182,6 +206,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("progress.ts"),
     find: "return this.#inFlight.length < limits.inflightAppendsMax &&",
     replace: "return this.#inFlight.length >= 0 &&",
+    expects: /bytes in flight/,
   },
   {
     name: "probe-without-entries",
@@ -189,6 +214,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "new Progress(core.log.last.index)",
     replace: "new Progress(core.log.last.index + 1)",
+    expects: /liveness.* lacks entries/,
   },
   {
     name: "removed-voter-never-stands",
@@ -196,6 +222,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("core.ts"),
     find: "return this.memberships.since(this.#commit).some((one) => this.#votesIn(one));",
     replace: "return this.isVoter;",
+    expects: /liveness.* no leader/,
   },
   {
     name: "transfer-needs-fresh-contact",
@@ -203,6 +230,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("transfer.ts"),
     find: "isHeard(core.options.electionTicks)",
     replace: "isHeard(1)",
+    expects: /hands over: false/,
   },
   {
     name: "snapshot-answer-not-repeated",
@@ -210,6 +238,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: 'if (progress.mode === "snapshot") askPosition(core, id);\n      else if',
     replace: "if",
+    expects: /liveness.* lacks entries/,
   },
   {
     name: "full-pipeline-never-revived",
@@ -217,6 +246,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "if (core.log.term(progress.next - 1) === undefined) progress.lost();",
     replace: "if (core.log.term(progress.next - 1) === undefined) return;",
+    expects: /liveness.* lacks entries/,
   },
   {
     name: "commit-told-during-snapshot",
@@ -224,6 +254,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "if (hasAll && progress.ready &&",
     replace: "if (progress.ready &&",
+    expects: /needs \w+ entries gets a snapshot/,
   },
   {
     name: "candidate-restarts-before-its-vote",
@@ -231,6 +262,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: " || isVoteBeingStored(core)",
     replace: "",
+    expects: /terms in \d+ ticks without faults/,
   },
   {
     name: "election-timeout-without-spread",
@@ -238,6 +270,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     ...of("core.ts"),
     find: "random.below(Math.floor(electionTicks * 0.6) + 1)",
     replace: "random.below(Math.max(1, Math.floor(electionTicks * 0.6)))",
+    expects: /a follower always waits/,
   },
   {
     name: "forks-are-not-contradictions",
@@ -265,5 +298,6 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     replace: "if (index >= 0) return true;",
     net: "tests/node/forks_test.ts",
     only: "the cluster has level",
+    expects: /it answers no read/,
   },
 ];

@@ -13,6 +13,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("kv/commands/transaction.ts"),
     find: "combineValues(draft.get(step.key), step)",
     replace: "combineValues(null, step)",
+    expects: /sums and keys differ/,
   },
   {
     name: "deno-stamp-of-earlier-entry",
@@ -20,6 +21,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("kv/commands/transaction.ts"),
     find: "versionstampOf(draft.revision)",
     replace: "versionstampOf(draft.revision - 1)",
+    expects: /wrong versionstamp/,
   },
   {
     name: "deno-step-at-level-1",
@@ -27,6 +29,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const level = requiredLevel(request);",
     replace: "const level = 1;",
+    expects: /was written at level 1/,
   },
   {
     name: "deno-stale-ranges",
@@ -34,6 +37,7 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const failed = await linearize(this.#replica, this.#commands.deadline());",
     replace: "const failed = null;",
+    expects: /a read of ranges has revision/,
   },
   {
     name: "deno-watch-misses-change",
@@ -41,5 +45,6 @@ export const DENO_KV_MUTANTS: readonly Mutant[] = [
     ...of("service/watch/key_watch.ts"),
     find: "(item?.revision ?? 0) !== this.#revisions[at]",
     replace: "this.#revisions[at] === undefined",
+    expects: /a watch is wrong about/,
   },
 ];

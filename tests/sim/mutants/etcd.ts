@@ -25,6 +25,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of(WATCHES, readsInSteps),
     find: "    if (this.#due.values().some(({ cursor }) => cursor.revision < revision)) return;\n",
     replace: "",
+    expects: /a watch at .* (gets .* events|is compacted to)/,
   },
   {
     name: "etcd-future-watch-gets-old-events",
@@ -32,6 +33,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of(WATCHES),
     find: "cursor.skipTo(batch.upTo);",
     replace: "cursor.moveTo(afterRevision(batch.upTo));",
+    expects: /gets an event of/,
   },
   {
     name: "etcd-future-watch-gets-old-progress",
@@ -39,6 +41,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of(WATCHES),
     find: "if (!isEarly) events.push(",
     replace: "events.push(",
+    expects: /gets the progress/,
   },
   {
     name: "etcd-unread-stream-loses-events",
@@ -50,6 +53,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "const query = {",
     replace:
       "if (cursor.position !== LOST_POSITION) cursor.skipTo(state.history.pastFloor);\nconst query = {",
+    expects: /events up to .* of the model/,
   },
   {
     name: "etcd-event-twice",
@@ -57,6 +61,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("kv/history/history.ts"),
     find: "const key = latin1Text(log.key(at));",
     replace: "const key = String(at);",
+    expects: /events up to .* of the model/,
   },
   {
     name: "etcd-compaction-loses-deletion",
@@ -65,6 +70,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     find: "changes = this.#permissions.filter(batch.changes);",
     replace:
       "changes = batch.changes.filter((one) => !one.deleted || one.revision !== state.compacted);",
+    expects: /events up to .* of the model/,
   },
   {
     name: "etcd-revision-differs-after-crash",
@@ -73,6 +79,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts", (swarm) => restarts(swarm) && swarm.expiring + swarm.watchers === 0),
     find: "new History(data.applied)",
     replace: "new History(0)",
+    expects: /has wrong items/,
   },
   {
     name: "etcd-revision-goes-back-after-crash",
@@ -80,6 +87,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("service/kv/actions.ts", restarts),
     find: "ok({ revision: present.revision, result: result.value })",
     replace: "ok({ revision: state.history.log.end && present.revision, result: result.value })",
+    expects: /is answered at .* was applied/,
   },
   {
     name: "etcd-paused-leader-reads",
@@ -87,6 +95,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("service/kv/actions.ts", ({ faults, nodes }) => nodes > 2 && faults.includes("pause")),
     find: 'if (options.consistency === "linearizable" || ',
     replace: 'if ((options.consistency === "linearizable" && replica.leader !== replica.id) || ',
+    expects: /is in the future|is answered at/,
   },
   {
     name: "etcd-revision-in-two-messages",
@@ -94,6 +103,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("api/etcd/watch.ts"),
     find: ": [changes];",
     replace: ": changes.map((change) => [change]);",
+    expects: /events up to .* of the model/,
   },
   {
     name: "etcd-old-count-is-present",
@@ -101,6 +111,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("kv/history/revision_view.ts"),
     find: " - Number(log.isCreation(at));",
     replace: ";",
+    expects: /has wrong items/,
   },
   {
     name: "etcd-late-expiry-ignores-renewal",
@@ -108,6 +119,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "(leases.get(id)?.expiresMs ?? Infinity) <= this.timeMs",
     replace: "leases.get(id) !== undefined",
+    expects: /the number of leases after/,
   },
   {
     name: "etcd-lease-never-ends",
@@ -115,6 +127,7 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     ...of("node/expirer.ts"),
     find: "leases.due(time.nowMs())",
     replace: "leases.due(state().timeMs)",
+    expects: /never: leases end/,
   },
   {
     name: "etcd-lease-at-level-1",
@@ -124,5 +137,6 @@ export const ETCD_MUTANTS: readonly Mutant[] = [
     suits: ({ etcdClients, oldNodes }) => etcdClients > 0 && oldNodes > 0,
     find: "(commands.hasLevel(ACTIONS_LEVEL)\n",
     replace: "(true\n",
+    expects: /but the cluster has level/,
   },
 ];

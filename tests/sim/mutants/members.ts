@@ -13,6 +13,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/admission.ts"),
     find: "invitations: [{ ...invitation, usedBy: { directory, host } }],",
     replace: "invitations: [],",
+    expects: /never: .* joins after invite/,
   },
   {
     name: "member-invitation-not-counted",
@@ -20,6 +21,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/changes.ts"),
     find: "count: (invitation.count ?? 1) - 1 };",
     replace: "count: invitation.count ?? 1 };",
+    expects: /has admitted another one/,
   },
   {
     name: "member-promoted-without-data",
@@ -27,6 +29,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/rules.ts"),
     find: ' === "voter" && ready.has(learner.id);',
     replace: ' === "voter";',
+    expects: /becomes a voter without any data/,
   },
   {
     name: "member-unbound-voter",
@@ -34,6 +37,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/rules.ts"),
     find: "const more = [...voters, learner];",
     replace: 'const more = [...voters, { ...learner, directory: "" }];',
+    expects: /never: one cluster of/,
   },
   {
     name: "member-learner-counts-for-majority",
@@ -41,6 +45,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("raft/replication.ts"),
     find: "const held = core.membership.voters.map(",
     replace: "const held = [...core.membership.voters, ...core.membership.learners].map(",
+    expects: /only the disks of/,
   },
   {
     name: "member-leaving-leader-continues",
@@ -48,6 +53,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/reconciler.ts"),
     find: "return input(() => raft.transfer(new Set(unfit)));",
     replace: "return;",
+    expects: /never: the end of the change/,
   },
   {
     name: "member-removed-node-continues",
@@ -55,6 +61,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/members.ts"),
     find: "if (clock.now() >= this.#haltAt) halt(registry.removal, { isPermanent: true });",
     replace: "",
+    expects: /never: the exit of the removed/,
   },
   {
     name: "member-gone-while-voter",
@@ -62,6 +69,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/rules.ts"),
     find: "if (!isVoter(membership, entry.id)) {",
     replace: "if (entry.id !== leader) {",
+    expects: /never: a healthy cluster/,
   },
   {
     name: "member-last-voter-removed",
@@ -69,6 +77,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/rules.ts"),
     find: "if (staying.length === 0) return ",
     replace: "if (staying.length === 0) return null && ",
+    expects: /all voters are leaving/,
   },
   {
     name: "member-change-on-old-registry",
@@ -76,6 +85,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("members/records.ts"),
     find: "checks: [registryIsAt(registry.revision), ...authors],",
     replace: "checks: [],",
+    expects: /has admitted another one/,
   },
   {
     name: "member-registry-not-stored",
@@ -83,6 +93,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("storage/side_files.ts"),
     find: "this.write(sideFileBytes(this.#hash, content))",
     replace: "Promise.resolve(ok())",
+    expects: /M4: only .* have stored/,
   },
   {
     name: "member-older-registry-taken",
@@ -90,5 +101,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     ...of("node/members/local_registry.ts"),
     find: "registry.revision > known.revision",
     replace: "registry.revision !== known.revision",
+    expects: /never: one cluster of/,
   },
 ];

@@ -22,8 +22,8 @@ export type Mutant = {
   readonly net: Harness | `tests/${string}_test.ts`;
   /** For a test file: only the tests whose names contain this text run. Default: all. */
   readonly only?: string;
-  /** The failure that the mistake must cause. Default: the failure of any check. */
-  readonly expects?: RegExp;
+  /** The failure that the mistake must cause. Any other failure does not count. */
+  readonly expects: RegExp;
   /** For a mistake that only few seeds of the simulator can show: which ones to try. Default: all. */
   readonly suits?: (swarm: Swarm) => boolean;
 };
@@ -39,5 +39,5 @@ const BROKEN_PROGRAM = /\b(TypeError|ReferenceError)\b/;
 
 /** Whether `failure` shows that a check has found the mistake of `mutant`. */
 export function isFound({ expects }: Pick<Mutant, "expects">, failure: string): boolean {
-  return !BROKEN_PROGRAM.test(failure) && (expects?.test(failure) ?? true);
+  return !BROKEN_PROGRAM.test(failure) && expects.test(failure);
 }

@@ -18,9 +18,13 @@ Deno.test("mutants: each has a unique name, and its source text exists once", ()
 });
 
 Deno.test("mutants: only the expected failure counts, and never a broken program", () => {
-  assert.ok(isFound({}, "Error: two leaders in term 3"));
   assert.ok(isFound({ expects: /two leaders/ }, "Error: two leaders in term 3"));
   assert.ok(!isFound({ expects: /two leaders/ }, "Error: a write is lost"));
-  assert.ok(!isFound({}, "n1 has stopped: TypeError: Cannot read properties of undefined"));
+  assert.ok(
+    !isFound(
+      { expects: /has stopped/ },
+      "n1 has stopped: TypeError: Cannot read properties of undefined",
+    ),
+  );
   assert.ok(!isFound({ expects: /x/ }, "ReferenceError: x is not defined"));
 });

@@ -15,6 +15,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "  if (index <= core.commit || core.log.term(index) !== core.term) return;",
     replace: "  if (index <= core.commit) return;",
+    expects: /R10: .* its own term begins at/,
   },
   {
     name: "leader-counts-itself-early",
@@ -22,6 +23,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "id === core.id ? core.log.stable :",
     replace: "id === core.id ? core.log.last.index :",
+    expects: /only the disks of/,
   },
   {
     name: "vote-before-write",
@@ -29,6 +31,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "  const outbox = granted ? core.sendAfterWrite : core.send;",
     replace: "  const outbox = core.send;",
+    expects: /votes for \w+, but its disk says/,
   },
   {
     name: "vote-forgotten",
@@ -37,6 +40,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     net: "core",
     find: "    this.#vote = recovered.hard.vote;",
     replace: "    this.#vote = null;",
+    expects: /forgot term \d+ or vote/,
   },
   {
     name: "vote-for-outdated-log",
@@ -44,6 +48,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("election.ts"),
     find: "  const granted = upToDate && free;",
     replace: "  const granted = free;",
+    expects: /leads with a log up to/,
   },
   {
     name: "accepted-before-write",
@@ -51,6 +56,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: '  core.sendAfterWrite.push({ kind: "accepted", ...reply, matched });',
     replace: '  core.send.push({ kind: "accepted", ...reply, matched });',
+    expects: /accepts up to .* but its disk ends/,
   },
   {
     name: "accepted-without-space",
@@ -58,6 +64,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("raft.ts"),
     find: 'one.kind !== "accepted" || one.matched <= to)',
     replace: 'one.kind !== "accepted" || one.matched <= core.commit)',
+    expects: /accepts up to .* but its disk ends/,
   },
   {
     name: "previous-entry-not-compared",
@@ -65,6 +72,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("replication.ts"),
     find: "  if (!core.log.matches(previous)) {",
     replace: "  if (previous.index > core.log.last.index) {",
+    expects: /has the state .* but/,
   },
   {
     name: "late-write-vouches",
@@ -73,6 +81,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     find:
       "      for (const write of this.#pending) write.last = Math.min(write.last, index - 1);\n",
     replace: "",
+    expects: /invariant R2 broken/,
   },
   {
     name: "contradicting-log-kept",
@@ -81,6 +90,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     net: "core",
     find: "    if (this.log.matches(position)) {\n      this.log.compact",
     replace: "    if (this.log.last.index >= position.index) {\n      this.log.compact",
+    expects: /log matching/,
   },
   {
     name: "read-without-round",
@@ -88,6 +98,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "    if (round > confirmedFor(core, leadership, id)) continue;\n",
     replace: "",
+    expects: /not linearizable/,
   },
   {
     name: "read-before-own-commit",
@@ -95,6 +106,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "  if (core.leadership && core.committedInOwnTerm) startRound",
     replace: "  if (core.leadership) startRound",
+    expects: /not linearizable|cannot resume/,
   },
   {
     name: "read-attempt-reused",
@@ -102,6 +114,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "  reads.attempt++;\n",
     replace: "  if (idle) reads.attempt++;\n",
+    expects: /not linearizable/,
   },
   {
     name: "read-joins-departed-batch",
@@ -109,6 +122,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ...of("reads.ts"),
     find: "through: reads.ticket,",
     replace: "through: reads.ticket + 1,",
+    expects: /not linearizable/,
   },
   {
     name: "old-echo-counts",
@@ -117,6 +131,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     net: "core",
     find: "  progress.round = response.round;",
     replace: "  progress.round = core.reads.round;",
+    expects: /stale read/,
   },
   {
     name: "closes-tcp-under-a-tls-write",

@@ -18,6 +18,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     const { term } = raft.status;
     raft.step({ kind: "accepted", from, to, term, matched: applied as Index });
     if (!this.#context.links.isBusy(from)) this`,
+    expects: /acknowledged entries were lost/,
   },
   {
     name: "forward-sent-again",
@@ -25,6 +26,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/pending_writes.ts"),
     find: "      settleAll(frame.submissions, failures.connectionLost(peer));",
     replace: "      for (const one of frame.submissions) this.putBack(one, peer);",
+    expects: /not linearizable/,
   },
   {
     name: "timeout-reported-as-failure",
@@ -32,6 +34,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/submission.ts"),
     find: 'timedOut: fixed("timeout", "unknown",',
     replace: 'timedOut: fixed("timeout", "none",',
+    expects: /not linearizable/,
   },
   {
     name: "own-proposals-given-up",
@@ -39,6 +42,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/writes/proposals.ts"),
     find: "(at, { term }) => at > entry.index && term < entry.term,",
     replace: "(at) => at > entry.index,",
+    expects: /transfers, and \d+ can have happened|not linearizable/,
   },
   {
     name: "answer-of-another-entry",
@@ -58,6 +62,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     replace: `    const proposal = this.#take(entry.index);
     if (proposal === undefined) return;
     const own = outcome !== null;`,
+    expects: /two transfers were number|not linearizable/,
   },
   {
     name: "skipped-outcome-reported-as-failure",
@@ -73,6 +78,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       !swarm.faults.includes("blackout") && swarm.faultEveryMs <= 2 * swarm.electionTimeoutMs &&
       swarm.snapshotEntries <= 20 && swarm.limits.logTailEntries <= 10 &&
       swarm.electionTimeoutMs <= 1_000,
+    expects: /can have happened|not linearizable/,
   },
   {
     name: "drained-without-the-others",
@@ -80,6 +86,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/cluster_view.ts"),
     find: "  return missing > 0 ?",
     replace: "  return missing > 1_000_000 ?",
+    expects: /is drained, but/,
   },
   {
     name: "majority-drained",
@@ -89,6 +96,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     replace: "others.filter(({ lack, status }) => lack === null || status?.drained === true);",
     // Two operators drain a majority only of a small cluster, and it is checked only for fixed members.
     suits: ({ drains, nodes, memberChanges }) => drains && nodes === 3 && !memberChanges,
+    expects: /the majority .* is drained/,
   },
   {
     name: "wrong-data-unnoticed",
@@ -96,6 +104,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/digests.ts"),
     find: "    if (right === own) return outage.review();",
     replace: '    if (right !== "") return outage.review();',
+    expects: /never: the wrong data of .* is found/,
   },
   {
     name: "wrong-data-kept",
@@ -103,6 +112,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/snapshots/intake.ts"),
     find: "    if (replacesState) applier.restore(snapshot);",
     replace: "",
+    expects: /never: .* has the right data/,
   },
   {
     name: "time-from-the-wall",
@@ -110,6 +120,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/cluster_time.ts"),
     find: "    return Math.max(appliedMs, Math.floor(monotonicMs + this.#aheadMs));",
     replace: "    return Math.max(appliedMs, this.#context.clock.wallTime());",
+    expects: /never: leases end|too early/,
   },
   {
     name: "old-node-gets-new-command",
@@ -117,6 +128,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/loop.ts"),
     find: "if (parts.level.appended(ready.write?.entries ?? [])) parts.onLevelRaised();",
     replace: "",
+    expects: /only after "keva upgrade finish"/,
   },
   {
     name: "transaction-in-part",
@@ -124,6 +136,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "for (const mutation of mutations) this.#mutate(mutation);",
     replace: "for (const mutation of mutations.slice(1)) this.#mutate(mutation);",
+    expects: /the accounts add up/,
   },
   {
     name: "list-without-a-round",
@@ -131,6 +144,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/service.ts"),
     find: "const failed = await this.#catchUp(options);",
     replace: 'const failed = await this.#catchUp({ consistency: "stale" });',
+    expects: /transfers, and \d+ were acknowledged/,
   },
   {
     name: "read-before-applied",
@@ -138,6 +152,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/reads.ts"),
     find: "batch.index === null || batch.index > index) return;",
     replace: "batch.index === null || batch.index > index + 1_000_000) return;",
+    expects: /a backup at .* lacks write|not linearizable/,
   },
   {
     name: "read-index-reused",
@@ -145,6 +160,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/reads.ts"),
     find: "      if (batch.ticket <= through) batch.index ??= index;",
     replace: "      batch.index ??= index;",
+    expects: /not linearizable/,
   },
   {
     name: "checks-before-the-log",
@@ -158,15 +174,17 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       "        ? { ...command, checks: [] }\n" +
       "        : command,\n" +
       "    ));",
+    expects: /not linearizable/,
   },
   {
-    name: "mark-before-snapshot",
+    name: "reference-before-snapshot",
     story: "The log is marked with a snapshot that is still being written.",
     ...of("node/snapshots/snapshots.ts"),
     find:
       "    const durable = await this.#snapshotter.take(ref, snapshotData);\n    if (durable) input",
     replace:
       "    const durable = true;\n    void this.#snapshotter.take(ref, snapshotData);\n    input",
+    expects: /the snapshot is missing/,
   },
   {
     name: "applied-while-restoring",
@@ -174,6 +192,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/applier.ts"),
     find: "    if (this.#loading || this.isDiverged) return false;\n",
     replace: "    if (this.isDiverged) return false;\n",
+    expects: /invariant R1 broken/,
   },
   {
     name: "installed-before-verified",
@@ -182,34 +201,39 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "    const finished = await transfer.receiver.finish();",
     replace: "    const finishing = transfer.receiver.finish();\n" +
       "    this.#deliver(from, chunk);\n    const finished = await finishing;",
+    expects: /\.snap: open failed/,
   },
   {
-    name: "applied-index-not-in-image",
+    name: "applied-index-not-in-snapshot",
     story: "An image lacks its applied index, so that a restart applies some entries again.",
     ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied - 1, reader.u64());",
+    expects: /snapshot at \d+: an item of/,
   },
   {
-    name: "records-not-in-image",
+    name: "records-not-in-snapshot",
     story: "A snapshot does not contain the records, so that a restart loses tokens and policies.",
     ...of("kv/data.ts"),
     find: "      records: this.records.all(),",
     replace: "      records: [],",
+    expects: /should have the digest/,
   },
   {
-    name: "image-not-frozen",
+    name: "snapshot-not-frozen",
     story: "Later entries change the state while a snapshot of it is written.",
     ...of("kv/items/views.ts"),
     find: "items.order.freeze()",
     replace: "items.order.runs",
+    expects: /invariant S13 broken/,
   },
   {
-    name: "time-not-in-image",
+    name: "time-not-in-snapshot",
     story: "Images lack the cluster time.",
     ...of("kv/snapshot/loader.ts"),
     find: "    this.#data.restoreCounters(applied, reader.u64());",
     replace: "    this.#data.restoreCounters(applied, 0 * reader.u64());",
+    expects: /should have the digest/,
   },
   {
     name: "clock-in-apply",
@@ -217,6 +241,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "const timeMs = command.value.timeMs +",
     replace: "const timeMs = Math.floor(performance.now() % 100) + command.value.timeMs +",
+    expects: /has the state .* but/,
   },
   {
     name: "revision-counts-per-key",
@@ -224,13 +249,15 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "[this.applied, leaseOf(lifetime)]",
     replace: "[(this.get(key)?.revision ?? 0) + 1, leaseOf(lifetime)]",
+    expects: /differ from the model/,
   },
   {
-    name: "image-shares-slots",
+    name: "snapshot-shares-slots",
     story: "A write changes an item that a snapshot in progress still refers to.",
     ...of("kv/data.ts"),
     find: "    this.views.keep(slot, stored);\n",
     replace: "",
+    expects: /invariant S13 broken/,
   },
   {
     name: "half-a-command",
@@ -240,6 +267,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       '      return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };',
     replace: "      for (const one of mutations) this.#mutate(one);\n" +
       '      return { kind: "checkFailed", check, revision: this.#revisionOf(checks[check] as Check) };',
+    expects: /has admitted another one|not linearizable/,
   },
   {
     name: "watch-passes-over-a-gap",
@@ -247,6 +275,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/history/history.ts"),
     find: "    if (!this.#hasAllAfter(cursor)) return null;\n",
     replace: "",
+    expects: /never: watchers catch up/,
   },
   {
     name: "watch-resumes-at-now",
@@ -254,6 +283,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/watch/watch.ts"),
     find: "const { after = now } = request;",
     replace: "const after = now;",
+    expects: /never: watchers catch up/,
   },
   {
     name: "history-older-than-the-snapshot",
@@ -261,14 +291,16 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "    this.history = new History(data.applied);",
     replace: "    this.history = new History(0);",
+    expects: /w\d+ from \S+ to /,
   },
   {
-    name: "requests-not-in-image",
+    name: "requests-not-in-snapshot",
     story:
       "A snapshot does not contain the idempotency keys, so that a repeated request happens twice.",
     ...of("kv/data.ts"),
     find: "      requests: this.requests.frozen(limits.snapshotBlockBytes - HEAD_BYTES),",
     replace: "      requests: [],",
+    expects: /should have the digest/,
   },
   {
     name: "request-remembered-by-its-taker",
@@ -276,6 +308,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/store.ts"),
     find: "    requests.add(name, { proof, outcome, timeMs: this.timeMs });\n",
     replace: "",
+    expects: /got two different answers/,
   },
   {
     name: "expires-too-early",
@@ -283,6 +316,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/items/expiries.ts"),
     find: "this.#items.expiresMs(slot) > timeMs)",
     replace: "this.#items.expiresMs(slot) > timeMs + 500)",
+    expects: /ms too early/,
   },
   {
     name: "expires-by-each-nodes-clock",
@@ -291,6 +325,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "this.#data.expiries.due(this.timeMs, mutation.countMax)",
     replace:
       "this.#data.expiries.due(this.timeMs - Math.floor(performance.now() % 100), mutation.countMax)",
+    expects: /has the state .* but/,
   },
   {
     name: "rewritten-item-stays-due",
@@ -298,13 +333,15 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/data.ts"),
     find: "item.expiresMs ?? 0, lease);",
     replace: "item.expiresMs || this.#items.expiresMs(slot), lease);",
+    expects: /is due at .* not between/,
   },
   {
-    name: "expiry-not-in-image",
+    name: "expiry-not-in-snapshot",
     story: "The image does not contain expiry times.",
     ...of("kv/snapshot_data.ts"),
     find: "      if (stored.expiresMs !== 0) expiries.add(stored);\n",
     replace: "",
+    expects: /should have the digest/,
   },
   {
     name: "lifetime-starts-over",
@@ -312,6 +349,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("kv/snapshot/loader.ts"),
     find: "      const expiresMs = reader.u64();",
     replace: "      const expiresMs = reader.u64() + 1_000;",
+    expects: /should have the digest/,
   },
   {
     name: "silence-keeps-items",
@@ -320,6 +358,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/expirer.ts"),
     find: "kv.nextExpiryMs <= time.nowMs()",
     replace: "kv.nextExpiryMs <= kv.timeMs",
+    expects: /never: the removal of expired items/,
   },
   {
     name: "backup-of-uncommitted-state",
@@ -336,6 +375,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     const ref = raft.snapshotAt(applier.applied);
     const snapshotData = applier.kv.freeze();
     const head`,
+    expects: /a recovery up to .* lacks write/,
   },
   {
     name: "backup-without-latest-writes",
@@ -343,6 +383,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("service/admin/administration.ts"),
     find: 'await linearize(replica, deadline()) ?? access.check(caller, "admin");',
     replace: "null;",
+    expects: /a backup at .* lacks write/,
   },
   {
     name: "restored-revisions-reused",
@@ -350,6 +391,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("members/restored.ts"),
     find: "const REVISIONS_SKIPPED = 1e12;",
     replace: "const REVISIONS_SKIPPED = 1;",
+    expects: /is used again after a restore/,
   },
   {
     name: "recovery-from-the-longest-log",
@@ -357,6 +399,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     ...of("node/startup/recover.ts"),
     find: "return one.term > other.term ||",
     replace: "return one.index > other.index ||",
+    expects: /a recovery uses a log of term/,
   },
   {
     name: "own-command-unchecked",

@@ -15,6 +15,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("wal.ts", "sim"),
     find: "        await this.#sync();",
     replace: "        this.#sync().catch(() => {});",
+    expects: /but its disk (says|ends)|only the disks of/,
   },
   {
     name: "sync-error-ignored",
@@ -22,6 +23,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("wal.ts", "sim"),
     find: "    await this.#file.sync();",
     replace: "    await this.#file.sync().catch(() => {});",
+    expects: /but its disk (says|ends)|only the disks of/,
   },
   {
     name: "sync-error-retried",
@@ -34,6 +36,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       "      if (left === 0) throw failed;\n" +
       "      await new Promise<void>((next) => clock.after(10, next));\n" +
       "    }",
+    expects: /but its disk (says|ends)|only the disks of/,
   },
   {
     name: "new-file-name-not-synced",
@@ -41,6 +44,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("segment.ts", "crash"),
     find: '  await disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));',
     replace: "",
+    expects: /each start is counted/,
   },
   {
     name: "new-file-content-not-synced",
@@ -49,6 +53,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: "src/base/replace_file.ts",
     find: "    await file.sync();\n  } finally {",
     replace: "  } finally {",
+    expects: /the identity file is damaged/,
   },
   {
     name: "snapshot-name-not-synced",
@@ -56,6 +61,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot_writer.ts", "crash"),
     find: "      await disk.syncDirectory(path);\n",
     replace: "",
+    expects: /found term \d+ vote/,
   },
   {
     name: "snapshot-content-not-synced",
@@ -63,6 +69,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot_writer.ts", "crash"),
     find: "await (this.#bulk?.finish() ?? this.#sync());",
     replace: "await this.#bulk?.finish();",
+    expects: /found term \d+ vote/,
   },
   {
     name: "received-name-not-synced",
@@ -70,6 +77,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot_receiver.ts", "crash"),
     find: "      await disk.syncDirectory(path);\n",
     replace: "",
+    expects: /the snapshot is missing/,
   },
   {
     name: "received-content-not-synced",
@@ -77,6 +85,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("snapshot_receiver.ts", "crash"),
     find: "      await this.#open().sync();\n      this.suspend();",
     replace: "      this.suspend();",
+    expects: /the snapshot is damaged/,
   },
   {
     name: "truncation-not-recorded",
@@ -84,6 +93,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("records.ts", "crash"),
     find: "  if (write.truncateFrom !== undefined) {\n    records",
     replace: "  if (write.truncateFrom === -1) {\n    records",
+    expects: /invariant W8 broken/,
   },
   {
     name: "vote-not-recorded",
@@ -91,6 +101,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("records.ts", "crash"),
     find: 'text(hard.vote ?? "");',
     replace: 'text("");',
+    expects: /found term \d+ vote null/,
   },
   {
     name: "torn-frame-accepted",
@@ -98,6 +109,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("frame.ts", "crash"),
     find: "  if (hash.crc32(bytes.subarray(start, endOffset), seed) !== header.payloadCheck) {",
     replace: "  if (hash.crc32(bytes.subarray(start, endOffset), seed) === -1) {",
+    expects: /found term \d+ vote/,
   },
   {
     name: "torn-tail-refused",
@@ -106,6 +118,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("decision.ts", "crash"),
     find: '    action: "cut",\n    reason: "torn tail: the file ends inside the last frame",',
     replace: '    action: "refuse",\n    reason: "torn tail: the file ends inside the last frame",',
+    expects: /refused: .*torn tail/,
   },
   {
     name: "damaged-frame-cut",
@@ -115,6 +128,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       '    reason: "a damaged frame stands before a sound one",',
     replace: '    action: "cut",\n    code: "corrupt",\n' +
       '    reason: "a damaged frame stands before a sound one",',
+    expects: /starts with a log up to/,
   },
   {
     name: "page-cache-believed",
@@ -122,6 +136,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("directory.ts", "sim"),
     find: "    file.writeAt(log.lastFrame.offset, log.lastFrame.bytes);\n",
     replace: "",
+    expects: /a damaged frame stands before/,
   },
   {
     name: "boot-not-counted",
@@ -130,6 +145,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("directory.ts", "crash"),
     find: "  const identity = { ...before, boot: before.boot + 1 };",
     replace: "  const identity = { ...before, boot: before.boot };",
+    expects: /boot \d+ after \d+/,
   },
   {
     name: "segments-retired-too-far",
@@ -137,6 +153,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ...of("wal.ts", "crash"),
     find: "        if (this.#lastLiveIndex(oldest) > through) return;",
     replace: "        if (this.#lastLiveIndex(oldest) > through + 5) return;",
+    expects: /log segments are missing/,
   },
   {
     name: "open-segment-not-reread",

@@ -13,6 +13,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("backup/keeper.ts"),
     find: " && id.startsWith(name.id);",
     replace: " && id !== this.#options.sharedId;",
+    expects: /the newest valid backup of a cluster is gone/,
   },
   {
     name: "worst-day-joined-node-founds",
@@ -20,6 +21,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("members/restored.ts"),
     find: "if (!isOfJoinedNode && !isInPlace(own)) return ok(listed);",
     replace: "return ok(listed);",
+    expects: /a write in a second cluster/,
   },
   {
     name: "worst-day-predecessor-not-told",
@@ -27,6 +29,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("node/members/other_cluster.ts"),
     find: "return successionNotice(predecessor);",
     replace: "return null;",
+    expects: /a write in a second cluster/,
   },
   {
     name: "worst-day-damage-forgotten",
@@ -34,6 +37,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("storage/directory.ts"),
     find: "if (!mayRun.ok) return mayRun;",
     replace: "",
+    expects: /never: one cluster of/,
   },
   {
     name: "worst-day-late-removal",
@@ -41,6 +45,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("node/members/changes.ts"),
     find: "if (hasTarget && hasChangedSince(registry, name, asOf)) return newerThanRequest(name);",
     replace: "",
+    expects: /is removed, which nobody has meant/,
   },
   {
     name: "worst-day-invitation-used-twice",
@@ -48,6 +53,7 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("service/auth/logins.ts"),
     find: "[LOGINS.isAt(name, login.revision)];",
     replace: "[];",
+    expects: /has given two tokens/,
   },
   {
     name: "worst-day-successor-replaced",
@@ -55,5 +61,6 @@ export const WORST_DAY_MUTANTS: readonly Mutant[] = [
     ...of("node/members/changes.ts"),
     find: "if (!this.#isNewSuccessor(registry, entry)) return",
     replace: "return",
+    expects: /is removed, which nobody has meant/,
   },
 ];
