@@ -64,6 +64,15 @@ Deno.test("every link between pages leads to a file, and to a heading if it name
   assert.deepEqual(links.filter(({ page, link }) => !leadsSomewhere(page, link)), []);
 });
 
+Deno.test("the tour of the source code is short, and every file that it names exists", () => {
+  const tour = read("src/README.md");
+  assert.ok(tour.trimEnd().split("\n").length <= 150);
+  const named = found(tour, /`(\w+\/[\w/]+\.ts)`/g);
+  assert.ok(named.length > 0);
+  const files = filesUnder("src", "tools").map((path) => path.replace(/^src\//, ""));
+  assert.deepEqual(named.filter((path) => !files.includes(path)), []);
+});
+
 Deno.test("every runbook of an alert is a section of the manual", () => {
   const links = found(read("deploy/monitoring/alerts.yaml"), /^ *runbook: (.*)$/gm);
   assert.ok(links.length > 0);
