@@ -45,6 +45,26 @@ export function resultOf<T>(read: () => T): Result<T, string> {
   }
 }
 
+/** Runs `read`. A disk error ends the command with the message "cannot read WHAT: REASON". */
+export function readOrFail<T>(what: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    throw new CommandError(`cannot read ${printableText(what)}: ${error.reason}`);
+  }
+}
+
+/** Returns the result of `act`, or undefined if it fails with a disk error. */
+export function ignoreDiskError<T>(act: () => T): T | undefined {
+  try {
+    return act();
+  } catch (error) {
+    if (error instanceof DiskError) return undefined;
+    throw error;
+  }
+}
+
 /** The text for standard error and the exit code, for any exception of a command. */
 export function explainError(error: unknown, trace: boolean): { text: string; exitCode: number } {
   if (error instanceof CommandError) {

@@ -1,7 +1,7 @@
 /** The types of the settings under `[backup]`, and of other long times. */
 
 import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/mod.ts";
-import { optionalSetting, setting, type SettingType } from "./fields.ts";
+import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
 import { fault, mustBe, type Type } from "./value_types.ts";
 
 /** How long backups are kept: all, then one of each day, then one of each month. */
@@ -34,10 +34,10 @@ export function locationSetting(absent: string): SettingType<string | undefined>
 }
 
 export function intervalSetting(defaultValue: string): SettingType<string> {
-  return textSetting(defaultValue, {
-    allowed: "a time from 1m to 1y in m, h, d, w or y",
-    isValid: (text) => (durationMs(text) ?? Infinity) <= EVERY_MS_MAX,
-  });
+  const allowed = "a time from 1m to 1y in m, h, d, w or y";
+  const isValid = (text: string) => (durationMs(text) ?? Infinity) <= EVERY_MS_MAX;
+  const type = textType(allowed, (text) => isValid(text) ? text : null);
+  return setting(type, defaultValue, { unit: "time", allowed });
 }
 
 export function delaySetting(absent: string): SettingType<string | undefined> {
@@ -46,19 +46,13 @@ export function delaySetting(absent: string): SettingType<string | undefined> {
 }
 
 export function keepSetting(defaultValue: string): SettingType<string> {
-  return textSetting(defaultValue, {
-    allowed: "1 to 3 times, each longer than the one before",
-    isValid: (text) => keepOf(text) !== null,
-  });
+  const allowed = "1 to 3 times, each longer than the one before";
+  const type = textType(allowed, (text) => keepOf(text) === null ? null : text);
+  return setting(type, defaultValue, { unit: "time", allowed });
 }
 
 export function urlSetting(absent: string): SettingType<string | undefined> {
-  const type: Type<string> = {
-    read: (given) => {
-      const url = typeof given === "string" ? parseStoreUrl(given) : null;
-      return url === null ? mustBe(STORE_URL_RULE, given) : ok(url);
-    },
-  };
+  const type = textType(STORE_URL_RULE, parseStoreUrl);
   return optionalSetting(type, absent, { unit: "URL", allowed: STORE_URL_RULE });
 }
 
@@ -75,15 +69,4 @@ export function keepOf(text: string): KeepTimes | null {
   if (!isRising || times.length > 3) return null;
   const [allMs, daysMs, monthsMs] = times;
   return { allMs: allMs ?? 0, daysMs: daysMs ?? 0, monthsMs: monthsMs ?? 0 };
-}
-
-function textSetting(
-  defaultValue: string,
-  { allowed, isValid }: { readonly allowed: string; readonly isValid: (text: string) => boolean },
-): SettingType<string> {
-  const type: Type<string> = {
-    read: (given) =>
-      typeof given === "string" && isValid(given) ? ok(given) : mustBe(allowed, given),
-  };
-  return setting(type, defaultValue, { unit: "time", allowed });
 }

@@ -76,17 +76,22 @@ function isWithin(value: unknown, { min, max }: Range): value is number {
   return typeof value === "number" && value >= min && value <= max;
 }
 
+/** A type for text. `parse` returns null if the text is not one of the `allowed` values. */
+export function textType<T>(allowed: string, parse: (text: string) => T | null): Type<T> {
+  return {
+    read: (given) => {
+      const parsed = typeof given === "string" ? parse(given) : null;
+      return parsed === null ? mustBe(allowed, given) : ok(parsed);
+    },
+  };
+}
+
 export function choiceSetting<const T extends string>(
   choices: readonly T[],
   defaultValue: NoInfer<T>,
 ): SettingType<T> {
   const allowed = choices.map((choice) => `"${choice}"`).join(", ");
-  const type: Type<T> = {
-    read: (given) => {
-      const choice = choices.find((one) => one === given);
-      return choice === undefined ? mustBe(`one of ${allowed}`, given) : ok(choice);
-    },
-  };
+  const type = textType(`one of ${allowed}`, (text) => choices.find((one) => one === text) ?? null);
   return setting(type, defaultValue, { unit: "choice", allowed });
 }
 
@@ -103,34 +108,25 @@ export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
 
 /** A name without a default. `absent` describes what happens without it. */
 export function optionalName(absent: string): SettingType<string | undefined> {
-  return optionalSetting(visibleName(), absent, { unit: "name", allowed: NODE_NAME_RULE });
+  return optionalSetting(nameType, absent, { unit: "name", allowed: NODE_NAME_RULE });
 }
 
 /** A name for use in logs, tables and directories: visible ASCII without spaces. */
-export function visibleName(): Type<string> {
-  return {
-    read: (given) =>
-      typeof given === "string" && isNodeName(given) ? ok(given) : mustBe(NODE_NAME_RULE, given),
-  };
-}
+export const nameType: Type<string> = textType(
+  NODE_NAME_RULE,
+  (text) => isNodeName(text) ? text : null,
+);
 
 export function nameSetting(defaultValue: string): SettingType<string> {
-  return setting(visibleName(), defaultValue, { unit: "text", allowed: NODE_NAME_RULE });
+  return setting(nameType, defaultValue, { unit: "text", allowed: NODE_NAME_RULE });
 }
 
 const HOST = "a host name or an IP address without a port";
 
-export function host(): Type<string> {
-  return {
-    read: (given) => {
-      const parsed = typeof given === "string" ? parseHost(given) : null;
-      return parsed === null ? mustBe(HOST, given) : ok(parsed);
-    },
-  };
-}
+export const hostType: Type<string> = textType(HOST, parseHost);
 
 export function hostSetting(absent: string): SettingType<string | undefined> {
-  return optionalSetting(host(), absent, { unit: "address", allowed: HOST });
+  return optionalSetting(hostType, absent, { unit: "address", allowed: HOST });
 }
 
 function path(allowed: string): Type<string> {
@@ -158,24 +154,17 @@ export function pathsSetting(): SettingType<string[]> {
 /** Host names, as a list or separated by commas. */
 export function hostNames(): SettingType<string[]> {
   const allowed = "host names without ports";
-  const name: Type<string> = {
-    read: (given) => {
-      const parsed = typeof given === "string" ? parseHost(given.trim()) : null;
-      return parsed === null ? mustBe(allowed, given) : ok(normalizeHost(parsed));
-    },
-  };
+  const name = textType(allowed, (text) => {
+    const host = parseHost(text.trim());
+    return host === null ? null : normalizeHost(host);
+  });
   return listSetting(name, { allowed, max: HOST_NAMES_MAX });
 }
 
 /** Names under which members may be found, as a list or separated by commas. */
 export function seedsSetting(): SettingType<string[]> {
   const allowed = "hosts with or without a port, or names of SRV records";
-  const seed: Type<string> = {
-    read: (given) =>
-      typeof given === "string" && parseAddress(given) !== null
-        ? ok(given.trim())
-        : mustBe(allowed, given),
-  };
+  const seed = textType(allowed, (text) => parseAddress(text) === null ? null : text.trim());
   return listSetting(seed, { allowed, max: HOST_NAMES_MAX });
 }
 

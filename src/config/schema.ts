@@ -14,10 +14,11 @@ import {
 import {
   booleanSetting,
   choiceSetting,
-  host,
   hostNames,
   hostSetting,
+  hostType,
   nameSetting,
+  nameType,
   nodeTables,
   optionalBytes,
   optionalName,
@@ -28,7 +29,6 @@ import {
   seconds,
   seedsSetting,
   type SettingMeta,
-  visibleName,
   wholeNumber,
   wholeSetting,
 } from "./fields.ts";
@@ -46,8 +46,8 @@ export const HEARTBEATS_PER_WAIT_TIME = 10;
 export const HEARTBEATS_PER_WAIT_TIME_MIN = 3;
 
 const nodeSchema = table({
-  identity: visibleName(),
-  address: host(),
+  identity: nameType,
+  address: hostType,
   /** For links between nodes. */
   keva_port: port,
   /** For HTTP. */
@@ -185,14 +185,8 @@ export function settings(): Setting[] {
 }
 
 function setting(path: string[], { unit, defaultValue, allowed }: SettingMeta): Setting {
-  return {
-    unit,
-    defaultValue,
-    allowed,
-    path,
-    name: path.join("."),
-    variable: `KEVA_${path.join("_").toUpperCase()}`,
-  };
+  const variable = `KEVA_${path.join("_").toUpperCase()}`;
+  return { unit, defaultValue, allowed, path, name: path.join("."), variable };
 }
 
 /** The keys that are allowed in the table at `path`. */

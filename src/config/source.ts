@@ -122,8 +122,8 @@ export function mergeSources(sources: Sources): Result<Merged, Problem[]> {
  */
 export function requestedLogFormat({ file, env, set }: Sources): "text" | "json" {
   const flag = set.findLast((one) => one.startsWith("log.format="))?.split("=")[1];
-  const wish = flag ?? env["KEVA_LOG_FORMAT"];
-  if (wish !== undefined) return wish === "json" ? "json" : "text";
+  const format = flag ?? env["KEVA_LOG_FORMAT"];
+  if (format !== undefined) return format === "json" ? "json" : "text";
   return /^[^#\n]*\bformat\s*=\s*["']json["']/m.test(file.text) ? "json" : "text";
 }
 

@@ -29,14 +29,15 @@ import {
   type Result,
   unlessAborted,
 } from "../../base/mod.ts";
-import type { BackupConfig } from "../../config/mod.ts";
+import type { BackupConfig, Config } from "../../config/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, explainError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
-import { LeftBehindError } from "../io/interruption.ts";
+import { interruptible, LeftBehindError } from "../io/interruption.ts";
+import { locationOf } from "../config/config_file.ts";
 
 /** How late a command may notice a signal. */
 const TURN_MS = 200;
@@ -130,7 +131,7 @@ export async function loadBackupFrom(
  * Opens a backup for the new data directory `directory`. Throws a {@link CommandError} that says why
  * it cannot be restored.
  */
-export async function openRestorable(
+async function openRestorable(
   context: Context,
   stored: BackupArgument & { readonly directory: string },
 ): Promise<RestorableBackup> {
@@ -185,6 +186,30 @@ export async function restoreDirectory(
     const left = `${listText(files)} could not be removed; do that before you try again`;
     throw new LeftBehindError(`${explainError(error, false).text}\n${left}`, left);
   }
+}
+
+type NodeRestoreRequest =
+  & Pick<RestoreOptions, "asConfigured" | "afterRevision" | "isOfJoinedNode">
+  & { readonly argument: string };
+
+/** Makes the data directory of a configured node from the backup that `argument` names. */
+export function restoreConfiguredNode(
+  context: Context,
+  config: Config,
+  { argument, ...request }: NodeRestoreRequest,
+): Promise<RestoredNode> {
+  return interruptible(context, "nothing was restored", async (signal) => {
+    const directory = config.workingDirectory;
+    const stored = { argument, config: config.backup, signal, directory };
+    return await restoreDirectory(context, await openRestorable(context, stored), {
+      ...request,
+      self: config.self.identity,
+      clusterName: config.cluster.name,
+      members: config.nodes.map((node) => ({ id: node.identity, location: locationOf(node) })),
+      directory,
+      signal,
+    });
+  });
 }
 
 /** A loaded state as a backup. */

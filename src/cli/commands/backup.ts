@@ -79,19 +79,13 @@ export function backupCommand(context: Context) {
       const keva = await connect(context, options);
       // A node may be on the same machine, and its clients wait for answers.
       context.lowerPriority();
-      if (target === "-") {
-        await interruptible(
-          context,
-          "the output is incomplete",
-          (signal) => print(context, keva, signal),
-        );
-      } else {
-        await interruptible(
-          context,
-          "nothing was written",
-          (signal) => save(context, keva, { target, signal }),
-        );
-      }
+      const left = target === "-" ? "the output is incomplete" : "nothing was written";
+      await interruptible(
+        context,
+        left,
+        (signal) =>
+          target === "-" ? print(context, keva, signal) : save(context, keva, { target, signal }),
+      );
     });
   backup.addCommand(verifyCommand(context));
   backup.addCommand(printCommand(context));
@@ -139,9 +133,8 @@ function printCommand(context: Context) {
 }
 
 function contentOf({ state, sizeBytes }: LoadedBackup): string {
-  return `${itemCountText(state.size)} as of revision ${state.applied}, ${
-    sizeText(sizeBytes)
-  }, digest ${state.digest()}`;
+  const [items, size] = [itemCountText(state.size), sizeText(sizeBytes)];
+  return `${items} as of revision ${state.applied}, ${size}, digest ${state.digest()}`;
 }
 
 async function print(context: Context, keva: KevaClient, signal: AbortSignal): Promise<void> {
@@ -170,10 +163,9 @@ async function save(context: Context, keva: KevaClient, { target, signal }: Targ
   const chunks = received(context, backup);
   const { size, digest, sizeBytes } = await saveBackupTo(context, { store, name, chunks, signal });
   const time = utcTime(atMs);
+  const path = printableText(pathInStore(store, name));
   context.stdout.write(
-    `Wrote ${printableText(pathInStore(store, name))} (${itemCountText(size)}, ${
-      sizeText(sizeBytes)
-    }).\n` +
+    `Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n` +
       `It is as of revision ${revision} and contains all writes acknowledged before ${time} UTC.\n` +
       `The file was read back and checked; the digest of its data is ${digest}.\n`,
   );

@@ -96,11 +96,10 @@ async function save(context: Context, etcd: EtcdClient, place: Place): Promise<v
     .finally(() => counter.clear());
   const path = printableText(pathInStore(place.store, name));
   const leases = reader.leaseCount === 1 ? "1 lease" : `${reader.leaseCount} leases`;
+  const content = `${itemCountText(size)}, ${leases}, ${sizeText(sizeBytes)}`;
   context.stdout.write(
-    `Wrote ${path} (${itemCountText(size)}, ${leases}, ${
-      sizeText(sizeBytes)
-    }), as of etcd's revision ` +
-      `${revision}.\nThe file was read back and checked. Run "keva restore" with it for each node.\n`,
+    `Wrote ${path} (${content}), as of etcd's revision ${revision}.\n` +
+      `The file was read back and checked. Run "keva restore" with it for each node.\n`,
   );
   warnOfData(context, reader);
   // The backup is complete, also if this fails or is interrupted.

@@ -7,7 +7,7 @@ import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { inform, reportPending } from "../io/messages.ts";
-import { clientCommand, jsonOption, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -53,16 +53,15 @@ Examples:
   keva ca rotate --finish`;
 
 export function caCommand(context: Context) {
-  const ca = new Command("ca")
+  return new Command("ca")
     .summary("show or rotate the certificate authority; issue or revoke certificates")
     .description("Manages the certificate authority of the cluster, and client certificates.")
-    .addHelpText("after", EPILOGUE);
-  ca.addCommand(showCommand(context));
-  ca.addCommand(issueCommand(context));
-  ca.addCommand(listCommand(context));
-  ca.addCommand(revokeCommand(context));
-  ca.addCommand(rotateCommand(context));
-  return ca;
+    .addHelpText("after", EPILOGUE)
+    .addCommand(showCommand(context))
+    .addCommand(issueCommand(context))
+    .addCommand(listCommand(context))
+    .addCommand(revokeCommand(context))
+    .addCommand(rotateCommand(context));
 }
 
 function showCommand(context: Context) {
@@ -111,7 +110,7 @@ function listCommand(context: Context) {
   return clientCommand("list")
     .summary("list the client certificates")
     .description("Lists the client certificates that were issued and are not revoked.")
-    .addOption(jsonOption("print them as JSON"))
+    .option("--json", "print them as JSON")
     .addOption(timeoutOption())
     .action(async (options) => {
       const list = await (await connect(context, options)).certificates();

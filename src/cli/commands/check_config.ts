@@ -17,7 +17,6 @@ import { CommandError, orThrow } from "../error.ts";
 import { storeAt } from "../backup/stored_backup.ts";
 import {
   chooseNode,
-  type ConfigFlags,
   configInDataDirectory,
   configPath,
   givenIdentity,
@@ -65,10 +64,9 @@ export function checkConfigCommand(context: Context) {
       const warnings = [...loaded.warnings, ...node.warnings];
       for (const warning of warnings) warn(context, warning);
       const { length } = loaded.config.nodes;
+      const count = length === 1 ? "1 node" : `${length} nodes`;
       context.stdout.write(
-        `${configPath(context, options)} is valid: ${length} ${
-          length === 1 ? "node" : "nodes"
-        }.\n` +
+        `${configPath(context, options)} is valid: ${count}.\n` +
           `\n${nodeTable(loaded)}\n${settingTable(loaded)}${node.text}`,
       );
     });
@@ -78,7 +76,7 @@ export function checkConfigCommand(context: Context) {
 function hasNode(
   context: Context,
   { config }: LoadedConfig,
-  flags: ConfigFlags & NodeFlags,
+  flags: NodeFlags,
 ): boolean {
   return givenIdentity(context, flags) !== undefined ||
     config.nodes.some(({ identity }) => identity === context.hostname());

@@ -10,7 +10,6 @@ import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  jsonOption,
   revisionOption,
   timeoutOption,
 } from "../io/options.ts";
@@ -37,7 +36,7 @@ export function deleteCommand(context: Context) {
     .addOption(idempotencyKeyOption().conflicts("prefix"))
     .option("--prefix", "remove all keys that begin with KEY")
     .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
-    .addOption(jsonOption("print the revision and whether the key existed as JSON"))
+    .option("--json", "print the revision and whether the key existed as JSON")
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())

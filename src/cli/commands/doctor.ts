@@ -12,7 +12,7 @@ import type { Context } from "../context.ts";
 import { CommandError, EXIT_USAGE, explainError, QuietExit } from "../error.ts";
 import { askAllNodes } from "../connect/ask_all_nodes.ts";
 import { type ClusterTarget, type ConnectOptions, findTarget } from "../connect/connect.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
 It checks leader, links, addresses, disks, memory, open files, clocks, certificates, backups, upgrades
@@ -48,7 +48,7 @@ export function doctorCommand(context: Context) {
   return clientCommand("doctor")
     .summary("find problems, and say how to fix them")
     .description("Asks all nodes, and lists problems by importance, each with its cause and fix.")
-    .addOption(jsonOption("print the findings as JSON"))
+    .option("--json", "print the findings as JSON")
     .addOption(timeoutOption().default(TIMEOUT_SECONDS))
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {

@@ -8,7 +8,6 @@ import { CommandError, usageError } from "../error.ts";
 import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
-import { jsonOption } from "../io/options.ts";
 import { connect } from "../connect/connect.ts";
 import {
   LOCK_HOLDER_HELP,
@@ -40,7 +39,7 @@ export function electCommand(context: Context) {
       new Option("-l, --listen", "only print the value of each leader; an empty line for none")
         .conflicts("show"),
     )
-    .addOption(jsonOption("with --show or --listen: print key, value and fencing token as JSON"))
+    .option("--json", "with --show or --listen: print key, value and fencing token as JSON")
     .addHelpText("after", EPILOGUE)
     .action(async (first, second, options, { args }) => {
       const name = parseKey(first, {});

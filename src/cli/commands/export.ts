@@ -11,6 +11,7 @@ import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../i
 import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { BufferedOutput } from "../io/buffered_output.ts";
+import { isStandardOutput } from "../io/given_path.ts";
 
 const EPILOGUE = `
 Each line is an object with key, value, contentType and, if the item expires, expiresMs. Binary
@@ -61,10 +62,6 @@ export function exportCommand(context: Context) {
         throw error instanceof DiskError ? cannotWrite(file, error) : error;
       }
     });
-}
-
-function isStandardOutput(file: string | undefined): file is undefined {
-  return file === undefined || file === "-" || file === "/dev/stdout";
 }
 
 /**
@@ -141,10 +138,7 @@ class StandardOutput implements Sink {
   #isUsed = false;
 
   constructor({ ports, stdout }: Context) {
-    this.#output = new BufferedOutput({
-      clock: ports.clock,
-      send: (text) => stdout.send(text),
-    });
+    this.#output = new BufferedOutput({ clock: ports.clock, send: (text) => stdout.send(text) });
   }
 
   write(text: string): Promise<void> {

@@ -10,7 +10,6 @@ import {
   clientCommand,
   clientReadOptions,
   consistencyOption,
-  jsonOption,
   pastRevisionOption,
   timeoutOption,
   versionsOption,
@@ -36,7 +35,7 @@ export function getCommand(context: Context) {
     .argument("<key>", "the key")
     .addOption(consistencyOption())
     .option("--prefix", "print a line for each item whose key begins with KEY")
-    .addOption(jsonOption("print value (in base64), content type and revision as JSON"))
+    .option("--json", "print value (in base64), content type and revision as JSON")
     .addOption(pastRevisionOption())
     .addOption(versionsOption())
     .addOption(keyBase64Option())

@@ -64,8 +64,8 @@ export function importCommand(context: Context) {
         counter.clear();
         warn(context, warning);
       });
-      const importing = new Importing(client, { parallel: options.parallel, counter, reader });
-      await importing.run(jsonValues(lines, LINE_BYTES_MAX));
+      const importer = new Importer({ client, parallel: options.parallel, counter, reader });
+      await importer.run(jsonValues(lines, LINE_BYTES_MAX));
       context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
     });
 }
@@ -78,11 +78,15 @@ function parallelFrom(text: string): number {
 /** An item with its place in the file as text, and its number in the order of the file. */
 type Placed = { readonly item: ItemLine; readonly place: string; readonly number: number };
 
-class Importing {
-  readonly #keva: KevaClient;
-  readonly #counter: ProgressCounter;
-  readonly #parallel: number;
-  readonly #reader: ItemReader;
+type ImporterOptions = {
+  readonly client: KevaClient;
+  readonly counter: ProgressCounter;
+  readonly parallel: number;
+  readonly reader: ItemReader;
+};
+
+class Importer {
+  readonly #options: ImporterOptions;
   readonly #writes = new Set<Promise<void>>();
   /**
    * The running write of each key. Items with the same key must be stored in the order of the file.
@@ -93,24 +97,14 @@ class Importing {
   #doubtful = 0;
   #failure: { readonly number: number; readonly message: string } | null = null;
 
-  constructor(
-    keva: KevaClient,
-    { counter, parallel, reader }: {
-      readonly counter: ProgressCounter;
-      readonly parallel: number;
-      readonly reader: ItemReader;
-    },
-  ) {
-    this.#keva = keva;
-    this.#counter = counter;
-    this.#parallel = parallel;
-    this.#reader = reader;
+  constructor(options: ImporterOptions) {
+    this.#options = options;
   }
 
   async run(values: AsyncIterable<JsonValue>): Promise<void> {
     try {
       for await (const { line, value } of values) {
-        const items = this.#reader.read(value);
+        const items = this.#options.reader.read(value);
         if (!items.ok) this.#failed(this.#started, `line ${line}: ${items.error}`);
         else await this.#startAll(line, items.value);
         if (this.#failure !== null) break;
@@ -120,7 +114,7 @@ class Importing {
       this.#failed(this.#started, error.message);
     } finally {
       await Promise.all(this.#writes);
-      this.#counter.clear();
+      this.#options.counter.clear();
     }
     if (this.#failure !== null) throw this.#explained(this.#failure.message);
   }
@@ -143,7 +137,7 @@ class Importing {
     });
     this.#writes.add(writing);
     this.#keys.set(key, writing);
-    if (this.#writes.size < this.#parallel) return;
+    if (this.#writes.size < this.#options.parallel) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     for (const write of this.#writes) void write.then(resolve);
     await promise;
@@ -152,8 +146,8 @@ class Importing {
   async #store({ item, place, number }: Placed): Promise<void> {
     const { key, value, ...about } = item;
     try {
-      await this.#keva.put(key, value, about);
-      this.#counter.add();
+      await this.#options.client.put(key, value, about);
+      this.#options.counter.add();
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       if (error.effect === "unknown") this.#doubtful++;
@@ -169,21 +163,13 @@ class Importing {
   }
 
   #explained(message: string): CommandError {
-    const { items } = this.#counter;
+    const { items } = this.#options.counter;
+    const stored = `${message}\nstored ${itemCountText(items)}`;
+    const again = "run it again, which stores these items again";
     if (this.#doubtful > 0) {
-      return new CommandError(
-        `${message}\nstored ${
-          itemCountText(items)
-        }, and maybe ${this.#doubtful} more; run it again, ` +
-          "which stores these items again",
-      );
+      return new CommandError(`${stored}, and maybe ${this.#doubtful} more; ${again}`);
     }
     if (items === 0) return new CommandError(`${message}\nnothing was stored`);
-    return new CommandError(
-      `${message}\nstored ${
-        itemCountText(items)
-      } before that; correct the error and run it again, ` +
-        "which stores these items again",
-    );
+    return new CommandError(`${stored} before that; correct the error and ${again}`);
   }
 }

@@ -24,7 +24,7 @@ import {
 } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { openRestorable, restoreDirectory } from "../backup/stored_backup.ts";
+import { restoreConfiguredNode } from "../backup/stored_backup.ts";
 import {
   chooseNode,
   CONFIG_FILE,
@@ -35,7 +35,6 @@ import {
 import { DEV_CONFIG_FILE } from "../config/dev_config.ts";
 import { ownKey } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
-import { interruptible } from "../io/interruption.ts";
 import {
   addressOption,
   afterRevisionOption,
@@ -52,7 +51,7 @@ import {
   externalAddresses,
   firstHost,
   freePorts,
-  isPortInUse,
+  listenError,
   type PortPair,
 } from "../setup/new_address.ts";
 import {
@@ -60,11 +59,9 @@ import {
   checkAddressFlags,
   checkStart,
   defaultName,
-  directoryInUse,
   firstNodeIn,
   givenName,
   inDataDirectory,
-  locationOf,
   lockForSetup,
   newConfig,
   type NewNode,
@@ -127,10 +124,9 @@ export function initCommand(context: Context) {
       const directory = workingDirectory(context, flags) ??
         defaultDirectory(name ?? defaultName(context));
       const lock = lockForSetup(context, directory);
-      if (lock === null) throw directoryInUse(directory);
       try {
         const start = await setUp(context, { ...flags, name, directory });
-        await runNode(context, { ...start, set: flags.set }, {
+        await runNode(context, start, {
           isBrief: !flags.serve,
           work: (node) =>
             printInvitations(context, { ...node, nodes: flags.nodes, waits: flags.serve }),
@@ -158,7 +154,7 @@ async function setUp(context: Context, options: InitOptions): Promise<NodeStart>
   const news = stage === "empty" ? await prepare(context, options, draftFile) : [];
   const file = stage === "complete" ? configFile : draftFile;
   const nodeIdentity = options.name ?? (firstNodeIn(context, file) as NewNode).name;
-  const start = { configFile, nodeIdentity, workingDirectory: directory };
+  const start = { configFile, nodeIdentity, workingDirectory: directory, set };
   const config = chooseNode(context, readConfig(context, { configFile: file, set }), start);
   checkAddressFlags(config, options, file);
   if (stage !== "complete") {
@@ -194,11 +190,10 @@ function stageOf(
   if (mayHaveJoined(place)) {
     throw refusal('belongs to a node of "keva join"', "repeat that command");
   }
-  if (
-    hasConfig ? saved === undefined : !hasDraft && (saved !== undefined || !checkUnused(place).ok)
-  ) {
-    throw refusal("has the files of a node already", 'start it with "keva serve"');
-  }
+  const isForeign = hasConfig
+    ? saved === undefined
+    : !hasDraft && (saved !== undefined || !checkUnused(place).ok);
+  if (isForeign) throw refusal("has the files of a node already", 'start it with "keva serve"');
   if (hasConfig && !hasData && checkUnused(place).ok) {
     throw new CommandError(
       `${directory} has lost its data, and a new cluster could run beside the old one; see "A node ` +
@@ -268,32 +263,15 @@ function checkAccess(config: Config): void {
   );
 }
 
-function restore(
+async function restore(
   context: Context,
   config: Config,
   { from, afterRevision }: InitOptions & { from: string },
 ): Promise<string> {
-  const { self, cluster, workingDirectory: directory } = config;
-  return interruptible(context, "nothing was restored", async (signal) => {
-    const backup = await openRestorable(context, {
-      argument: from,
-      config: config.backup,
-      signal,
-      directory,
-    });
-    const { size, revision } = await restoreDirectory(context, backup, {
-      self: self.identity,
-      clusterName: cluster.name,
-      members: [{ id: self.identity, location: locationOf(self) }],
-      asConfigured: true,
-      afterRevision,
-      directory,
-      signal,
-    });
-    return `It has the ${
-      itemCountText(size)
-    } of the backup, and its revisions continue after ${revision}.`;
-  });
+  const request = { argument: from, asConfigured: true, afterRevision };
+  const { size, revision } = await restoreConfiguredNode(context, config, request);
+  const items = itemCountText(size);
+  return `It has the ${items} of the backup, and its revisions continue after ${revision}.`;
 }
 
 /**
@@ -304,6 +282,7 @@ async function checkNoRunningNode(
   context: Context,
   { listen, chosen }: { readonly listen: string; readonly chosen: PortPair },
 ): Promise<void> {
+  const { network } = context.ports;
   const hosts = new Set([
     listen,
     ...externalAddresses(context).map(({ host }) => host),
@@ -312,15 +291,12 @@ async function checkNoRunningNode(
   for (let step = 0; DEFAULT_PORTS.peerPort + step <= chosen.peerPort; step++) {
     const [peerPort, userPort] = [DEFAULT_PORTS.peerPort + step, DEFAULT_PORTS.userPort + step];
     for (const host of hosts) {
-      if (
-        !await isPortInUse(context, host, peerPort) || !await isPortInUse(context, host, userPort)
-      ) {
-        continue;
-      }
+      const isUsed = async (port: number) =>
+        (await listenError(network, host, port))?.code === "inUse";
+      if (!await isUsed(peerPort) || !await isUsed(userPort)) continue;
+      const address = hostAndPort(host, userPort);
       throw new CommandError(
-        `a node seems to run on this machine, at ${
-          hostAndPort(host, userPort)
-        }; ${OTHER_NODE_REMEDY}`,
+        `a node seems to run on this machine, at ${address}; ${OTHER_NODE_REMEDY}`,
       );
     }
   }
@@ -337,9 +313,6 @@ function checkNoStoppedNode(context: Context): void {
     );
   });
   if (found === undefined) return;
-  throw new CommandError(
-    `${found} has the data of a node; start it with "keva serve -w ${
-      shellPath(found)
-    }", ${OTHER_NODE_REMEDY}`,
-  );
+  const start = `start it with "keva serve -w ${shellPath(found)}"`;
+  throw new CommandError(`${found} has the data of a node; ${start}, ${OTHER_NODE_REMEDY}`);
 }

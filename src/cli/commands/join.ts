@@ -21,6 +21,7 @@ import {
   chooseNode,
   CONFIG_FILE,
   givenConfigFile,
+  locationOf,
   openStartupLog,
   readConfig,
   withReachableAddress,
@@ -54,11 +55,11 @@ import {
   firstNodeIn,
   givenName,
   inDataDirectory,
-  locationOf,
   type NewConfig,
   newConfig,
   type NewNode,
   type NewNodeFlags,
+  type NodeStart,
   serveText,
 } from "../setup/new_node.ts";
 import { runNode } from "./serve.ts";
@@ -148,13 +149,7 @@ type Joining = JoinOptions & {
   readonly spare?: true | undefined;
 };
 
-type Joined = {
-  readonly configFile: string;
-  readonly nodeIdentity: string;
-  readonly workingDirectory: string;
-  readonly set: readonly string[];
-  readonly addresses: string;
-};
+type Joined = NodeStart & { readonly addresses: string };
 
 async function join(context: Context, joining: Joining): Promise<Joined> {
   const { directory: { path }, set } = joining;

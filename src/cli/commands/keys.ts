@@ -30,15 +30,14 @@ Example:
   keva keys reload`;
 
 export function keysCommand(context: Context) {
-  const keys = new Command("keys")
+  return new Command("keys")
     .summary("show or reload the keys with which nodes authenticate each other")
     .description(
       "Shows or reloads the keys with which nodes authenticate each other. " +
         '"keva keygen" creates them.',
-    );
-  keys.addCommand(listCommand(context));
-  keys.addCommand(reloadCommand(context));
-  return keys;
+    )
+    .addCommand(listCommand(context))
+    .addCommand(reloadCommand(context));
 }
 
 function listCommand(context: Context) {

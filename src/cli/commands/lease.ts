@@ -1,6 +1,6 @@
 /** `keva lease`: grants, renews, shows and revokes leases. */
 
-import { Argument, Command, Option } from "@commander-js/extra-typings";
+import { Argument, Command } from "@commander-js/extra-typings";
 import { printableText, printedKey } from "../../base/mod.ts";
 import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
@@ -12,7 +12,6 @@ import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  jsonOption,
   leaseIdFrom,
   secondsFrom,
   timeoutOption,
@@ -40,11 +39,9 @@ function grant(context: Context) {
     .summary("make a lease and print its id")
     .description("Makes a lease and prints its id.")
     .addArgument(new Argument("<seconds>", "its time to live").argParser(secondsFrom))
-    .addOption(
-      new Option("--id <id>", "its id (default: one that was never used)").argParser(leaseIdFrom),
-    )
+    .option("--id <id>", "its id (default: one that was never used)", leaseIdFrom)
     .addOption(idempotencyKeyOption())
-    .addOption(jsonOption("print the lease as JSON"))
+    .option("--json", "print the lease as JSON")
     .addOption(timeoutOption())
     .action(async (seconds, options) => {
       const { id } = options;
@@ -94,7 +91,7 @@ function show(context: Context) {
     .summary("print the remaining time of a lease")
     .description("Prints the remaining time of a lease. If it has ended, the exit code is 1.")
     .option("--keys", "print the keys of its items too")
-    .addOption(jsonOption("print it as JSON, keys in base64"))
+    .option("--json", "print it as JSON, keys in base64")
     .action(async (id, options) => {
       const client = await connect(context, options);
       const lease = await client.lease(id, { keys: options.keys === true });
@@ -116,7 +113,7 @@ function list(context: Context) {
   return clientCommand("list")
     .summary("list all leases")
     .description("Lists all leases in the order in which they expire.")
-    .addOption(jsonOption("print them as JSON"))
+    .option("--json", "print them as JSON")
     .addOption(timeoutOption())
     .action(async (options) => {
       const leases = await (await connect(context, options)).leases();

@@ -11,7 +11,6 @@ import {
   clientCommand,
   clientReadOptions,
   consistencyOption,
-  jsonOption,
   pastRevisionOption,
   timeoutOption,
   versionsOption,
@@ -45,9 +44,7 @@ export function listCommand(context: Context) {
     )
     .option("--values", "print the values too")
     .addOption(consistencyOption())
-    .addOption(
-      jsonOption("print a line of JSON for each item, keys and values in base64"),
-    )
+    .option("--json", "print a line of JSON for each item, keys and values in base64")
     .addOption(pastRevisionOption())
     .addOption(versionsOption())
     .addOption(keyBase64Option("PREFIX"))

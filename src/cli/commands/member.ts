@@ -9,13 +9,7 @@ import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { interruptible } from "../io/interruption.ts";
 import { harmlessJson } from "../io/json_line.ts";
-import {
-  clientCommand,
-  jsonOption,
-  locationOption,
-  nodeCountOption,
-  timeoutOption,
-} from "../io/options.ts";
+import { clientCommand, locationOption, nodeCountOption, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -78,17 +72,16 @@ Example:
 const TIMEOUT_SECONDS = 30;
 
 export function memberCommand(context: Context) {
-  const member = new Command("member")
+  return new Command("member")
     .summary("list, invite, remove, replace or move the nodes of the cluster")
     .description("Lists and changes the members of a running cluster.")
-    .addHelpText("after", EPILOGUE);
-  member.addCommand(listCommand(context));
-  member.addCommand(inviteCommand(context));
-  member.addCommand(withdrawCommand(context));
-  member.addCommand(removeCommand(context));
-  member.addCommand(replaceCommand(context));
-  member.addCommand(moveCommand(context));
-  return member;
+    .addHelpText("after", EPILOGUE)
+    .addCommand(listCommand(context))
+    .addCommand(inviteCommand(context))
+    .addCommand(withdrawCommand(context))
+    .addCommand(removeCommand(context))
+    .addCommand(replaceCommand(context))
+    .addCommand(moveCommand(context));
 }
 
 function listCommand(context: Context) {
@@ -96,7 +89,7 @@ function listCommand(context: Context) {
     .summary("show the members and their roles")
     .description("Shows the members and open invitations, as known to the node that answers.")
     .option("--watch", "print the list again after each change, until Ctrl-C")
-    .addOption(jsonOption("print each list as a line of JSON"))
+    .option("--json", "print each list as a line of JSON")
     .addOption(timeoutOption())
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {

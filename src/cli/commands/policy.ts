@@ -8,7 +8,7 @@ import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import { reportPending } from "../io/messages.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
 
@@ -55,22 +55,21 @@ Examples:
 const ACTIONS = ["read", "write", "watch", "inspect", "admin"] as const;
 
 export function policyCommand(context: Context) {
-  const policy = new Command("policy")
+  return new Command("policy")
     .summary("show, change or test who may do what")
     .description("Shows, changes and tests the rules that decide who may do what.")
-    .addHelpText("after", EPILOGUE);
-  policy.addCommand(listCommand(context));
-  policy.addCommand(addCommand(context));
-  policy.addCommand(removeCommand(context));
-  policy.addCommand(testCommand(context));
-  return policy;
+    .addHelpText("after", EPILOGUE)
+    .addCommand(listCommand(context))
+    .addCommand(addCommand(context))
+    .addCommand(removeCommand(context))
+    .addCommand(testCommand(context));
 }
 
 function listCommand(context: Context) {
   return clientCommand("list")
     .summary("show all rules")
     .description("Shows all rules, and the source of each.")
-    .addOption(jsonOption("print them as JSON"))
+    .option("--json", "print them as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {
@@ -130,7 +129,7 @@ function testCommand(context: Context) {
     )
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
-    .addOption(jsonOption("print the answer as JSON"))
+    .option("--json", "print the answer as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", TEST_EPILOGUE)
     .action(async (name, action, keyText, options) => {

@@ -11,7 +11,7 @@ import { certificatesText, derCertificatesIn } from "../connect/login_invitation
 import { areCertificatesAmong, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { inform } from "../io/messages.ts";
-import { jsonOption, profileOption } from "../io/options.ts";
+import { profileOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
 
@@ -44,24 +44,23 @@ const TIMEOUT_MS = 3_000;
 type ProfileFlag = { readonly profile?: string | undefined };
 
 export function profileCommand(context: Context) {
-  const profile = new Command("profile")
+  return new Command("profile")
     .summary("list, choose or remove the profiles of keva login")
     .description("Manages profiles: the endpoints, authority and token for one cluster each.")
-    .addHelpText("after", EPILOGUE);
-  profile.addCommand(listCommand(context));
-  profile.addCommand(useCommand(context));
-  profile.addCommand(removeCommand(context));
-  profile.addCommand(getCommand(context));
-  profile.addCommand(envCommand(context));
-  profile.addCommand(trustCommand(context));
-  return profile;
+    .addHelpText("after", EPILOGUE)
+    .addCommand(listCommand(context))
+    .addCommand(useCommand(context))
+    .addCommand(removeCommand(context))
+    .addCommand(getCommand(context))
+    .addCommand(envCommand(context))
+    .addCommand(trustCommand(context));
 }
 
 function listCommand(context: Context) {
   return new Command("list")
     .summary("list all profiles")
     .description("Lists all profiles, without their tokens. A * marks the current one.")
-    .addOption(jsonOption("print them as JSON"))
+    .option("--json", "print them as JSON")
     .action((options) => {
       const profiles = new Profiles(context);
       const { current } = profiles;

@@ -11,11 +11,10 @@ import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  jsonOption,
   leaseIdFrom,
   revisionOption,
+  secondsFrom,
   timeoutOption,
-  ttlOption,
 } from "../io/options.ts";
 import { ofKind } from "../io/value_kind.ts";
 
@@ -39,14 +38,14 @@ export function putCommand(context: Context) {
     .argument("[value]", "the value, as text")
     .option("-f, --file <path>", "read the value from this file")
     .option("--content-type <type>", "the type that is stored and returned with the value")
-    .addOption(ttlOption())
+    .option("--ttl <seconds>", "the item expires after this time", secondsFrom)
     .addOption(
       ofKind("lease", new Option("--lease <id>", "the item is deleted when this lease ends"))
         .argParser(leaseIdFrom).conflicts("ttl"),
     )
     .addOption(revisionOption())
     .addOption(idempotencyKeyOption())
-    .addOption(jsonOption("print the revision as JSON"))
+    .option("--json", "print the revision as JSON")
     .addOption(keyBase64Option())
     .addOption(keyHexOption())
     .addOption(timeoutOption())

@@ -21,7 +21,7 @@ import { privateKeyPem } from "../../keys/mod.ts";
 import type { Node } from "../../node/mod.ts";
 import { storeChosenToken } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { CommandError, orThrow, readOrFail, usageError } from "../error.ts";
 import {
   chooseNode,
   CONFIG_FILE,
@@ -44,7 +44,6 @@ import { DEFAULT_PORTS, listedHost } from "../setup/new_address.ts";
 import {
   checkStart,
   defaultName,
-  directoryInUse,
   givenName,
   lockForSetup,
   newConfig,
@@ -55,6 +54,7 @@ import { runNode } from "./serve.ts";
 
 const DEFAULT_SIZE = 3;
 const DEFAULT_PORT = 3821;
+const GONE_SECONDS = limits.replicaGoneMs / 1000;
 const HEADER =
   "# Written by keva replica at each start; change settings with --set or variables.\n";
 
@@ -62,9 +62,7 @@ const EPILOGUE = `
 For Kubernetes and Compose: all replicas run the same command, and their names end in 0, 1, 2 and so on.
 The first --size of them are the initial members. They found a cluster like that of "keva init", but only
 when all of them are there and no replica has data. Further replicas join by themselves, leave on SIGTERM,
-and are removed when they are gone from DNS for ${
-  limits.replicaGoneMs / 1000
-} seconds. A replica that has lost its data, or was
+and are removed when they are gone from DNS for ${GONE_SECONDS} seconds. A replica that has lost its data, or was
 removed, joins as a new member. Until then, it logs what it waits for.
 
 Whoever has the secret can join, and read all data. docs/containers.md has recipes and limits.
@@ -120,7 +118,6 @@ export function replicaCommand(context: Context) {
         : readSecrets(context, flags.adminTokenFile, { countMax: 1, warn });
       if (token !== undefined) checkAdminToken(token, secret);
       const lock = lockForSetup(context, directory);
-      if (lock === null) throw directoryInUse(directory);
       try {
         const location = flags.listen ??
           { ...DEFAULT_PORTS, host: flags.address ?? await listedHost(context, dns.host, log) };
@@ -168,7 +165,7 @@ function seriesOf(name: string, size: number): string[] {
 }
 
 type Replica = {
-  readonly start: NodeStart & { readonly set: readonly string[] };
+  readonly start: NodeStart;
   readonly location: Location;
   readonly dns: Address;
   readonly initialMembers: readonly string[];
@@ -212,7 +209,7 @@ async function runReplica(context: Context, replica: Replica): Promise<void> {
         beforeStop: { run: () => autopilot.leave(), timeoutMs: limits.replicaLeaveMs },
       }),
   });
-  if (!ended.ok) throw new CommandError(ended.error);
+  orThrow(ended);
 }
 
 /**
@@ -289,27 +286,24 @@ function readSecrets(
   { countMax, warn }: { readonly countMax: 1 | 2; readonly warn: Warn },
 ): [Secret, ...Secret[]] {
   const shown = printableText(path);
-  try {
-    const read = decodeTextFile(context.ports.disk.read(path, SECRET_FILE_BYTES_MAX));
-    const lines = (read.ok ? read.value : "\0").trim().split(/\s*\n\s*/);
-    if (lines.length > countMax || !lines.every((line) => SECRET.test(line))) {
-      const second = countMax === 1 ? "" : ", and may have the former secret on a second line";
-      throw new CommandError(
-        `${shown} must have one word of at most ${SECRET_LENGTH_MAX} visible ASCII characters${second}; ${SECRET_ADVICE}`,
-      );
-    }
-    const length = Math.min(...lines.map((line) => line.length));
-    if (length < SECRET_LENGTH_MIN) {
-      throw new CommandError(
-        `the secret in ${shown} has ${length} characters, and needs ${SECRET_LENGTH_MIN}; ${SECRET_ADVICE}`,
-      );
-    }
-    checkPrivate(context, path, warn);
-    return lines.map((line) => new Secret(line)) as [Secret];
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandError(`cannot read the secret in ${shown}: ${error.reason}`);
+  const what = `the secret in ${shown}`;
+  const bytes = readOrFail(what, () => context.ports.disk.read(path, SECRET_FILE_BYTES_MAX));
+  const read = decodeTextFile(bytes);
+  const lines = read.ok ? read.value.trim().split(/\s*\n\s*/) : [];
+  if (!read.ok || lines.length > countMax || !lines.every((line) => SECRET.test(line))) {
+    const second = countMax === 1 ? "" : ", and may have the former secret on a second line";
+    throw new CommandError(
+      `${shown} must have one word of at most ${SECRET_LENGTH_MAX} visible ASCII characters${second}; ${SECRET_ADVICE}`,
+    );
   }
+  const length = Math.min(...lines.map((line) => line.length));
+  if (length < SECRET_LENGTH_MIN) {
+    throw new CommandError(
+      `${what} has ${length} characters, and needs ${SECRET_LENGTH_MIN}; ${SECRET_ADVICE}`,
+    );
+  }
+  readOrFail(what, () => checkPrivate(context, path, warn));
+  return lines.map((line) => new Secret(line)) as [Secret];
 }
 
 function checkAdminToken(token: Secret, clusterSecret: Secret): void {

@@ -7,12 +7,11 @@ import { listText, printableText } from "../../base/mod.ts";
 import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
 import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
-import { openRestorable, restoreDirectory } from "../backup/stored_backup.ts";
+import { restoreConfiguredNode } from "../backup/stored_backup.ts";
 import { chooseNode, configInDataDirectory, readConfig } from "../config/config_file.ts";
 import { hasKeyFile } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
-import { interruptible } from "../io/interruption.ts";
 import {
   afterRevisionOption,
   configFileOption,
@@ -20,7 +19,6 @@ import {
   setOption,
   workingDirectoryOption,
 } from "../io/options.ts";
-import { locationOf } from "../setup/new_node.ts";
 
 const EPILOGUE = `
 Run it for each node of the new cluster, with the same file and the options that "keva serve" gets. Then
@@ -57,26 +55,13 @@ export function restoreCommand(context: Context) {
     .action(async (path, given) => {
       const options = { ...given, ...configInDataDirectory(context, given) };
       const config = chooseNode(context, readConfig(context, options), options);
-      await interruptible(context, "nothing was restored", async (signal) => {
-        const directory = config.workingDirectory;
-        const backup = await openRestorable(context, {
-          argument: path,
-          config: config.backup,
-          signal,
-          directory,
-        });
-        const restored = await restoreDirectory(context, backup, {
-          self: config.self.identity,
-          clusterName: config.cluster.name,
-          members: config.nodes.map((node) => ({ id: node.identity, location: locationOf(node) })),
-          isOfJoinedNode: isOfJoinedNode(config),
-          asConfigured: options.asConfigured === true,
-          afterRevision: options.afterRevision,
-          directory,
-          signal,
-        });
-        context.stdout.write(resultText(context, config, restored));
+      const restored = await restoreConfiguredNode(context, config, {
+        argument: path,
+        isOfJoinedNode: isOfJoinedNode(config),
+        asConfigured: options.asConfigured === true,
+        afterRevision: options.afterRevision,
       });
+      context.stdout.write(resultText(context, config, restored));
     });
 }
 

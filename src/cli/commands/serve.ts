@@ -7,7 +7,6 @@ import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
 import type { Context, RunningNode, StartOptions } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import {
-  type ConfigFlags,
   configPath,
   type NodeFlags,
   openStartupLog,
@@ -97,7 +96,7 @@ export type NodeHooks = {
   readonly beforeStop?: { readonly run: () => Promise<void>; readonly timeoutMs: number };
 };
 
-type ServeFlags = ConfigFlags & NodeFlags & {
+type ServeFlags = NodeFlags & {
   readonly untilStdinEnds?: true | undefined;
   readonly permanentExitCode?: number | undefined;
 };

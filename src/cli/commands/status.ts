@@ -15,7 +15,7 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { clientCommand, jsonOption, timeoutOption } from "../io/options.ts";
+import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
 const EPILOGUE = `
@@ -44,7 +44,7 @@ export function statusCommand(context: Context) {
     .description(
       "Shows the state of all nodes, as known to the one that answers, and gives advice.",
     )
-    .addOption(jsonOption("print the whole answer of the node as JSON"))
+    .option("--json", "print the whole answer of the node as JSON")
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action(async (options) => {
@@ -154,15 +154,12 @@ export class Assessment {
       (kind === "wrongAddress" || kind === "fork") && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
-    return [
-      role === "joining"
-        ? `${id} has joined, but does not answer. Start it, or run "keva member remove ${
-          shellWord(id)
-        }".`
-        : `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${
-          shellWord(id)
-        }".`,
-    ];
+    const name = shellWord(id);
+    return role === "joining"
+      ? [`${id} has joined, but does not answer. Start it, or run "keva member remove ${name}".`]
+      : [
+        `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${name}".`,
+      ];
   }
 }
 

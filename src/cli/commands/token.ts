@@ -1,6 +1,6 @@
 /** `keva token`: creates, lists and revokes the tokens of clients, and invitations for them. */
 
-import { Argument, Command, Option } from "@commander-js/extra-typings";
+import { Argument, Command } from "@commander-js/extra-typings";
 import { lengthOf, limits, printableText } from "../../base/mod.ts";
 import {
   KevaError,
@@ -20,7 +20,7 @@ import {
 import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
 import { harmlessJson } from "../io/json_line.ts";
 import { inform, reportPending } from "../io/messages.ts";
-import { clientCommand, jsonOption, secondsFrom, timeoutOption } from "../io/options.ts";
+import { clientCommand, listOption, secondsFrom, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
 import { ofKind } from "../io/value_kind.ts";
@@ -62,14 +62,13 @@ Examples:
 type Authority = Pick<LoginInvitation, "authority" | "isExternal">;
 
 export function tokenCommand(context: Context) {
-  const token = new Command("token")
+  return new Command("token")
     .summary("create, list or revoke tokens of clients, or invite users")
-    .description("Creates, lists and revokes tokens, with which clients authenticate themselves.");
-  token.addCommand(createCommand(context));
-  token.addCommand(inviteCommand(context));
-  token.addCommand(listCommand(context));
-  token.addCommand(revokeCommand(context));
-  return token;
+    .description("Creates, lists and revokes tokens, with which clients authenticate themselves.")
+    .addCommand(createCommand(context))
+    .addCommand(inviteCommand(context))
+    .addCommand(listCommand(context))
+    .addCommand(revokeCommand(context));
 }
 
 function createCommand(context: Context) {
@@ -119,16 +118,10 @@ function inviteCommand(context: Context) {
         context.stderr.write(
           `Run this once as ${name}, within ${duration(ttlMs) ?? `${options.ttl} s`}:\n`,
         );
-        return `keva login ${
-          loginInvitationText(context.ports.hash, { ...cluster, ...invited })
-        }\n`;
+        const text = loginInvitationText(context.ports.hash, { ...cluster, ...invited });
+        return `keva login ${text}\n`;
       });
     });
-}
-
-function listOption<const Flag extends string>(flag: Flag, what: string) {
-  return new Option(flag, `${what}; may be repeated`)
-    .argParser<string[]>((value, all) => [...all, value]).default([] as string[], "none");
 }
 
 function listCommand(context: Context) {
@@ -136,7 +129,7 @@ function listCommand(context: Context) {
     .summary("list all tokens and open invitations")
     .description("Lists all tokens and open invitations by name, without their secrets.")
     .option("--invited", "list only the invitations")
-    .addOption(jsonOption("print the tokens as JSON, or with --invited the invitations"))
+    .option("--json", "print the tokens as JSON, or with --invited the invitations")
     .addOption(timeoutOption())
     .action(async (options) => {
       const client = await connect(context, options);
@@ -176,9 +169,8 @@ function revokeCommand(context: Context) {
 }
 
 function tokenTable(tokens: readonly TokenView[], now: number): string {
-  const rows = tokens.map((
-    token,
-  ) => [...cellsOf(token), duration(now - token.createdAtMs) ?? "new"]);
+  const age = ({ createdAtMs }: TokenView) => duration(now - createdAtMs) ?? "new";
+  const rows = tokens.map((token) => [...cellsOf(token), age(token)]);
   return table([["NAME", "ID", "ROLES", "AGE"], ...rows]);
 }
 

@@ -9,7 +9,7 @@ import { connect } from "../connect/connect.ts";
 import { untilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
-import { clientCommand, jsonOption, timeoutOption, wholeNumberParser } from "../io/options.ts";
+import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { EventProgram, GRACE_SECONDS } from "../programs/event_program.ts";
 
 const EPILOGUE = `
@@ -51,11 +51,10 @@ export function watchCommand(context: Context) {
     .addOption(
       new Option("--after <id>", "continue after the change with this id").conflicts("from"),
     )
-    .addOption(
-      jsonOption(
-        "print a line of JSON for each event, with keys and values in base64 and, if they are text, " +
-          "also as keyText and valueText",
-      ),
+    .option(
+      "--json",
+      "print a line of JSON for each event, with keys and values in base64 and, if they are text, " +
+        "also as keyText and valueText",
     )
     .option("--keep-going", "if COMMAND fails, warn and continue with the next change")
     .addOption(keyBase64Option("PREFIX"))

@@ -1,6 +1,6 @@
 /** Reads the configuration for a command. */
 
-import { decodeTextFile, DiskError, type Log, pathWarning } from "../../base/mod.ts";
+import { decodeTextFile, DiskError, type Location, type Log, pathWarning } from "../../base/mod.ts";
 import {
   type Config,
   defaultDirectory,
@@ -9,6 +9,7 @@ import {
   explainYaml,
   loadConfig,
   type LoadedConfig,
+  type NodeConfig,
   nodeConfig,
   problemText,
   reachOf,
@@ -68,14 +69,12 @@ export function givenConfigFile(
   context: FileContext,
   { configFile }: ConfigFlags,
 ): string | undefined {
-  return givenPath(context, {
-    flag: "--config-file",
-    given: configFile,
-    variable: "KEVA_CONFIG_FILE",
-  });
+  const variable = "KEVA_CONFIG_FILE";
+  return givenPath(context, { flag: "--config-file", given: configFile, variable });
 }
 
-export type NodeFlags = {
+/** The flags that choose a configuration, one of its nodes, and the data directory of that node. */
+export type NodeFlags = ConfigFlags & {
   readonly nodeIdentity?: string | undefined;
   readonly workingDirectory?: string | undefined;
 };
@@ -87,8 +86,8 @@ export type NodeFlags = {
  */
 export function configInDataDirectory(
   context: Context,
-  flags: ConfigFlags & NodeFlags,
-): ({ readonly configFile: string } & NodeFlags) | undefined {
+  flags: NodeFlags,
+): NodeFlags | undefined {
   const { disk } = context.ports;
   const given = givenIdentity(context, flags);
   const identity = given ?? context.hostname();
@@ -116,7 +115,7 @@ export function configInDataDirectory(
 export function chooseNode(
   context: Context,
   loaded: LoadedConfig,
-  flags: ConfigFlags & NodeFlags,
+  flags: NodeFlags,
 ): Config {
   const config = nodeConfig(loaded, {
     identity: givenIdentity(context, flags) ?? context.hostname(),
@@ -124,6 +123,10 @@ export function chooseNode(
   });
   if (!config.ok) throw new CommandError(problemText(config.error));
   return config.value;
+}
+
+export function locationOf({ address: host, peerPort, userPort }: NodeConfig): Location {
+  return { host, peerPort, userPort };
 }
 
 /**
@@ -157,14 +160,14 @@ export function resolveHost(
 /** The identity from a flag or variable. Undefined if only the host name is left. */
 export function givenIdentity(
   context: Context,
-  flags: ConfigFlags & NodeFlags,
+  flags: NodeFlags,
 ): string | undefined {
   return flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, flags)?.identity;
 }
 
 export function workingDirectory(
   context: Context,
-  flags: ConfigFlags & NodeFlags,
+  flags: NodeFlags,
 ): string | undefined {
   const isOld = context.env["KEVA_WORKING_DIRECTORY"] === undefined &&
     dkv(context, flags) !== null;

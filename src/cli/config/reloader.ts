@@ -1,7 +1,8 @@
 /** Makes a running node reload its files on SIGHUP, and when the content of one of them changes. */
 
-import { bytesEqual, DiskError, FileCopies, limits, type Log, type Timer } from "../../base/mod.ts";
+import { bytesEqual, FileCopies, limits, type Log, type Timer } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
+import { ignoreDiskError } from "../error.ts";
 
 const WATCH_INTERVAL_MS = 500;
 
@@ -47,8 +48,8 @@ class WatchedFiles {
   readonly #log: Log;
   readonly #paths: readonly string[];
   readonly #copies: FileCopies;
-  /** Null for a file that cannot be read. */
-  #seen: readonly (Uint8Array | null)[] = [];
+  /** The last content of each file. It is undefined for a file that could not be read. */
+  #seen: readonly (Uint8Array | undefined)[] = [];
   #isLooking = false;
 
   constructor({ ports }: Context, log: Log, paths: readonly string[]) {
@@ -64,19 +65,12 @@ class WatchedFiles {
     await this.#copies.refreshPatiently(this.#log);
     this.#isLooking = false;
     const before = this.#seen;
-    this.#seen = this.#paths.map((path) => this.#content(path));
+    this.#seen = this.#paths.map((path) =>
+      ignoreDiskError(() => this.#copies.read(path, limits.copiedFileBytesMax))
+    );
     return this.#seen.some((now, at) => {
       const then = before[at];
       return now && then ? !bytesEqual(now, then) : now !== then;
     });
-  }
-
-  #content(path: string): Uint8Array | null {
-    try {
-      return this.#copies.read(path, limits.copiedFileBytesMax);
-    } catch (error) {
-      if (error instanceof DiskError) return null;
-      throw error;
-    }
   }
 }

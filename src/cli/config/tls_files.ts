@@ -2,7 +2,6 @@
 
 import {
   decodeTextFile,
-  DiskError,
   type Expiry,
   FileCopies,
   type Log,
@@ -10,7 +9,7 @@ import {
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
 import type { Context, FileContext, TlsInFiles } from "../context.ts";
-import { CommandError, resultOf } from "../error.ts";
+import { CommandError, readOrFail, resultOf } from "../error.ts";
 import { checkPrivate, type Warn, warningOnce } from "./key_file.ts";
 
 /** Enough for all certificate authorities of an operating system. */
@@ -65,17 +64,12 @@ export function readPem(
   path: string,
   { isPrivate, warn }: { readonly isPrivate?: boolean; readonly warn?: Warn | undefined } = {},
 ): string {
-  try {
-    if (isPrivate) checkPrivate(context, path, warn);
-    const bytes = context.ports.disk.read(path, PEM_BYTES_MAX);
-    const text = decodeTextFile(bytes);
-    if (text.ok) return text.value;
-    if (bytes[0] === DER_SEQUENCE) {
-      throw new CommandError(`${path} is binary (DER or PKCS#12), not PEM; openssl converts it`);
-    }
-    throw new CommandError(`${path}: ${text.error}`);
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandError(`cannot read ${path}: ${error.reason}`);
+  if (isPrivate) readOrFail(path, () => checkPrivate(context, path, warn));
+  const bytes = readOrFail(path, () => context.ports.disk.read(path, PEM_BYTES_MAX));
+  const text = decodeTextFile(bytes);
+  if (text.ok) return text.value;
+  if (bytes[0] === DER_SEQUENCE) {
+    throw new CommandError(`${path} is binary (DER or PKCS#12), not PEM; openssl converts it`);
   }
+  throw new CommandError(`${path}: ${text.error}`);
 }

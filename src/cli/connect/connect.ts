@@ -288,7 +288,7 @@ function ownClusterOnly(context: Context, profile: Profile): (send: Fetch) => Fe
       if (origin !== profile.origin) {
         warn(
           context,
-          ` ${endpoint} does not belong to the cluster of the profile ` +
+          `${endpoint} does not belong to the cluster of the profile ` +
             `${profile.name}, and gets no token; it may be a restored copy, so give --token-file`,
         );
       }

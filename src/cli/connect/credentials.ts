@@ -2,7 +2,6 @@
 
 import {
   decodeTextFile,
-  DiskError,
   ok,
   printableText,
   type Result,
@@ -11,7 +10,7 @@ import {
 } from "../../base/mod.ts";
 import type { Fetch } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { CommandError, readOrFail, usageError } from "../error.ts";
 import { givenFile } from "../io/given_path.ts";
 import { readPem } from "../config/tls_files.ts";
 
@@ -36,17 +35,12 @@ export function givenToken(context: Context, options: TokenFlags): Secret | unde
     given: tokenFile,
     variable: "KEVA_TOKEN_FILE",
   });
-  return path === undefined ? undefined : fromFile(context, path);
-}
-
-function fromFile(context: Context, path: string): Secret {
-  try {
-    const text = decodeTextFile(context.ports.disk.read(path, FILE_BYTES_MAX));
-    return checked(path, text.ok ? text.value : "");
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandError(`cannot read the token in ${printableText(path)}: ${error.reason}`);
-  }
+  if (path === undefined) return undefined;
+  const { disk } = context.ports;
+  const text = decodeTextFile(
+    readOrFail(`the token in ${path}`, () => disk.read(path, FILE_BYTES_MAX)),
+  );
+  return checked(path, text.ok ? text.value : "");
 }
 
 /** The token is sent in a header field, which cannot contain other characters. */
@@ -69,11 +63,8 @@ export type ClientTls = TlsTrust & { readonly fetch: Fetch };
 
 /** The TLS settings from flags, else from variables. Undefined if there are none. */
 export function givenClientTls(context: Context, options: TlsFlags): ClientTls | undefined {
-  return withTlsFiles(
-    context,
-    { ...options, prefix: "KEVA_" },
-    (trust) => clientTlsFor(context, trust),
-  );
+  const files = { ...options, prefix: "KEVA_" };
+  return withTlsFiles(context, files, (trust) => clientTlsFor(context, trust));
 }
 
 export function clientTlsFor(context: Context, trust: TlsTrust): Result<ClientTls, string> {

@@ -6,7 +6,6 @@ import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import {
   chooseNode,
-  type ConfigFlags,
   configInDataDirectory,
   givenIdentity,
   type NodeFlags,
@@ -18,13 +17,13 @@ import type { TokenFlags } from "./credentials.ts";
 
 export type OwnNode = {
   /** The given flags, with the configuration file that applies. */
-  readonly flags: ConfigFlags & NodeFlags;
+  readonly flags: NodeFlags;
   readonly loaded: LoadedConfig;
   readonly config: Config;
 };
 
 /** Throws `CommandError`. */
-export function ownNode(context: Context, given: ConfigFlags & NodeFlags): OwnNode {
+export function ownNode(context: Context, given: NodeFlags): OwnNode {
   const flags = { ...given, ...configInDataDirectory(context, given) };
   const loaded = readConfig(context, flags);
   const lists = (name?: string) => loaded.config.nodes.some(({ identity }) => identity === name);

@@ -13,7 +13,7 @@
 import { DiskError, type DiskLock, err, ok, type Result, sleep } from "../../base/mod.ts";
 import { parseEndpoint } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, orThrow, usageError } from "../error.ts";
+import { CommandError, ignoreDiskError, orThrow, readOrFail, usageError } from "../error.ts";
 import { writePrivateFile } from "../io/secret_output.ts";
 import { readTextFile } from "../io/text_file.ts";
 
@@ -71,22 +71,14 @@ export class Profiles {
 
   names(): string[] {
     const path = `${this.directory}/profiles`;
-    try {
-      return this.#context.ports.disk.list(path).filter((file) => file.endsWith(".json"))
-        .map((file) => file.slice(0, -".json".length)).filter((name) => NAME.test(name)).sort();
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
-      throw new CommandError(`cannot read ${path}: ${error.reason}`);
-    }
+    return readOrFail(path, () => this.#context.ports.disk.list(path))
+      .filter((file) => file.endsWith(".json"))
+      .map((file) => file.slice(0, -".json".length)).filter((name) => NAME.test(name)).sort();
   }
 
   has(name: string): boolean {
-    try {
-      return this.#context.ports.disk.exists(`${this.directory}/${fileOf(name)}`);
-    } catch (error) {
-      if (error instanceof DiskError) return false;
-      throw error;
-    }
+    const { disk } = this.#context.ports;
+    return ignoreDiskError(() => disk.exists(`${this.directory}/${fileOf(name)}`)) ?? false;
   }
 
   read(name: string): Result<Profile, string> {
@@ -183,11 +175,10 @@ export class Profiles {
 
   /** A process that was killed may have left a file with a token. */
   #removeLeftovers(): void {
-    for (const folder of ["", "profiles/"]) {
-      for (
-        const file of this.#context.ports.disk.list(`${this.directory}/${folder}`.slice(0, -1))
-      ) {
-        if (/\.[0-9a-f]{8}\.new$/.test(file)) this.removeFile(`${folder}${file}`);
+    const { disk } = this.#context.ports;
+    for (const folder of [this.directory, `${this.directory}/profiles`]) {
+      for (const file of disk.list(folder)) {
+        if (/\.[0-9a-f]{8}\.new$/.test(file)) disk.remove(`${folder}/${file}`);
       }
     }
   }

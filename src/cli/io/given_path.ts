@@ -1,8 +1,8 @@
 /** Paths from a flag or a variable. */
 
-import { DiskError, pathProblem, pathWarning } from "../../base/mod.ts";
+import { pathProblem, pathWarning } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../error.ts";
+import { ignoreDiskError, usageError } from "../error.ts";
 
 export type PathSource = {
   /** As in `--cacert`. */
@@ -25,7 +25,7 @@ export function givenFile(context: Context, source: PathSource): string | undefi
   const path = givenPath(context, source);
   if (path === undefined) return undefined;
   const doubt = pathWarning(path);
-  if (doubt === null || exists(context, path)) return path;
+  if (doubt === null || ignoreDiskError(() => context.ports.disk.exists(path))) return path;
   throw usageError(`${nameOf(source)} ${doubt}`);
 }
 
@@ -33,11 +33,7 @@ function nameOf({ flag, given, variable }: PathSource): string | undefined {
   return given === undefined ? variable : flag;
 }
 
-function exists({ ports: { disk } }: Context, path: string): boolean {
-  try {
-    return disk.exists(path);
-  } catch (error) {
-    if (error instanceof DiskError) return false;
-    throw error;
-  }
+/** Whether a command should write to standard output if it is given this path. */
+export function isStandardOutput(path: string | undefined): path is undefined {
+  return path === undefined || path === "-" || path === "/dev/stdout";
 }

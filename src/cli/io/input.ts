@@ -3,7 +3,6 @@
 import {
   concat,
   decodeTextFile,
-  DiskError,
   type DiskFile,
   type Hash,
   limits,
@@ -12,7 +11,7 @@ import {
   type Result,
 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
+import { CommandError, readOrFail, usageError } from "../error.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
@@ -74,8 +73,8 @@ export async function readInvitation<T>(
 
 /** Opens the file only once, because a pipe cannot be read again. */
 function openFile(context: Context, path: string): OpenedInput {
-  const file = explained(path, () => context.ports.disk.open(path, "read"));
-  const sizeBytes = explained(path, () => file.size());
+  const file = readOrFail(path, () => context.ports.disk.open(path, "read"));
+  const sizeBytes = readOrFail(path, () => file.size());
   return { chunks: chunksOf(context, file), ...sizeBytes > 0 && { sizeBytes } };
 }
 
@@ -86,7 +85,7 @@ async function* chunksOf(
   try {
     const buffer = new Uint8Array(CHUNK_BYTES);
     for (let offset = 0;;) {
-      const count = explained(file.path, () => file.readAt(offset, buffer));
+      const count = readOrFail(file.path, () => file.readAt(offset, buffer));
       if (count === 0) return;
       offset += count;
       yield buffer.slice(0, count);
@@ -94,14 +93,5 @@ async function* chunksOf(
     }
   } finally {
     file.close();
-  }
-}
-
-function explained<T>(path: string, run: () => T): T {
-  try {
-    return run();
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
-    throw new CommandError(`cannot read ${printableText(path)}: ${error.reason}`);
   }
 }

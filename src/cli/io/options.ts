@@ -27,10 +27,13 @@ export function workingDirectoryOption() {
 }
 
 export function setOption() {
-  return new Option(
-    "--set <name=value>",
-    "override a setting, as in log.level=debug; may be repeated",
-  ).argParser<string[]>((value, all) => [...all ?? [], value]).default([] as string[], "none");
+  return listOption("--set <name=value>", "override a setting, as in log.level=debug");
+}
+
+/** An option that may be repeated, and whose values are collected in a list. */
+export function listOption<const Flag extends string>(flag: Flag, what: string) {
+  return new Option(flag, `${what}; may be repeated`)
+    .argParser<string[]>((value, all) => [...all, value]).default([] as string[], "none");
 }
 
 export function seedOption() {
@@ -135,10 +138,6 @@ export function timeoutOption() {
     .default(5);
 }
 
-export function ttlOption() {
-  return new Option("--ttl <seconds>", "the item expires after this time").argParser(secondsFrom);
-}
-
 export function secondsFrom(text: string): number {
   const [seconds, most] = [Number(text), limits.ttlMsMax / 1000];
   if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
@@ -221,10 +220,6 @@ export function clientWriteOptions(
     ...ifRevision !== undefined && { ifRevision },
     ...idempotencyKey !== undefined && { idempotencyKey },
   };
-}
-
-export function jsonOption(what: string) {
-  return new Option("--json", what);
 }
 
 /** A parser for arguments. By default it accepts up to 15 digits, as a revision has. */

@@ -3,11 +3,10 @@
 import { Option } from "@commander-js/extra-typings";
 import { DiskError, hex, replaceFile, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, usageError } from "../error.ts";
-import { givenFile } from "./given_path.ts";
+import { CommandError, ignoreDiskError, usageError } from "../error.ts";
+import { givenFile, isStandardOutput } from "./given_path.ts";
 import { directoryOf } from "./text_file.ts";
 
-const STANDARD_OUTPUT = ["-", "/dev/stdout"];
 /** Renaming a file to such a path would replace the device. */
 const DEVICE = /^\/+(dev\/(?!shm\/)|proc\/)/;
 
@@ -28,9 +27,7 @@ export async function printSecret(
   make: () => Promise<string>,
 ): Promise<void> {
   const path = givenFile(context, { flag: "--out", given: out });
-  if (path === undefined || STANDARD_OUTPUT.includes(path)) {
-    return context.stdout.write(await make());
-  }
+  if (isStandardOutput(path)) return context.stdout.write(await make());
   if (DEVICE.test(path) || isDirectory(context, path)) {
     throw usageError(`--out needs the name of a file, and ${path} is a directory or a device`);
   }
@@ -76,10 +73,6 @@ function unfinishedPath({ ports: { random } }: Context, path: string): string {
 }
 
 function isDirectory({ ports: { disk } }: Context, path: string): boolean {
-  try {
-    return path.endsWith("/") || disk.list(path).length > 0 || disk.exists(`${path}/.`);
-  } catch (error) {
-    if (error instanceof DiskError) return false; // as for a file
-    throw error;
-  }
+  if (path.endsWith("/")) return true;
+  return ignoreDiskError(() => disk.list(path).length > 0 || disk.exists(`${path}/.`)) ?? false;
 }

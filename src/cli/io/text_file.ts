@@ -2,7 +2,7 @@
 
 import { DiskError, replaceFile, utf8 } from "../../base/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError } from "../error.ts";
+import { CommandError, ignoreDiskError } from "../error.ts";
 
 /** Replaces the file as a whole, and creates its directory. Throws {@link CommandError}. */
 export async function writeTextFile(context: Context, path: string, text: string): Promise<void> {
@@ -22,12 +22,7 @@ const BYTES_MAX = 1024 * 1024;
 
 /** Undefined if the file cannot be read. */
 export function readTextFile({ ports: { disk } }: Context, path: string): string | undefined {
-  try {
-    return new TextDecoder().decode(disk.read(path, BYTES_MAX));
-  } catch (error) {
-    if (error instanceof DiskError) return undefined;
-    throw error;
-  }
+  return ignoreDiskError(() => new TextDecoder().decode(disk.read(path, BYTES_MAX)));
 }
 
 export function directoryOf(path: string): string {

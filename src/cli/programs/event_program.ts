@@ -65,7 +65,7 @@ export class EventProgram {
     const how = signal.aborted ? "was stopped" : `ended with ${ended.value}`;
     const failure = `the command ${how} for "${what}" of revision ${event.revision}`;
     if (signal.aborted) inform(this.#context, `${failure}${this.#howToRepeat(event)}`);
-    else if (keepGoing) warn(this.#context, `${failure}`);
+    else if (keepGoing) warn(this.#context, failure);
     else throw new CommandError(`${failure}${this.#howToRepeat(event)}`, ended.value);
   }
 

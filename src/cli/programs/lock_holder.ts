@@ -1,6 +1,6 @@
 /** What `keva lock` and `keva elect` share: wait for a lock, run a program, release the lock. */
 
-import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { InvalidArgumentError } from "@commander-js/extra-typings";
 import {
   fromUtf8,
   type GuardedProgram,
@@ -49,19 +49,21 @@ Exit code: that of COMMAND, ${EXIT_BUSY} if --wait has passed, ${EXIT_LOST} if t
 
 export function lockHolderCommand(name: string) {
   return clientCommand(name)
-    .addOption(
-      new Option("--ttl <seconds>", "others wait this long for a holder that has died")
-        .argParser(ttlFrom).default(TTL_SECONDS),
+    .option(
+      "--ttl <seconds>",
+      "others wait this long for a holder that has died",
+      ttlFrom,
+      TTL_SECONDS,
     )
-    .addOption(
-      new Option("--wait <seconds>", "give up after this time; 0: do not wait (default: no limit)")
-        .argParser(secondsOrZero),
+    .option(
+      "--wait <seconds>",
+      "give up after this time; 0: do not wait (default: no limit)",
+      secondsOrZero,
     )
-    .addOption(
-      new Option(
-        "--grace <seconds>",
-        "the time between SIGTERM and SIGKILL, at most half of --ttl (default: a third)",
-      ).argParser(secondsOrZero),
+    .option(
+      "--grace <seconds>",
+      "the time between SIGTERM and SIGKILL, at most half of --ttl (default: a third)",
+      secondsOrZero,
     )
     .addOption(timeoutOption());
 }

@@ -12,7 +12,7 @@ import {
   readInitState,
   writeInitState,
 } from "./init_state.ts";
-import { locationOf } from "./new_node.ts";
+import { locationOf } from "../config/config_file.ts";
 
 /** The name of the role, and of the first token that has it. */
 export const ADMIN = "admin";

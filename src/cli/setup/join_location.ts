@@ -31,6 +31,7 @@ import {
   firstNodeIn,
   lockForSetup,
   type NewNodeFlags,
+  tryLockForSetup,
 } from "./new_node.ts";
 
 /** The configuration with which a node has asked to join, until it has the answer. */
@@ -59,11 +60,7 @@ export async function joinDirectory(
 ): Promise<JoinDirectory> {
   const path = workingDirectory(context, options) ??
     (options.name && defaultDirectory(options.name));
-  if (path !== undefined) {
-    const lock = lockForSetup(context, path);
-    if (lock === null) throw directoryInUse(path);
-    return { path, number: 1, lock };
-  }
+  if (path !== undefined) return { path, number: 1, lock: lockForSetup(context, path) };
   const all = Array.from({ length: limits.nodesMax }, (_, at) => ({
     path: defaultDirectory(defaultName(context, at + 1)),
     number: at + 1,
@@ -95,7 +92,7 @@ async function tryDirectory(
         !hasJoinedWith({ disk, path }, hash.sha256(invitation.secret));
       if (isOtherNode) return null;
     }
-    const lock = lockForSetup(context, path);
+    const lock = tryLockForSetup(context, path);
     if (lock !== null && hostIn(context, path) === host) return lock;
     lock?.release();
     if (lock === null && isBeside) return null;

@@ -141,15 +141,6 @@ export async function listenProblem(
   throw new CommandError(`cannot listen for clients: ${error.reason}; see --address and --listen`);
 }
 
-/** Whether another program listens on the port. */
-export async function isPortInUse(
-  { ports: { network } }: Context,
-  host: string,
-  port: number,
-): Promise<boolean> {
-  return (await listenError(network, host, port))?.code === "inUse";
-}
-
 /** Null if this process can listen on the port. */
 export async function listenError(
   network: Network,

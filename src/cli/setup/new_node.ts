@@ -19,12 +19,17 @@ import {
   listenHost,
   type LoadedConfig,
   NO_KEYS_FILE,
-  type NodeConfig,
   settings,
 } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, orThrow, usageError } from "../error.ts";
-import { CONFIG_FILE, configPath, parseConfig, readConfig } from "../config/config_file.ts";
+import {
+  CONFIG_FILE,
+  configPath,
+  locationOf,
+  parseConfig,
+  readConfig,
+} from "../config/config_file.ts";
 import { readCredentials } from "../config/tls_files.ts";
 import { listenProblem } from "./new_address.ts";
 
@@ -66,7 +71,7 @@ export function defaultName(context: Context, number = 1): string {
  * Keeps other `keva init` and `keva join` away from the directory. The lock of the data does not serve
  * for that, because it is released between their steps. Null if either is held.
  */
-export function lockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
+export function tryLockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
   return inDataDirectory(() => {
     disk.makeDirectory(directory);
     const own = disk.lock(`${directory}/setup.lock`);
@@ -75,6 +80,13 @@ export function lockForSetup({ ports: { disk } }: Context, directory: string): D
     (data.ok ? data : own).value.release();
     return data.ok ? own.value : null;
   });
+}
+
+/** Like {@link tryLockForSetup}, but throws {@link CommandError} if the directory is in use. */
+export function lockForSetup(context: Context, directory: string): DiskLock {
+  const lock = tryLockForSetup(context, directory);
+  if (lock === null) throw directoryInUse(directory);
+  return lock;
 }
 
 export function directoryInUse(directory: string): CommandError {
@@ -94,10 +106,6 @@ export function inDataDirectory<T>(act: () => T): T {
       `cannot use ${error.path}: ${error.reason}; choose another --working-directory`,
     );
   }
-}
-
-export function locationOf({ address: host, peerPort, userPort }: NodeConfig): Location {
-  return { host, peerPort, userPort };
 }
 
 /** The first node of a configuration file. Undefined if there is no such file. */
@@ -192,6 +200,7 @@ export type NodeStart = {
   readonly configFile: string;
   readonly nodeIdentity: string;
   readonly workingDirectory: string;
+  readonly set: readonly string[];
 };
 
 /** The shortest command that starts the node from here. */

@@ -198,7 +198,10 @@ laptopTest(
     cluster.hosts.push("balancer");
     site.arrived.length = 0;
     for (const flags of [["-e", "https://copy"], ["-e", "copy,a1", "--profile", "keva"]]) {
-      assert.match(await laptop.fails(["put", "a", "1", ...flags]), /copy:380 does not belong/);
+      assert.match(
+        await laptop.fails(["put", "a", "1", ...flags]),
+        /warning: https:..copy:380 does not belong/,
+      );
     }
     assert.deepEqual(site.arrived.filter(({ authorization }) => authorization !== null), []);
     await laptop.ok(["put", "a", "1", "-e", "https://down,https://balancer"]);

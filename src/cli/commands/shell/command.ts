@@ -50,11 +50,7 @@ export function shellCommand(context: Context, runCommand: Run) {
       const runLine = (words: readonly string[]) =>
         runCommand({ ...context, env, stdin, findProgram, args: words });
       if (!context.stdin.isTerminal) return await piped(context, runLine);
-      const shell = new Shell(context, {
-        runLine,
-        program: command.parent as unknown as Command,
-      });
-      await shell.run();
+      await interactive(context, runLine, command.parent as unknown as Command);
     });
 }
 
@@ -80,7 +76,7 @@ async function piped(context: Context, runLine: RunLine): Promise<void> {
     if (!words.ok) throw new CommandError(`line ${number}: ${words.error}`, EXIT_USAGE);
     if (words.value.length === 0) continue;
     if (ENDING.includes(words.value[0] ?? "")) return;
-    const complaint = refusal(words.value);
+    const complaint = checkCommand(words.value);
     if (complaint !== null) throw new CommandError(`line ${number}: ${complaint}`, EXIT_USAGE);
     const exitCode = await runLine(words.value);
     if (exitCode !== 0) throw new CommandError(`line ${number} failed`, exitCode);
@@ -97,48 +93,34 @@ function commandOf(line: string): Result<string[], string> {
 }
 
 /** Why the shell cannot run this command, or null. */
-function refusal([command = ""]: readonly string[]): string | null {
+function checkCommand([command = ""]: readonly string[]): string | null {
   if (command.startsWith("-") && command !== "--help") return "a line must begin with a command";
   return EXCLUDED.includes(command) ? `the shell cannot run "keva ${command}"` : null;
 }
 
-class Shell {
-  readonly #context: Context;
-  readonly #runLine: RunLine;
-  readonly #program: Command;
-  readonly #history: ShellHistory;
-
-  constructor(context: Context, parts: { readonly runLine: RunLine; readonly program: Command }) {
-    this.#context = context;
-    this.#runLine = parts.runLine;
-    this.#program = parts.program;
-    this.#history = new ShellHistory(context);
+async function interactive(context: Context, runLine: RunLine, program: Command): Promise<void> {
+  const history = new ShellHistory(context);
+  while (true) {
+    const line = await context.readLine({
+      prompt: PROMPT,
+      history: history.lines,
+      complete: (word, before) => completions(program, word, before),
+    });
+    if (line === null) return context.stdout.write("\n");
+    history.add(line);
+    const words = commandOf(line);
+    if (words.ok && ENDING.includes(words.value[0] ?? "")) return;
+    const complaint = words.ok ? checkCommand(words.value) : words.error;
+    if (complaint !== null) context.stderr.write(`keva: ${complaint}\n`);
+    else if (words.ok && words.value.length > 0) await runLine(words.value);
   }
+}
 
-  async run(): Promise<void> {
-    const { stdout, stderr, readLine } = this.#context;
-    while (true) {
-      const line = await readLine({
-        prompt: PROMPT,
-        history: this.#history.lines,
-        complete: (word, before) => this.#complete(word, before),
-      });
-      if (line === null) return stdout.write("\n");
-      this.#history.add(line);
-      const words = commandOf(line);
-      if (words.ok && ENDING.includes(words.value[0] ?? "")) return;
-      const complaint = words.ok ? refusal(words.value) : words.error;
-      if (complaint !== null) stderr.write(`keva: ${complaint}\n`);
-      else if (words.ok && words.value.length > 0) await this.#runLine(words.value);
-    }
-  }
-
-  /** Completes commands, options and their choices. */
-  #complete(word: string, before: readonly string[]): string[] {
-    const { candidates, lead } = cursorContextOf(this.#program, { before, word, after: [] });
-    const texts = candidates.map(({ text }) => lead + text);
-    if (before.length > 0) return texts.sort();
-    return [...texts, ...ENDING.filter((name) => name.startsWith(word))]
-      .filter((name) => !name.startsWith("-") && !EXCLUDED.includes(name)).sort();
-  }
+/** The commands, options and choices that Tab offers for `word`. */
+function completions(program: Command, word: string, before: readonly string[]): string[] {
+  const { candidates, lead } = cursorContextOf(program, { before, word, after: [] });
+  const texts = candidates.map(({ text }) => lead + text);
+  if (before.length > 0) return texts.sort();
+  return [...texts, ...ENDING.filter((name) => name.startsWith(word))]
+    .filter((name) => !name.startsWith("-") && !EXCLUDED.includes(name)).sort();
 }

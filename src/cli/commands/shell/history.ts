@@ -3,9 +3,10 @@
  * reveal them. In memory, the history has all lines of the current session.
  */
 
-import { DiskError, fromUtf8, utf8 } from "../../../base/mod.ts";
+import { fromUtf8, utf8 } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
 import { wordsOf } from "./words.ts";
+import { ignoreDiskError } from "../../error.ts";
 
 const FILE = "history";
 const LINES_MAX = 1_000;
@@ -19,14 +20,12 @@ const KEPT = [
 
 export class ShellHistory {
   /** The latest first. */
-  lines: string[] = [];
+  lines: string[];
   readonly #context: Context;
-  readonly #directory: string | undefined;
 
   constructor(context: Context) {
     this.#context = context;
-    this.#directory = context.stateDirectory;
-    this.lines = this.#read();
+    this.lines = ignoreDiskError(() => this.#read()) ?? [];
   }
 
   /**
@@ -36,39 +35,31 @@ export class ShellHistory {
     const line = typed.trim();
     if (line === "" || line === this.lines[0]) return;
     this.lines = [line, ...this.lines].slice(0, LINES_MAX);
-    if (this.#directory !== undefined && mayKeep(line)) this.#write(this.#directory);
+    if (mayKeep(line)) ignoreDiskError(() => this.#write());
   }
 
   #read(): string[] {
-    if (this.#directory === undefined) return [];
-    try {
-      const bytes = this.#context.ports.disk.read(`${this.#directory}/${FILE}`, BYTES_MAX);
-      const text = fromUtf8(bytes);
-      return text.ok ? text.value.split("\n").filter((line) => line !== "").reverse() : [];
-    } catch (error) {
-      if (error instanceof DiskError) return [];
-      throw error;
-    }
+    const { stateDirectory: directory, ports: { disk } } = this.#context;
+    if (directory === undefined) return [];
+    const text = fromUtf8(disk.read(`${directory}/${FILE}`, BYTES_MAX));
+    return text.ok ? text.value.split("\n").filter((line) => line !== "").reverse() : [];
   }
 
   /** Writes a new file that only the owner can read, and replaces the old one. */
-  #write(directory: string): void {
-    const { disk } = this.#context.ports;
+  #write(): void {
+    const { stateDirectory: directory, ports: { disk } } = this.#context;
+    if (directory === undefined) return;
     const unfinished = `${directory}/${FILE}.new`;
     const kept = this.lines.filter(mayKeep).reverse();
+    disk.makeDirectory(directory);
+    disk.remove(unfinished);
+    const file = disk.open(unfinished, "create");
     try {
-      disk.makeDirectory(directory);
-      disk.remove(unfinished);
-      const file = disk.open(unfinished, "create");
-      try {
-        file.writeAt(0, utf8(kept.map((line) => `${line}\n`).join("")));
-      } finally {
-        file.close();
-      }
-      disk.rename(unfinished, `${directory}/${FILE}`);
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
+      file.writeAt(0, utf8(kept.map((line) => `${line}\n`).join("")));
+    } finally {
+      file.close();
     }
+    disk.rename(unfinished, `${directory}/${FILE}`);
   }
 }
 
