@@ -49,7 +49,7 @@ export type LineRequest = {
   complete(word: string, before: readonly string[]): string[];
 };
 
-export type Child = {
+export type ChildProcess = {
   readonly pid: number;
   readonly done: Promise<{ readonly code: number; readonly signal: string | null }>;
   kill(signal: "SIGTERM" | "SIGKILL"): void;
@@ -61,7 +61,7 @@ export type LogSettings = {
 };
 
 /** The TLS credentials of a node, which it reloads from their files. */
-export type TlsInFiles = {
+export type ReloadableTls = {
   readonly credentials: Partial<TlsCredentials>;
   /** Reads the files again. */
   readonly refresh: RefreshFiles;
@@ -79,7 +79,7 @@ export type StartOptions = {
   readonly ports: CommandPorts;
   readonly log: Log;
   readonly keys?: NodeKeys | undefined;
-  readonly tls?: TlsInFiles | undefined;
+  readonly tls?: ReloadableTls | undefined;
   readonly outside: S3Environment;
   /** False: the node opens no port for clients. */
   readonly http?: boolean;
@@ -148,7 +148,7 @@ export type Context = {
    */
   spawn(
     options: { readonly args: readonly string[]; readonly line: (text: string) => void },
-  ): Child;
+  ): ChildProcess;
   readonly prepareProgram: PrepareProgram;
   readonly findProgram: FindProgram;
   /**

@@ -36,7 +36,7 @@ export function orThrow<T>(result: Result<T, string>): T {
 }
 
 /** The opposite of {@link orThrow}, for a running node, which must not end because of a bad file. */
-export function resultOf<T>(read: () => T): Result<T, string> {
+export function catchCommandError<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());
   } catch (error) {
@@ -66,7 +66,7 @@ export function ignoreDiskError<T>(act: () => T): T | undefined {
 }
 
 /** The text for standard error and the exit code, for any exception of a command. */
-export function explainError(error: unknown, trace: boolean): { text: string; exitCode: number } {
+export function describeError(error: unknown, trace: boolean): { text: string; exitCode: number } {
   if (error instanceof CommandError) {
     return { text: printableLines(error.message), exitCode: error.exitCode };
   }

@@ -6,9 +6,9 @@ import { cleanVariables, printableText } from "../base/mod.ts";
 import type { Context } from "./context.ts";
 import {
   type CommandError,
+  describeError,
   EXIT_FAILED,
   EXIT_USAGE,
-  explainError,
   QuietExit,
   usageError,
   usageText,
@@ -191,7 +191,7 @@ export async function run(given: Context): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;
     if (error instanceof QuietExit) return error.exitCode;
-    const { text, exitCode } = explainError(error, isTraceEnabled(context));
+    const { text, exitCode } = describeError(error, isTraceEnabled(context));
     context.stderr.write(`keva: ${text.replaceAll("\n", "\nkeva: ")}\n`);
     return exitCode;
   }
@@ -211,7 +211,7 @@ export function startsPrograms(args: readonly string[]): boolean {
 
 /** Reports an uncaught exception in the same way as {@link run}, and ends the process. */
 export function reportCrash(context: Context, error: unknown): never {
-  context.stderr.write(`keva: ${explainError(error, isTraceEnabled(context)).text}\n`);
+  context.stderr.write(`keva: ${describeError(error, isTraceEnabled(context)).text}\n`);
   return context.exit(EXIT_FAILED);
 }
 

@@ -2,7 +2,7 @@
 
 import { ok, parseBackupLocation, parseStoreUrl, STORE_URL_RULE } from "../base/mod.ts";
 import { optionalSetting, setting, type SettingType, textType } from "./fields.ts";
-import { fault, mustBe, type Type } from "./value_types.ts";
+import { mustBe, valueError, type ValueType } from "./value_types.ts";
 
 /** How long backups are kept: all, then one of each day, then one of each month. */
 export type KeepTimes = {
@@ -23,11 +23,11 @@ const KEEP_MS_MAX = 100 * 365 * 86_400_000;
 
 export function locationSetting(absent: string): SettingType<string | undefined> {
   const allowed = "a directory or s3://BUCKET/PREFIX";
-  const type: Type<string> = {
+  const type: ValueType<string> = {
     read: (given) => {
       if (typeof given !== "string") return mustBe(allowed, given);
       const parsed = parseBackupLocation(given);
-      return parsed.ok ? ok(given) : fault(parsed.error);
+      return parsed.ok ? ok(given) : valueError(parsed.error);
     },
   };
   return optionalSetting(type, absent, { unit: "place", allowed });
@@ -35,7 +35,7 @@ export function locationSetting(absent: string): SettingType<string | undefined>
 
 export function intervalSetting(defaultValue: string): SettingType<string> {
   const allowed = "a time from 1m to 1y in m, h, d, w or y";
-  const isValid = (text: string) => (durationMs(text) ?? Infinity) <= EVERY_MS_MAX;
+  const isValid = (text: string) => (parseDurationMs(text) ?? Infinity) <= EVERY_MS_MAX;
   const type = textType(allowed, (text) => isValid(text) ? text : null);
   return setting(type, defaultValue, { unit: "time", allowed });
 }
@@ -47,7 +47,7 @@ export function delaySetting(absent: string): SettingType<string | undefined> {
 
 export function keepSetting(defaultValue: string): SettingType<string> {
   const allowed = "1 to 3 times, each longer than the one before";
-  const type = textType(allowed, (text) => keepOf(text) === null ? null : text);
+  const type = textType(allowed, (text) => parseKeepTimes(text) === null ? null : text);
   return setting(type, defaultValue, { unit: "time", allowed });
 }
 
@@ -57,14 +57,14 @@ export function urlSetting(absent: string): SettingType<string | undefined> {
 }
 
 /** Null if `text` is no time. */
-export function durationMs(text: string): number | null {
+export function parseDurationMs(text: string): number | null {
   const [, count, unit = ""] = /^\s*(\d{1,6})\s*([mhdwy])\s*$/i.exec(text) ?? [];
   const ms = Number(count) * (UNITS_MS[unit.toLowerCase()] ?? NaN);
   return ms > 0 && ms <= KEEP_MS_MAX ? ms : null;
 }
 
-export function keepOf(text: string): KeepTimes | null {
-  const times = text.split(",").map(durationMs);
+export function parseKeepTimes(text: string): KeepTimes | null {
+  const times = text.split(",").map(parseDurationMs);
   const isRising = times.every((ms, at) => ms !== null && ms > (times[at - 1] ?? 0));
   if (!isRising || times.length > 3) return null;
   const [allMs, daysMs, monthsMs] = times;

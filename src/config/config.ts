@@ -18,29 +18,29 @@ import {
   type Result,
 } from "../base/mod.ts";
 import { publicKeyLine } from "../keys/mod.ts";
-import { durationMs, keepOf } from "./backup_settings.ts";
+import { parseDurationMs, parseKeepTimes } from "./backup_settings.ts";
 import {
+  allowedKeysAt,
   HEARTBEATS_PER_WAIT_TIME,
   HEARTBEATS_PER_WAIT_TIME_MIN,
-  keysAt,
-  placesOf,
   type RawConfig,
   schema,
   settings,
+  tablesWithKey,
 } from "./schema.ts";
 import {
+  type ConfigProblem,
+  type ConfigSources,
   didYouMean,
-  type Merged,
+  type MergedSources,
   mergeSources,
-  type Origin,
   originText,
-  type Problem,
+  type SettingOrigin,
   shownName,
-  type Sources,
 } from "./source.ts";
-import { howToAuthenticate, isAuthenticated, listenHost, openPorts } from "./trust.ts";
+import { howToAuthenticate, isAuthenticated, listenHost, unauthenticatedPorts } from "./trust.ts";
 import type { BackupConfig, ClusterConfig, Config, TlsConfig } from "./types.ts";
-import type { Fault } from "./value_types.ts";
+import type { ValueError } from "./value_types.ts";
 
 export type LoadedConfig = {
   readonly config: ClusterConfig;
@@ -49,10 +49,10 @@ export type LoadedConfig = {
   /** The value of a setting, including defaults. */
   value(path: readonly PropertyKey[]): unknown;
   /** The source of a setting. */
-  origin(path: readonly PropertyKey[]): Origin;
+  origin(path: readonly PropertyKey[]): SettingOrigin;
 };
 
-export function loadConfig(sources: Sources): Result<LoadedConfig, Problem[]> {
+export function loadConfig(sources: ConfigSources): Result<LoadedConfig, ConfigProblem[]> {
   const merged = mergeSources(sources);
   if (!merged.ok) return err(few(merged.error.values(), merged.error.length, sources));
   const { values, origin, warnings } = merged.value;
@@ -74,7 +74,7 @@ export function loadConfig(sources: Sources): Result<LoadedConfig, Problem[]> {
   });
 }
 
-function pathWarnings(raw: RawConfig, origin: Merged["origin"]): string[] {
+function pathWarnings(raw: RawConfig, origin: MergedSources["origin"]): string[] {
   const paths = settings().filter(({ unit, name }) => unit === "path" || name === "access.policy");
   return paths.flatMap(({ name, path }) =>
     [valueAt(raw, path)].flat().flatMap((value) => {
@@ -91,7 +91,7 @@ function pathWarnings(raw: RawConfig, origin: Merged["origin"]): string[] {
 export function nodeConfig(
   loaded: LoadedConfig,
   choice: { readonly identity: string; readonly workingDirectory?: string | undefined },
-): Result<Config, Problem> {
+): Result<Config, ConfigProblem> {
   const { config, origin } = loaded;
   const position = config.nodes.findIndex((node) => node.identity === choice.identity);
   const self = config.nodes[position];
@@ -104,12 +104,12 @@ export function nodeConfig(
     });
   }
   const listen = listenHost(config, self);
-  if (!isLoopback(listen) && !config.insecure && openPorts(config, self) !== null) {
+  if (!isLoopback(listen) && !config.insecure && unauthenticatedPorts(config, self) !== null) {
     const isOwn = config.listen === undefined;
     return err({
       where: originText(origin(isOwn ? ["node", position, "address"] : ["network", "listen"])),
       message: `${self.identity} would listen on ${listen}, where everyone who can reach ` +
-        `${openPorts(config, self)} could read and change everything; ` +
+        `${unauthenticatedPorts(config, self)} could read and change everything; ` +
         `${howToAuthenticate(config)}, use a loopback address, or accept it by setting ` +
         "insecure = true at the top of the file",
     });
@@ -129,11 +129,11 @@ function sharedSettings({ value, origin }: LoadedConfig): Record<string, string>
   return Object.fromEntries(shared.map(({ name, path }) => [name, String(value(path))]));
 }
 
-export const DEFAULT_DATA = "./keva-data";
+export const DEFAULT_DATA_ROOT = "./keva-data";
 
 /** The data directory of a node for which none is given. */
 export function defaultDirectory(identity: string): string {
-  return `${DEFAULT_DATA}/${directoryName(identity)}`;
+  return `${DEFAULT_DATA_ROOT}/${directoryName(identity)}`;
 }
 
 /** Converts an identity to a valid file name. Different identities get different names. */
@@ -142,23 +142,27 @@ function directoryName(identity: string): string {
 }
 
 /** The first problems, and the number of the others. */
-function few(problems: IteratorObject<Problem>, count: number, { file }: Sources): Problem[] {
+function few(
+  problems: IteratorObject<ConfigProblem>,
+  count: number,
+  { file }: ConfigSources,
+): ConfigProblem[] {
   const first = problems.take(PROBLEMS_MAX).toArray();
   const left = count - first.length;
   return left === 0 ? first : [...first, { where: file.path, message: `${left} more problems` }];
 }
 
-function problemOf({ path, message }: Fault, merged: Merged): Problem {
+function problemOf({ path, message }: ValueError, merged: MergedSources): ConfigProblem {
   if (message === null) return unknownKey(path, merged);
   return { where: originText(merged.origin(path)), message: `${fieldName(path)} ${message}` };
 }
 
-function unknownKey(path: readonly PropertyKey[], merged: Merged): Problem {
+function unknownKey(path: readonly PropertyKey[], merged: MergedSources): ConfigProblem {
   const table = path.slice(0, -1);
   const key = String(path.at(-1));
-  const place = placesOf(key).join(" or ");
+  const place = tablesWithKey(key).join(" or ");
   const hint = place === ""
-    ? didYouMean(key, keysAt(table)) || `; known here: ${keysAt(table).join(", ")}`
+    ? didYouMean(key, allowedKeysAt(table)) || `; known here: ${allowedKeysAt(table).join(", ")}`
     : `; ${key} belongs ${place}`;
   const where = originText(merged.origin(path));
   return { where, message: `unknown key ${fieldName([...table, shownName(key)])}${hint}` };
@@ -172,8 +176,8 @@ function fieldName(path: readonly PropertyKey[]): string {
   return path.filter((part) => typeof part !== "number").join(".");
 }
 
-function crossChecks(raw: RawConfig, merged: Merged): Problem[] {
-  const problems: Problem[] = [];
+function crossChecks(raw: RawConfig, merged: MergedSources): ConfigProblem[] {
+  const problems: ConfigProblem[] = [];
   const at = (...path: PropertyKey[]): string => originText(merged.origin(path));
   // Values that must be unique, with the path of their first use.
   const used = new Map<string, PropertyKey[]>();
@@ -219,8 +223,8 @@ function crossChecks(raw: RawConfig, merged: Merged): Problem[] {
 }
 
 /** Refuses incomplete settings, with which the node would silently run without TLS. */
-function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string): Problem[] {
-  const needs = (key: keyof typeof tls, other: keyof typeof tls): Problem => ({
+function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string): ConfigProblem[] {
+  const needs = (key: keyof typeof tls, other: keyof typeof tls): ConfigProblem => ({
     where: at("tls", key),
     message: `tls.${key} has no effect without tls.${other}, which is missing`,
   });
@@ -241,7 +245,7 @@ function tlsProblems({ tls }: RawConfig, at: (...path: PropertyKey[]) => string)
 
 function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
   const { certificate, private_key, client_ca, client_certificates } = tls;
-  const lifetimeMs = tls.authority === "cluster" ? durationMs(tls.certificate_lifetime) : null;
+  const lifetimeMs = tls.authority === "cluster" ? parseDurationMs(tls.certificate_lifetime) : null;
   const hasFiles = certificate !== undefined && private_key !== undefined;
   if (!hasFiles && lifetimeMs === null) return undefined;
   return {
@@ -256,7 +260,7 @@ function tlsConfig({ tls }: RawConfig): TlsConfig | undefined {
 function backupConfig({ backup }: RawConfig): BackupConfig {
   const { to, every, keep, endpoint, region, addressing, credentials } = backup;
   const location = parseBackupLocation(to ?? "");
-  const [everyMs, kept] = [durationMs(every), keepOf(keep)];
+  const [everyMs, kept] = [parseDurationMs(every), parseKeepTimes(keep)];
   assert(everyMs !== null && kept !== null, "settings are checked when they are read");
   return {
     ...location.ok && { to: location.value },
@@ -274,7 +278,7 @@ function backupConfig({ backup }: RawConfig): BackupConfig {
 function clusterConfig(raw: RawConfig): ClusterConfig {
   const tls = tlsConfig(raw);
   const { name, may_found, bootstrap, seeds, replace_after = "" } = raw.cluster;
-  const replaceAfterMs = durationMs(replace_after);
+  const replaceAfterMs = parseDurationMs(replace_after);
   return {
     cluster: {
       name,

@@ -7,9 +7,9 @@
  */
 
 import { err, ok, printableText, type Result } from "../base/mod.ts";
-import type { Problem } from "./source.ts";
+import type { ConfigProblem } from "./source.ts";
 
-export type DkvStart = {
+export type DkvConfig = {
   readonly file: { readonly path: string; readonly text: string };
   readonly identity: string;
 };
@@ -30,7 +30,7 @@ const LEVELS: Readonly<Record<string, string>> = {
 };
 
 /** Null if the variables of dkv are not set. */
-export function dkvStart(env: Variables): Result<DkvStart | null, Problem> {
+export function configFromDkv(env: Variables): Result<DkvConfig | null, ConfigProblem> {
   const { DKV_CLUSTER, DKV_NODE_ID, DKV_REST_PORT, DKV_RPC_PORT } = env;
   if (DKV_CLUSTER === undefined) return ok(null);
   const members: Member[] = [];
@@ -77,6 +77,6 @@ function nodeTable({ identity, address, port }: Member, userPort: string): strin
     `keva_port = ${port}, user_port = ${userPort} }`;
 }
 
-function wrong(where: string, message: string): Result<never, Problem> {
+function wrong(where: string, message: string): Result<never, ConfigProblem> {
   return err({ where, message });
 }

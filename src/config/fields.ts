@@ -14,7 +14,7 @@ import {
   pathProblem,
 } from "../base/mod.ts";
 import { parsePublicKey, type PublicKey } from "../keys/mod.ts";
-import { fault, list, mustBe, type Type, withDefault } from "./value_types.ts";
+import { list, mustBe, valueError, type ValueType, withDefault } from "./value_types.ts";
 
 export type SettingMeta = {
   readonly unit: string;
@@ -25,7 +25,7 @@ export type SettingMeta = {
 };
 
 /** A type and its documentation. */
-export type SettingType<T> = Type<T> & SettingMeta;
+export type SettingType<T> = ValueType<T> & SettingMeta;
 
 const HOST_NAMES_MAX = 100;
 const PATHS_MAX = 100;
@@ -33,7 +33,7 @@ const PATHS_MAX = 100;
 type Range = { readonly min: number; readonly max: number };
 
 /** `what` describes the number in errors: "a port number", "a whole number of bytes". */
-export function wholeNumber(what: string, { min, max }: Range): Type<number> {
+export function wholeNumber(what: string, { min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
       const value = typeof given === "string" && /^\d{1,15}$/.test(given) ? Number(given) : given;
@@ -45,7 +45,7 @@ export function wholeNumber(what: string, { min, max }: Range): Type<number> {
 }
 
 /** A whole number with a default. */
-export function wholeSetting(
+export function integerSetting(
   unit: string,
   { defaultValue, min, max }: Range & { readonly defaultValue: number },
 ): SettingType<number> {
@@ -60,7 +60,7 @@ export function optionalBytes(absent: string, range: Range): SettingType<number 
 }
 
 /** Seconds, which may have a fraction. Returns whole milliseconds. */
-export function seconds({ min, max }: Range): Type<number> {
+export function secondsType({ min, max }: Range): ValueType<number> {
   return {
     read: (given) => {
       const isNumber = typeof given === "string" && /^\d{1,9}(\.\d{1,9})?$/.test(given);
@@ -77,7 +77,7 @@ function isWithin(value: unknown, { min, max }: Range): value is number {
 }
 
 /** A type for text. `parse` returns null if the text is not one of the `allowed` values. */
-export function textType<T>(allowed: string, parse: (text: string) => T | null): Type<T> {
+export function textType<T>(allowed: string, parse: (text: string) => T | null): ValueType<T> {
   return {
     read: (given) => {
       const parsed = typeof given === "string" ? parse(given) : null;
@@ -97,7 +97,7 @@ export function choiceSetting<const T extends string>(
 
 export function booleanSetting(defaultValue: boolean): SettingType<boolean> {
   const allowed = "true or false";
-  const type: Type<boolean> = {
+  const type: ValueType<boolean> = {
     read: (given) => {
       if (given === true || given === "true") return ok(true);
       return given === false || given === "false" ? ok(false) : mustBe(allowed, given);
@@ -112,7 +112,7 @@ export function optionalName(absent: string): SettingType<string | undefined> {
 }
 
 /** A name for use in logs, tables and directories: visible ASCII without spaces. */
-export const nameType: Type<string> = textType(
+export const nameType: ValueType<string> = textType(
   NODE_NAME_RULE,
   (text) => isNodeName(text) ? text : null,
 );
@@ -123,18 +123,18 @@ export function nameSetting(defaultValue: string): SettingType<string> {
 
 const HOST = "a host name or an IP address without a port";
 
-export const hostType: Type<string> = textType(HOST, parseHost);
+export const hostType: ValueType<string> = textType(HOST, parseHost);
 
 export function hostSetting(absent: string): SettingType<string | undefined> {
   return optionalSetting(hostType, absent, { unit: "address", allowed: HOST });
 }
 
-function path(allowed: string): Type<string> {
+function path(allowed: string): ValueType<string> {
   return {
     read: (given) => {
       if (typeof given !== "string") return mustBe(allowed, given);
       const found = pathProblem(given);
-      return found === null ? ok(given) : fault(found);
+      return found === null ? ok(given) : valueError(found);
     },
   };
 }
@@ -169,11 +169,11 @@ export function seedsSetting(): SettingType<string[]> {
 }
 
 function listSetting<T>(
-  element: Type<T>,
+  element: ValueType<T>,
   { allowed, max }: { readonly allowed: string; readonly max: number },
 ): SettingType<T[]> {
   const all = list(element, { allowed, max });
-  const type: Type<T[]> = {
+  const type: ValueType<T[]> = {
     read: (given) =>
       all.read(
         typeof given === "string"
@@ -185,30 +185,30 @@ function listSetting<T>(
 }
 
 /** One public key, or several while one replaces another. */
-export function publicKeys(): Type<PublicKey[] | undefined> {
+export function publicKeys(): ValueType<PublicKey[] | undefined> {
   const allowed = 'a public key as "keva keygen" prints it, or a list of them';
-  const key: Type<PublicKey> = {
+  const key: ValueType<PublicKey> = {
     read: (given) => {
       if (typeof given !== "string") return mustBe(allowed, given);
       const parsed = parsePublicKey(given);
-      return parsed.ok ? parsed : fault(`is not a valid public key: ${parsed.error}`);
+      return parsed.ok ? parsed : valueError(`is not a valid public key: ${parsed.error}`);
     },
   };
   const keys = list(key, { allowed, min: 1, max: Infinity });
-  const type: Type<PublicKey[]> = {
+  const type: ValueType<PublicKey[]> = {
     read: (given) => keys.read(typeof given === "string" ? [given] : given),
   };
   return withDefault(type, undefined);
 }
 
 /** The `[[node]]` tables. At least one is required. */
-export function nodeTables<T>(node: Type<T>): Type<T[]> {
+export function nodeTables<T>(node: ValueType<T>): ValueType<T[]> {
   return list(node, { allowed: "one or more [[node]] tables", min: 1, max: limits.nodesMax });
 }
 
 type About = Pick<SettingMeta, "unit" | "allowed">;
 
-export function setting<T>(type: Type<T>, defaultValue: T, about: About): SettingType<T> {
+export function setting<T>(type: ValueType<T>, defaultValue: T, about: About): SettingType<T> {
   return {
     ...withDefault(type, defaultValue),
     ...about,
@@ -218,7 +218,7 @@ export function setting<T>(type: Type<T>, defaultValue: T, about: About): Settin
 
 /** `absent` describes what happens without the setting. */
 export function optionalSetting<T>(
-  type: Type<T>,
+  type: ValueType<T>,
   absent: string,
   about: About,
 ): SettingType<T | undefined> {

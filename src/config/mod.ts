@@ -9,29 +9,29 @@
  */
 
 export * from "./config.ts";
-export { type DkvStart, dkvStart } from "./dkv.ts";
-export { reachOf } from "./reach.ts";
+export { configFromDkv, type DkvConfig } from "./dkv.ts";
+export { checkReachability } from "./reach.ts";
 export { type Setting, settings } from "./schema.ts";
 export {
-  type Origin,
+  type ConfigProblem,
+  type ConfigSources,
   originText,
-  type Problem,
   problemText,
   requestedLogFormat,
-  type Sources,
+  type SettingOrigin,
 } from "./source.ts";
 export {
   AUTHORITY_FILE,
-  bootstrapOf,
+  bootstrapQuorum,
   clientHosts,
   isAuthenticated,
-  isKeyed,
   isKeyInRegistry,
   isOfJoinedNode,
   listenHost,
   NO_KEYS_FILE,
+  securityWarnings,
   tlsFiles,
-  trustWarnings,
+  usesNodeKeys,
 } from "./trust.ts";
 export type * from "./types.ts";
 export { explainYaml } from "./yaml.ts";

@@ -9,9 +9,9 @@ import { listenHost } from "./trust.ts";
 import type { Config } from "./types.ts";
 
 /** All addresses of a name on this machine. Rejects if there is none. */
-export type Resolve = (host: string) => Promise<readonly string[]>;
+export type ResolveHost = (host: string) => Promise<readonly string[]>;
 
-export type Reach = {
+export type Reachability = {
   /** The address on which to listen instead. */
   readonly listen?: string;
   /** To be logged when the node starts. */
@@ -21,7 +21,10 @@ export type Reach = {
 const ANY_IPV4 = "0.0.0.0";
 const ANY_IPV6 = "::";
 
-export async function reachOf(config: Config, resolve: Resolve): Promise<Reach> {
+export async function checkReachability(
+  config: Config,
+  resolve: ResolveHost,
+): Promise<Reachability> {
   const { identity, address } = config.self;
   const seeds = config.cluster.seeds?.map(({ host }) => host) ?? [];
   const others = config.nodes.map((node) => node.address).concat(seeds).filter((other) =>
@@ -59,12 +62,12 @@ export async function reachOf(config: Config, resolve: Resolve): Promise<Reach> 
 }
 
 /** Whether any host is on another machine. So are names that cannot be resolved yet. */
-async function anyElsewhere(hosts: readonly string[], resolve: Resolve): Promise<boolean> {
+async function anyElsewhere(hosts: readonly string[], resolve: ResolveHost): Promise<boolean> {
   const found = await Promise.all(hosts.map((host) => addressesOf(host, resolve)));
   return found.some((addresses) => addresses.length === 0 || !addresses.every(isLoopback));
 }
 
-async function addressesOf(host: string, resolve: Resolve): Promise<readonly string[]> {
+async function addressesOf(host: string, resolve: ResolveHost): Promise<readonly string[]> {
   try {
     return await resolve(host);
   } catch {

@@ -17,6 +17,7 @@ import {
   hostNames,
   hostSetting,
   hostType,
+  integerSetting,
   nameSetting,
   nameType,
   nodeTables,
@@ -26,11 +27,10 @@ import {
   pathSetting,
   pathsSetting,
   publicKeys,
-  seconds,
+  secondsType,
   seedsSetting,
   type SettingMeta,
   wholeNumber,
-  wholeSetting,
 } from "./fields.ts";
 import { table, type ValueOf, withDefault } from "./value_types.ts";
 
@@ -53,7 +53,7 @@ const nodeSchema = table({
   /** For HTTP. */
   user_port: port,
   /** Election timeout. */
-  wait_time: withDefault(seconds({ min: 0.1, max: 60 }), 1000),
+  wait_time: withDefault(secondsType({ min: 0.1, max: 60 }), 1000),
   /** For authentication by the other nodes. */
   public_key: publicKeys(),
 });
@@ -71,7 +71,7 @@ const tables = {
   }),
   http: table({
     hosts: hostNames(),
-    client_threads: wholeSetting("threads", {
+    client_threads: integerSetting("threads", {
       defaultValue: 0,
       min: 0,
       max: limits.clientThreadsCeiling,
@@ -104,9 +104,13 @@ const tables = {
     ),
   }),
   storage: table({
-    segment_bytes: wholeSetting("bytes", { defaultValue: 64 * MIB, min: 64 * KIB, max: GIB }),
-    snapshot_bytes: wholeSetting("bytes", { defaultValue: 64 * MIB, min: 64 * KIB, max: 16 * GIB }),
-    snapshot_entries: wholeSetting("entries", {
+    segment_bytes: integerSetting("bytes", { defaultValue: 64 * MIB, min: 64 * KIB, max: GIB }),
+    snapshot_bytes: integerSetting("bytes", {
+      defaultValue: 64 * MIB,
+      min: 64 * KIB,
+      max: 16 * GIB,
+    }),
+    snapshot_entries: integerSetting("entries", {
       defaultValue: 100_000,
       min: 100,
       max: 100_000_000,
@@ -131,22 +135,22 @@ const tables = {
     credentials: pathSetting("none, for $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"),
   }),
   limits: table({
-    value_bytes_max: wholeSetting("bytes", {
+    value_bytes_max: integerSetting("bytes", {
       defaultValue: limits.valueBytesMax,
       min: 1,
       max: limits.valueBytesCeiling,
     }),
-    connections_max: wholeSetting("connections", {
+    connections_max: integerSetting("connections", {
       defaultValue: limits.connectionsMax,
       min: 8,
       max: 65_536,
     }),
-    connections_per_address_max: wholeSetting("connections", {
+    connections_per_address_max: integerSetting("connections", {
       defaultValue: limits.connectionsPerAddressMax,
       min: 8,
       max: 65_536,
     }),
-    request_timeout_ms: wholeSetting("milliseconds", {
+    request_timeout_ms: integerSetting("milliseconds", {
       defaultValue: limits.requestTimeoutMs,
       min: 50,
       max: limits.requestTimeoutMsMax,
@@ -190,7 +194,7 @@ function setting(path: string[], { unit, defaultValue, allowed }: SettingMeta): 
 }
 
 /** The keys that are allowed in the table at `path`. */
-export function keysAt(path: readonly PropertyKey[]): string[] {
+export function allowedKeysAt(path: readonly PropertyKey[]): string[] {
   const [table] = path;
   if (table === undefined) return Object.keys(schema.fields);
   if (table === "node") return Object.keys(nodeSchema.fields);
@@ -198,7 +202,7 @@ export function keysAt(path: readonly PropertyKey[]): string[] {
 }
 
 /** The tables in which a key is allowed, for example "in [limits]". For keys in the wrong table. */
-export function placesOf(key: string): string[] {
+export function tablesWithKey(key: string): string[] {
   const { node: _, ...top } = schema.fields;
   if (Object.hasOwn(top, key) && !Object.hasOwn(tables, key)) {
     return ["above the first table of the file"];

@@ -14,7 +14,7 @@ import { type Setting, settings } from "./schema.ts";
 import { explainToml } from "./toml_error.ts";
 import { explainYaml } from "./yaml.ts";
 
-export type Sources = {
+export type ConfigSources = {
   readonly file: { readonly path: string; readonly text: string };
   /** The variables whose names start with `KEVA_`. */
   readonly env: Readonly<Record<string, string>>;
@@ -22,21 +22,21 @@ export type Sources = {
   readonly set: readonly string[];
 };
 
-export type Origin =
+export type SettingOrigin =
   | { readonly kind: "file"; readonly path: string; readonly line: number }
   | { readonly kind: "variable"; readonly name: string }
   | { readonly kind: "flag"; readonly name: string }
   | { readonly kind: "default" };
 
 /** An error, and the file and line, variable or flag that caused it. */
-export type Problem = { readonly where: string; readonly message: string };
+export type ConfigProblem = { readonly where: string; readonly message: string };
 
 export type ValueTree = { [key: string]: unknown };
 
-export type Merged = {
+export type MergedSources = {
   readonly values: ValueTree;
   /** The origin of a value. If it is missing, that of the innermost table around it. */
-  origin(path: readonly PropertyKey[]): Origin;
+  origin(path: readonly PropertyKey[]): SettingOrigin;
   readonly warnings: readonly string[];
 };
 
@@ -74,25 +74,25 @@ export function shownName(name: string): string {
   return name.length > NAME_LENGTH_MAX ? `${start}…` : start;
 }
 
-export function problemText(problem: Problem): string {
+export function problemText(problem: ConfigProblem): string {
   return `${problem.where}: ${problem.message}`;
 }
 
-export function originText(origin: Origin): string {
+export function originText(origin: SettingOrigin): string {
   if (origin.kind === "default") return "default";
   return origin.kind === "file" ? `${origin.path}:${origin.line}` : origin.name;
 }
 
-export function mergeSources(sources: Sources): Result<Merged, Problem[]> {
+export function mergeSources(sources: ConfigSources): Result<MergedSources, ConfigProblem[]> {
   const { file: { path: file }, env, set } = sources;
   const text = sources.file.text.replace(/^\ufeff/, ""); // only one of the parsers accepts the mark
   const read = readToml(file, text);
   if (!read.ok) return err([read.error]);
   const values = read.value;
-  const problems: Problem[] = [];
-  const overrides = new Map<string, Origin>();
+  const problems: ConfigProblem[] = [];
+  const overrides = new Map<string, SettingOrigin>();
   const known = settings();
-  function put(setting: Setting, value: string, origin: Origin): void {
+  function put(setting: Setting, value: string, origin: SettingOrigin): void {
     if (setValue(values, setting.path, value)) overrides.set(pathKey(setting.path), origin);
   }
 
@@ -120,7 +120,7 @@ export function mergeSources(sources: Sources): Result<Merged, Problem[]> {
 /**
  * The log format for errors in the configuration itself. Works even if the file is not valid TOML.
  */
-export function requestedLogFormat({ file, env, set }: Sources): "text" | "json" {
+export function requestedLogFormat({ file, env, set }: ConfigSources): "text" | "json" {
   const flag = set.findLast((one) => one.startsWith("log.format="))?.split("=")[1];
   const format = flag ?? env["KEVA_LOG_FORMAT"];
   if (format !== undefined) return format === "json" ? "json" : "text";
@@ -135,7 +135,7 @@ export function didYouMean(given: string, known: readonly string[]): string {
   return isClose ? `; did you mean "${best}"?` : "";
 }
 
-function readToml(path: string, text: string): Result<ValueTree, Problem> {
+function readToml(path: string, text: string): Result<ValueTree, ConfigProblem> {
   try {
     return ok(parse(text) as ValueTree);
   } catch (error) {
@@ -223,11 +223,11 @@ function addLine(
 }
 
 function nearest(
-  overrides: ReadonlyMap<string, Origin>,
+  overrides: ReadonlyMap<string, SettingOrigin>,
   lines: Lines,
   path: readonly PropertyKey[],
   file: string,
-): Origin {
+): SettingOrigin {
   for (let length = path.length; length > 0; length--) {
     const key = pathKey(path.slice(0, length));
     const override = overrides.get(key);
@@ -258,7 +258,7 @@ function setValue(values: ValueTree, path: readonly string[], value: string): bo
 function findSetting(
   assignment: string,
   known: readonly Setting[],
-): Result<{ setting: Setting; value: string }, Problem> {
+): Result<{ setting: Setting; value: string }, ConfigProblem> {
   const where = `--set ${shownName(assignment)}`;
   const split = assignment.indexOf("=");
   if (split < 1) return err({ where, message: `must be name=value, as in log.level=debug` });
@@ -274,7 +274,7 @@ function findSetting(
  * programs can set them: for a service named keva, Kubernetes sets `KEVA_SERVICE_HOST` and
  * `KEVA_PORT_380_TCP`.
  */
-function unknownVariables(env: Sources["env"], settings: readonly Setting[]): string[] {
+function unknownVariables(env: ConfigSources["env"], settings: readonly Setting[]): string[] {
   const known = new Set([...OTHER_VARIABLES, ...settings.map((setting) => setting.variable)]);
   const unknown = Object.keys(env).filter((name) =>
     name.startsWith("KEVA_") && !known.has(name) && !/^KEVA_(SERVICE|PORT)(_|$)/.test(name)

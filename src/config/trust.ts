@@ -14,7 +14,7 @@ export function tlsFiles(tls: TlsConfig | undefined): string[] {
 export const NO_KEYS_FILE = "/dev/null";
 
 /** Whether nodes authenticate each other by keys. */
-export function isKeyed({ nodes, keys }: ClusterConfig): boolean {
+export function usesNodeKeys({ nodes, keys }: ClusterConfig): boolean {
   return keys.authorizedKeys !== undefined || nodes.some(({ publicKeys }) => publicKeys.length > 0);
 }
 
@@ -30,7 +30,7 @@ export function isKeyInRegistry(config: ClusterConfig): boolean {
 }
 
 /** How many nodes a new cluster needs. Nodes on one machine lose their data together, if at all. */
-export function bootstrapOf({ cluster, nodes }: ClusterConfig): "all" | "majority" {
+export function bootstrapQuorum({ cluster, nodes }: ClusterConfig): "all" | "majority" {
   const isLocal = nodes.every(({ address }) => isLoopback(address));
   return cluster.bootstrap ?? (isLocal ? "majority" : "all");
 }
@@ -51,15 +51,15 @@ export function clientHosts({ self, http }: Config): [string, ...string[]] {
 }
 
 /** Warnings about missing authentication or encryption, to be logged when the node starts. */
-export function trustWarnings(config: Config): string[] {
+export function securityWarnings(config: Config): string[] {
   const { self } = config;
-  const open = openPorts(config, self);
+  const open = unauthenticatedPorts(config, self);
   if (!isLoopback(listenHost(config, self))) {
     if (open === null) return config.tls === undefined ? [unencryptedWarning(config)] : [];
     return [`insecure = true: everyone who can reach ${open} can read and change everything`];
   }
   const unproven = [
-    ...isKeyed(config) ? [] : ["links between nodes"],
+    ...usesNodeKeys(config) ? [] : ["links between nodes"],
     ...isAuthenticated(config) ? [] : ["clients"],
   ];
   if (unproven.length === 0) return [];
@@ -73,11 +73,11 @@ function unencryptedWarning({ self, ...config }: Config): string {
 }
 
 /** The ports without authentication, or null. */
-export function openPorts(config: ClusterConfig, self: NodeConfig): string | null {
+export function unauthenticatedPorts(config: ClusterConfig, self: NodeConfig): string | null {
   const { userPort, peerPort } = self;
   const host = reachedAt(config, self);
   const user = hostAndPort(host, userPort);
-  if (isKeyed(config)) return isAuthenticated(config) ? null : user;
+  if (usesNodeKeys(config)) return isAuthenticated(config) ? null : user;
   return isAuthenticated(config) ? hostAndPort(host, peerPort) : `${user} or port ${peerPort}`;
 }
 
@@ -89,7 +89,7 @@ function reachedAt(config: ClusterConfig, self: NodeConfig): string {
 /** How to authenticate nodes and clients that are not authenticated. */
 export function howToAuthenticate(config: ClusterConfig): string {
   const steps = [
-    ...isKeyed(config) ? [] : ["give the nodes keys (keva keygen)"],
+    ...usesNodeKeys(config) ? [] : ["give the nodes keys (keva keygen)"],
     ...isAuthenticated(config) ? [] : ['set access.clients = "authenticated"'],
   ];
   return steps.join(" and ");

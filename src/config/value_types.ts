@@ -9,30 +9,32 @@
 import { TomlDate } from "smol-toml";
 import { err, ok, printableText, type Result } from "../base/mod.ts";
 
-export type Fault = {
+export type ValueError = {
   /** From the checked value to the wrong one inside it. */
   readonly path: readonly PropertyKey[];
   /** Follows the name of the setting in the error. Null: the setting is unknown. */
   readonly message: string | null;
 };
 
-export type Type<T> = {
+export type ValueType<T> = {
   /** `given` is undefined if the value is missing. */
-  read(given: unknown): Result<T, readonly Fault[]>;
+  read(given: unknown): Result<T, readonly ValueError[]>;
 };
 
 /** The values that a type returns. */
-export type ValueOf<T> = T extends Type<infer V> ? V : never;
+export type ValueOf<T> = T extends ValueType<infer V> ? V : never;
 
-export type Table<F> = Type<{ readonly [K in keyof F]: ValueOf<F[K]> }> & { readonly fields: F };
+export type Table<F> = ValueType<{ readonly [K in keyof F]: ValueOf<F[K]> }> & {
+  readonly fields: F;
+};
 
 /** A table with these keys and no others. A missing table counts as an empty one. */
-export function table<F extends Readonly<Record<string, Type<unknown>>>>(fields: F): Table<F> {
+export function table<F extends Readonly<Record<string, ValueType<unknown>>>>(fields: F): Table<F> {
   return {
     fields,
     read: (given = {}) => {
-      if (!isTable(given)) return fault("must be a table");
-      const faults: Fault[] = [];
+      if (!isTable(given)) return valueError("must be a table");
+      const faults: ValueError[] = [];
       const values: Record<string, unknown> = {};
       for (const [key, type] of Object.entries(fields)) {
         values[key] = partOf(type.read(given[key]), key, faults);
@@ -48,12 +50,15 @@ export function table<F extends Readonly<Record<string, Type<unknown>>>>(fields:
 type ListLimits = { readonly allowed: string; readonly min?: number; readonly max: number };
 
 /** Checks the length before the elements, so that a long list costs nothing. */
-export function list<T>(element: Type<T>, { allowed, min = 0, max }: ListLimits): Type<T[]> {
+export function list<T>(
+  element: ValueType<T>,
+  { allowed, min = 0, max }: ListLimits,
+): ValueType<T[]> {
   return {
     read: (given) => {
       if (!Array.isArray(given) || given.length < min) return mustBe(allowed, given);
-      if (given.length > max) return fault(`has more than ${max} entries`);
-      const faults: Fault[] = [];
+      if (given.length > max) return valueError(`has more than ${max} entries`);
+      const faults: ValueError[] = [];
       const values = given.map((one, at) => partOf(element.read(one), at, faults));
       return faults.length === 0 ? ok(values as T[]) : err(faults);
     },
@@ -61,27 +66,27 @@ export function list<T>(element: Type<T>, { allowed, min = 0, max }: ListLimits)
 }
 
 /** Returns `defaultValue` if the value is missing. */
-export function withDefault<T, D>(type: Type<T>, defaultValue: D): Type<T | D> {
+export function withDefault<T, D>(type: ValueType<T>, defaultValue: D): ValueType<T | D> {
   return { read: (given) => given === undefined ? ok(defaultValue) : type.read(given) };
 }
 
 /** An error with the allowed values and the given one. */
-export function mustBe(allowed: string, given: unknown): Result<never, readonly Fault[]> {
-  return fault(
+export function mustBe(allowed: string, given: unknown): Result<never, readonly ValueError[]> {
+  return valueError(
     given === undefined
       ? `is missing; it must be ${allowed}`
       : `must be ${allowed}, not ${shown(given)}`,
   );
 }
 
-export function fault(message: string): Result<never, readonly Fault[]> {
+export function valueError(message: string): Result<never, readonly ValueError[]> {
   return err([{ path: [], message }]);
 }
 
 function partOf<T>(
-  read: Result<T, readonly Fault[]>,
+  read: Result<T, readonly ValueError[]>,
   key: PropertyKey,
-  faults: Fault[],
+  faults: ValueError[],
 ): T | undefined {
   if (read.ok) return read.value;
   for (const { path, message } of read.error) faults.push({ path: [key, ...path], message });

@@ -1,9 +1,9 @@
 /** Rules about what stops a cluster or a member from working: leader, data, disks and links. */
 
 import { isLinkBroken, listText, parseAddress, shellWord } from "../base/mod.ts";
-import { onDataDirectory } from "./resources.ts";
-import { withAddresses } from "./text.ts";
-import { connects, type Topology } from "./topology.ts";
+import { dataDirectoryCommand } from "./resources.ts";
+import { namesWithAddresses } from "./text.ts";
+import { hasConnected, type Topology } from "./topology.ts";
 import type { Finding, Member, Severity } from "./types.ts";
 
 const WRONG_DATA = '"A node has wrong data" in docs/runbooks.md';
@@ -133,7 +133,7 @@ function noLeader(cluster: Topology, down: readonly Member[]): Finding {
     };
   }
   const needed = `${majority} nodes must be up and reach each other`;
-  const names = withAddresses(down);
+  const names = namesWithAddresses(down);
   const doubt = down.filter((member) => voters.includes(member)).length >= majority
     ? `. If they are up, ${answeredBy} is cut off, and they may have a leader: ask one of them`
     : "";
@@ -215,7 +215,7 @@ function diskFull(cluster: Topology, member: Member): Finding {
     problem,
     cause: `The node stores no writes, but still answers reads${consequence(cluster)}.`,
     fix: "Free or add space, but delete nothing in the data directory. The node goes on by itself.",
-    ...onDataDirectory("df -h", member),
+    ...dataDirectoryCommand("df -h", member),
     brief: `${problem}: free or add space; reads still work`,
   };
 }
@@ -246,7 +246,7 @@ function unreachable(cluster: Topology, down: readonly Member[]): Finding {
     kind: "unreachable",
     severity: severityOf(cluster, down),
     nodes: down.map(({ id }) => id),
-    problem: `${withAddresses(down)} cannot be reached`,
+    problem: `${namesWithAddresses(down)} cannot be reached`,
     cause: `The process has ended or hangs, or the network is down${consequence(cluster)}.`,
     fix: `Read the log, and start ${isAlone ? "it" : "them"} again (if data is lost, ${lost} ` +
       "instead); with systemd:",
@@ -259,7 +259,7 @@ function unreachable(cluster: Topology, down: readonly Member[]): Finding {
 /** Without a leader there is no brief text, because that of `noLeader` already names these members. */
 function downBrief(cluster: Topology, down: readonly Member[]): Pick<Finding, "brief"> {
   if (cluster.leader === undefined) return {};
-  return { brief: `${withAddresses(down)} cannot be reached${consequence(cluster)}` };
+  return { brief: `${namesWithAddresses(down)} cannot be reached${consequence(cluster)}` };
 }
 
 /** Whether the member connects to others, while none of them can connect to it. */
@@ -267,8 +267,8 @@ function isMisplaced({ members }: Topology, member: Member): boolean {
   const others = members.filter((one) => one !== member && one.status?.linksTo !== undefined);
   // A single node that cannot connect may be at fault itself.
   return (others.length > 1 || newLocation(member) !== undefined) &&
-    others.every((other) => !connects(other, member)) &&
-    others.some((other) => connects(member, other));
+    others.every((other) => !hasConnected(other, member)) &&
+    others.some((other) => hasConnected(member, other));
 }
 
 /** The addresses in the member's configuration, if they differ from those that the cluster has. */

@@ -1,7 +1,7 @@
 /** Rules about scheduled backups. */
 
 import { isLoopback, parseAddress, printableText } from "../base/mod.ts";
-import { spanText } from "./text.ts";
+import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { BackupState, Finding, Member } from "./types.ts";
 
@@ -35,8 +35,8 @@ export function backupFindings(members: readonly Member[], state?: BackupState):
     nodes: [],
     problem: last === undefined
       ? "there is no backup yet"
-      : `the last backup is ${spanText(last.ageMs)} old`,
-    cause: `One is due every ${spanText(everyMs)}` +
+      : `the last backup is ${durationText(last.ageMs)} old`,
+    cause: `One is due every ${durationText(everyMs)}` +
       (problem === undefined
         ? ", and needs a leader with the section [backup] in its keva.toml."
         : `, and the last attempt failed: ${problem}.`),

@@ -1,6 +1,6 @@
 /** Rules about the clocks of the machines. */
 
-import { spanText } from "./text.ts";
+import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
 
@@ -23,15 +23,15 @@ function aheadMsOf({ status }: Member): number | undefined {
 }
 
 function offText(aheadMs: number): string {
-  return `${spanText(aheadMs)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+  return `${durationText(aheadMs)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
 }
 
 function clockSet({ id, status }: Member): Finding[] {
   if (status?.clockSet === undefined) return [];
   const { byMs, agoMs } = status.clockSet;
   if (agoMs >= thresholds.clockSetAgoMs) return [];
-  const text = `clock of ${id} was set ${byMs > 0 ? "forward" : "back"} by ${spanText(byMs)} ` +
-    `${spanText(agoMs)} ago`;
+  const text = `clock of ${id} was set ${byMs > 0 ? "forward" : "back"} by ${durationText(byMs)} ` +
+    `${durationText(agoMs)} ago`;
   return [{
     kind: "clockSet",
     severity: "hint",

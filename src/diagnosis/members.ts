@@ -2,7 +2,7 @@
 
 import { shellWord } from "../base/mod.ts";
 import { hasExpiredCertificate } from "./resources.ts";
-import { spanText, toleranceText } from "./text.ts";
+import { durationText, faultToleranceText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Topology } from "./topology.ts";
 import type { Finding, Member } from "./types.ts";
@@ -34,7 +34,7 @@ function evenVoters({ voters, members }: Topology): Finding[] {
     severity: "warning",
     nodes: [],
     problem: "the number of voters is even",
-    cause: toleranceText(voters.length),
+    cause: faultToleranceText(voters.length),
     fix: 'Add a node: one more replica with "keva replica", and otherwise:',
     command: "keva member invite NAME",
   }];
@@ -134,7 +134,7 @@ function drained({ id, status }: Member): Found | undefined {
 function dataReplaced({ id, status }: Member): Found | undefined {
   if (status?.wrongData?.isReplaced !== true) return;
   const { index, agoMs } = status.wrongData;
-  const text = `data of ${id} was wrong at entry ${index}, ${spanText(agoMs)} ago`;
+  const text = `data of ${id} was wrong at entry ${index}, ${durationText(agoMs)} ago`;
   return {
     kind: "dataReplaced",
     severity: "warning",
@@ -165,7 +165,7 @@ function fileDamaged({ id, status }: Member): Found | undefined {
   return {
     kind: "fileDamaged",
     severity: "warning",
-    problem: `${id} found ${files} ${spanText(agoMs)} ago`,
+    problem: `${id} found ${files} ${durationText(agoMs)} ago`,
     cause: `${reason}. The node has repaired that. The device may be failing, or another program ` +
       "changes the data directory.",
     fix: "Check the device and the kernel's log. A restart of the node clears this finding.",

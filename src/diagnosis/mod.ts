@@ -9,8 +9,8 @@
  */
 
 export * from "./diagnose.ts";
-export { expiredCertificates } from "./resources.ts";
-export { spanText, toleranceText } from "./text.ts";
+export { expiredCertificatesFinding } from "./resources.ts";
+export { durationText, faultToleranceText } from "./text.ts";
 export * from "./thresholds.ts";
 export * from "./traffic.ts";
 export type * from "./types.ts";

@@ -1,7 +1,7 @@
 /** Rules about what is about to run out: quota, space, memory, files, time and certificates. */
 
 import { bytesText, listText, printableText, shellWord } from "../base/mod.ts";
-import { spanText } from "./text.ts";
+import { durationText } from "./text.ts";
 import { thresholds } from "./thresholds.ts";
 import type { Finding, Member } from "./types.ts";
 
@@ -51,7 +51,7 @@ export function quotaFindings(members: readonly Member[], leader: Member | undef
 }
 
 /** A command on the data directory. It has no path for older versions, which do not report it. */
-export function onDataDirectory(
+export function dataDirectoryCommand(
   program: string,
   { id, status }: Pick<Member, "id" | "status">,
 ): Pick<Finding, "command" | "runOn"> {
@@ -64,7 +64,9 @@ function certificate(id: string, { certificate, wallTimeMs }: Status): Found | u
   if (certificate === undefined || wallTimeMs === undefined) return;
   const leftMs = certificate.expiresMs - wallTimeMs;
   if (leftMs >= thresholds.certificateLeftMs || certificate.isRenewed) return;
-  const when = leftMs > 0 ? `expires in ${spanText(leftMs)}` : `expired ${spanText(leftMs)} ago`;
+  const when = leftMs > 0
+    ? `expires in ${durationText(leftMs)}`
+    : `expired ${durationText(leftMs)} ago`;
   return {
     kind: "certificate",
     severity: leftMs > 0 ? "warning" : "critical",
@@ -76,7 +78,7 @@ function certificate(id: string, { certificate, wallTimeMs }: Status): Found | u
 }
 
 /** The finding for nodes that cannot be asked, because the caller refuses their certificates. */
-export function expiredCertificates(failures: readonly string[]): Finding {
+export function expiredCertificatesFinding(failures: readonly string[]): Finding {
   return {
     kind: "certificate",
     severity: "critical",
@@ -105,7 +107,7 @@ function diskLow(id: string, status: Status): Found | undefined {
       bytesText(size)
     } are free${snapshot}. A full disk stops writes.`,
     fix: "Free or add space, but delete nothing in the data directory.",
-    ...onDataDirectory("df -h", { id, status }),
+    ...dataDirectoryCommand("df -h", { id, status }),
   };
 }
 

@@ -6,18 +6,18 @@ const SECOND_MS = 1_000;
 const TIME_UNITS = [[86_400_000, "days"], [3_600_000, "hours"], [60_000, "minutes"]] as const;
 
 /** A duration in the largest unit that gives at least 2. */
-export function spanText(ms: number): string {
+export function durationText(ms: number): string {
   const size = Math.abs(ms);
   const [unit, name] = TIME_UNITS.find(([unit]) => size >= 2 * unit) ?? [SECOND_MS, "seconds"];
   return `${Math.round(size / unit)} ${name}`;
 }
 
-export function withAddresses(members: readonly Member[]): string {
+export function namesWithAddresses(members: readonly Member[]): string {
   return members.map(({ id, peerAddress }) => `${id} (${peerAddress})`).join(", ");
 }
 
 /** How many failures a cluster of so many voters survives. */
-export function toleranceText(voters: number): string {
+export function faultToleranceText(voters: number): string {
   if (voters === 1) return "1 voter tolerates no failure; 3 would tolerate one.";
   const failures = Math.floor((voters - 1) / 2);
   const count = failures === 0

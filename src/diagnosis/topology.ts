@@ -47,7 +47,7 @@ export class Topology {
 
   linkOf(one: Member, other: Member): Link {
     const [from, to] = [one.id, other.id];
-    const [forth, back] = [connects(one, other), connects(other, one)];
+    const [forth, back] = [hasConnected(one, other), hasConnected(other, one)];
     if (forth === true && back === false) return { from, to, state: "oneWay" };
     if (forth === false && back === true) return { from: to, to: from, state: "oneWay" };
     const pair = [one, other];
@@ -67,6 +67,6 @@ export class Topology {
 }
 
 /** Whether `from` has connected to `to`. Undefined if neither says so. */
-export function connects(from: Member, to: Member): boolean | undefined {
+export function hasConnected(from: Member, to: Member): boolean | undefined {
   return from.status?.linksTo?.includes(to.id) ?? to.status?.linksFrom?.includes(from.id);
 }

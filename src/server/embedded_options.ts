@@ -3,13 +3,13 @@
 import type { Log, Network, Result } from "../base/mod.ts";
 import {
   type Config,
-  isKeyed,
+  type ConfigProblem,
   loadConfig,
   nodeConfig,
-  type Problem,
   problemText,
+  securityWarnings,
   tlsFiles,
-  trustWarnings,
+  usesNodeKeys,
 } from "../config/mod.ts";
 import type { KevaNodeOptions } from "./options.ts";
 import { MemoryNetwork } from "../memory/mod.ts";
@@ -61,10 +61,10 @@ export function embeddedOptions(options: OpenOptions): KevaNodeOptions {
   }
   const { identity, directory, http = true } = options;
   const config = configFromText(options.config, { identity, workingDirectory: directory });
-  if (isKeyed(config) || tlsFiles(config.tls).length > 0) {
+  if (usesNodeKeys(config) || tlsFiles(config.tls).length > 0) {
     throw new Error("a node that has keys or a certificate is started with KevaNode.start()");
   }
-  for (const warning of trustWarnings(config)) log.warn(warning);
+  for (const warning of securityWarnings(config)) log.warn(warning);
   return { config, ports, log, http };
 }
 
@@ -88,7 +88,7 @@ export function configFromText(
   return orThrow(config);
 }
 
-function orThrow<T>(result: Result<T, Problem | Problem[]>): T {
+function orThrow<T>(result: Result<T, ConfigProblem | ConfigProblem[]>): T {
   if (result.ok) return result.value;
   throw new Error([result.error].flat().map(problemText).join("\n"));
 }

@@ -5,7 +5,7 @@ import type { InProcessFetch } from "../api/mod.ts";
 import { type BackupPlan, openStore } from "../backup/mod.ts";
 import { type Address, err, limits, type Log, ok, type Process, type Result } from "../base/mod.ts";
 import {
-  bootstrapOf,
+  bootstrapQuorum,
   type Config,
   isAuthenticated,
   isKeyInRegistry,
@@ -102,7 +102,7 @@ export class KevaNode {
       clusterName: config.cluster.name,
       members: config.nodes.map(member),
       mayFound: config.cluster.mayFound,
-      bootstrap: bootstrapOf(config),
+      bootstrap: bootstrapQuorum(config),
       needsTwoVoters: options.autopilot?.needsTwoVoters,
       seeds: config.cluster.seeds,
       replaceAfterMs: config.cluster.replaceAfterMs,

@@ -1,7 +1,7 @@
 /** How many nodes the first start needs. */
 
 import assert from "node:assert/strict";
-import { bootstrapOf, loadConfig, nodeConfig } from "../../src/config/mod.ts";
+import { bootstrapQuorum, loadConfig, nodeConfig } from "../../src/config/mod.ts";
 
 function bootstrap(addresses: string[], ...set: string[]): string {
   const tables = addresses.map((address, i) =>
@@ -12,7 +12,7 @@ function bootstrap(addresses: string[], ...set: string[]): string {
   assert.ok(loaded.ok, JSON.stringify(loaded));
   const config = nodeConfig(loaded.value, { identity: "n0" });
   assert.ok(config.ok);
-  return bootstrapOf(config.value);
+  return bootstrapQuorum(config.value);
 }
 
 Deno.test("bootstrapOf() is a majority only if all nodes are on loopback, or if it is set", () => {

@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { isLoopback } from "../../src/base/mod.ts";
 import {
   type Config,
-  isKeyed,
   listenHost,
   loadConfig,
   type LoadedConfig,
   nodeConfig,
   originText,
   problemText,
+  securityWarnings,
   settings,
-  trustWarnings,
+  usesNodeKeys,
 } from "../../src/config/mod.ts";
 
 /** A file of the first version of Keva, in which every value is text. */
@@ -208,7 +208,7 @@ Deno.test("nodeConfig() refuses an address that others can reach without keys an
   }
   assert.equal(choose(load(addressed(`${KEYED}${AUTHENTICATED}`)), "a").insecure, false);
   const accepted = choose(load(`insecure = true\n${addressed(ONE)}`), "a");
-  assert.deepEqual(trustWarnings(accepted), [
+  assert.deepEqual(securityWarnings(accepted), [
     "insecure = true: everyone who can reach 10.0.0.1:2 or port 1 can read and change everything",
   ]);
 });
@@ -223,9 +223,9 @@ Deno.test("loadConfig() accepts one public key of a node, or several", () => {
   const keys = (value: string) => load(`${ONE}public_key = ${value}\n`).config;
   assert.equal(keys(`"${KEY} host1"`).nodes[0]?.publicKeys[0]?.comment, "host1");
   assert.equal(keys(`["${KEY} old", "${OTHER}"]`).nodes[0]?.publicKeys.length, 2);
-  assert.ok(isKeyed(keys(`"${KEY}"`)));
-  assert.ok(isKeyed(load(`${ONE}[keys]\nauthorized_keys = "/etc/keva/keys"\n`).config));
-  assert.ok(!isKeyed(load(`${ONE}[keys]\nprivate_key = "/etc/keva/node.key"\n`).config));
+  assert.ok(usesNodeKeys(keys(`"${KEY}"`)));
+  assert.ok(usesNodeKeys(load(`${ONE}[keys]\nauthorized_keys = "/etc/keva/keys"\n`).config));
+  assert.ok(!usesNodeKeys(load(`${ONE}[keys]\nprivate_key = "/etc/keva/node.key"\n`).config));
 });
 
 Deno.test("loadConfig() reports invalid and duplicate public keys", () => {
@@ -249,7 +249,7 @@ Deno.test("loadConfig() reports invalid and duplicate public keys", () => {
 });
 
 Deno.test("trustWarnings() reports missing authentication", () => {
-  const warnings = (text: string) => trustWarnings(choose(load(text), "a"));
+  const warnings = (text: string) => securityWarnings(choose(load(text), "a"));
   const local = "are not authenticated; only this machine can reach them";
   assert.deepEqual(warnings(ONE), [`links between nodes and clients ${local}`]);
   assert.deepEqual(warnings(KEYED), [`clients ${local}`]);
@@ -271,7 +271,7 @@ Deno.test("trustWarnings() and nodeConfig() accept required client certificates 
   const outside = KEYED.replace("127.0.0.1", "10.0.0.1");
   const warnings = (text: string) => {
     const chosen = nodeConfig(load(text), { identity: "a" });
-    return chosen.ok ? trustWarnings(chosen.value) : null;
+    return chosen.ok ? securityWarnings(chosen.value) : null;
   };
   assert.deepEqual(warnings(`${outside}${AUTHENTICATED}${tls}`), []);
   assert.deepEqual(warnings(`${outside}${required}`), []);
@@ -369,7 +369,7 @@ Deno.test("nodeConfig() requires authentication if others can reach network.list
   );
   assert.ok(proven.ok);
   assert.equal(proven.value.listen, "::");
-  assert.deepEqual(trustWarnings(proven.value), [
+  assert.deepEqual(securityWarnings(proven.value), [
     "clients send their tokens to kv.example.com:2 without encryption, so anyone who can read the traffic can " +
     "use them",
   ]);

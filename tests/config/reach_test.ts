@@ -1,7 +1,7 @@
 /** Whether other machines can reach a node at its configured address. */
 
 import assert from "node:assert/strict";
-import { loadConfig, nodeConfig, reachOf } from "../../src/config/mod.ts";
+import { checkReachability, loadConfig, nodeConfig } from "../../src/config/mod.ts";
 
 type Names = Record<string, string[]>;
 
@@ -15,7 +15,7 @@ async function reach(addresses: string[], names: Names = {}, settings = "") {
   assert.ok(loaded.ok, JSON.stringify(loaded));
   const config = nodeConfig(loaded.value, { identity: "n1" });
   assert.ok(config.ok);
-  return await reachOf(config.value, (host) => {
+  return await checkReachability(config.value, (host) => {
     const found = names[host];
     return found === undefined ? Promise.reject(new Error(host)) : Promise.resolve(found);
   });

@@ -3,7 +3,7 @@
  * written only once, in the comments of `keva.toml.example`.
  */
 
-import { keysAt, type Setting, settings } from "../../src/config/schema.ts";
+import { allowedKeysAt, type Setting, settings } from "../../src/config/schema.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
 
 const INTRODUCTION = `All settings of \`keva.toml\`. [keva.toml.example](../keva.toml.example) is a
@@ -68,7 +68,7 @@ export function explanationOf(
 function nodeSection(example: string): string {
   const [, comment = ""] = /((?:^#.*\n)+)^\[\[node\]\]$/m.exec(example) ?? [];
   const [introduction = "", ...entries] = comment.split(/^# {3}(?=\w)/m).map(joined);
-  const rows = keysAt(["node"]).map((key) => {
+  const rows = allowedKeysAt(["node"]).map((key) => {
     const entry = entries.find((one) => one.startsWith(`${key} `));
     if (entry === undefined) throw new Error(`keva.toml.example lacks ${key} of [[node]]; add it`);
     return [code(key), withCode(entry.slice(key.length + 1))];

@@ -33,10 +33,10 @@ import type { BackupConfig, Config } from "../../config/mod.ts";
 import { type RestoredNode, restoreNode, type RestoreOptions } from "../../node/mod.ts";
 import { checkRestorable, describeStorageError, snapshotFrames } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, explainError, orThrow, usageError } from "../error.ts";
+import { CommandError, describeError, orThrow, usageError } from "../error.ts";
 import { ProgressCounter } from "../io/counter.ts";
 import { openInput } from "../io/input.ts";
-import { interruptible, LeftBehindError } from "../io/interruption.ts";
+import { IncompleteCleanupError, runInterruptibly } from "../io/interruption.ts";
 import { locationOf } from "../config/config_file.ts";
 
 /** How late a command may notice a signal. */
@@ -66,14 +66,13 @@ function backupLocation(argument: string): BackupLocation {
 }
 
 /** Settings for stores are optional, so only they need a configuration. */
-export async function storeAt(
+export async function openBackupStore(
   context: Context,
   location: BackupLocation,
   config?: BackupConfig,
 ): Promise<BackupStore> {
-  const settings = location.kind === "path"
-    ? {}
-    : config?.store ?? (await import("../connect/configured_nodes.ts")).configuredStore(context);
+  const settings = location.kind === "path" ? {} : config?.store ??
+    (await import("../connect/configured_nodes.ts")).configuredBackupStore(context);
   return openStore(location, {
     ports: context.ports,
     settings,
@@ -92,7 +91,7 @@ export type BackupArgument = {
 type Source = { readonly path: string; readonly chunks: StoredFile };
 
 /** What messages call the backup. */
-export function backupTitle(argument: string): string {
+export function backupDisplayName(argument: string): string {
   return argument === "-" ? "standard input" : argument;
 }
 
@@ -100,9 +99,11 @@ async function open(
   context: Context,
   { argument, config, signal }: BackupArgument,
 ): Promise<Source> {
-  if (argument === "-") return { path: backupTitle(argument), chunks: piped(context, signal) };
+  if (argument === "-") {
+    return { path: backupDisplayName(argument), chunks: piped(context, signal) };
+  }
   const { place, name } = splitLocation(backupLocation(argument));
-  const store = await storeAt(context, place, config);
+  const store = await openBackupStore(context, place, config);
   interruptBy(signal, store);
   return { path: pathInStore(store, name), chunks: store.read(name) };
 }
@@ -161,7 +162,7 @@ async function openRestorable(
 function valueOf<T>(result: Result<T, Pick<BackupFault, "reason" | "left">>): T {
   if (result.ok) return result.value;
   const { reason, left } = result.error;
-  throw left === undefined ? new CommandError(reason) : new LeftBehindError(reason, left);
+  throw left === undefined ? new CommandError(reason) : new IncompleteCleanupError(reason, left);
 }
 
 type RestoreRequest = Omit<RestoreOptions, "ports" | "pause" | "onLeft"> & {
@@ -184,7 +185,7 @@ export async function restoreDirectory(
   } catch (error) {
     if (files.length === 0) throw error;
     const left = `${listText(files)} could not be removed; do that before you try again`;
-    throw new LeftBehindError(`${explainError(error, false).text}\n${left}`, left);
+    throw new IncompleteCleanupError(`${describeError(error, false).text}\n${left}`, left);
   }
 }
 
@@ -198,7 +199,7 @@ export function restoreConfiguredNode(
   config: Config,
   { argument, ...request }: NodeRestoreRequest,
 ): Promise<RestoredNode> {
-  return interruptible(context, "nothing was restored", async (signal) => {
+  return runInterruptibly(context, "nothing was restored", async (signal) => {
     const directory = config.workingDirectory;
     const stored = { argument, config: config.backup, signal, directory };
     return await restoreDirectory(context, await openRestorable(context, stored), {
@@ -213,7 +214,7 @@ export function restoreConfiguredNode(
 }
 
 /** A loaded state as a backup. */
-export function backupOf(
+export function stateAsBackup(
   { ports: { hash } }: Context,
   { state, head }: Pick<LoadedBackup, "state" | "head">,
 ): RestorableBackup {
@@ -235,7 +236,7 @@ export async function backupDestination(
   const { place, name } = target.endsWith(BACKUP_SUFFIX)
     ? splitLocation(location)
     : { place: location, name: "" };
-  const store = await storeAt(context, place);
+  const store = await openBackupStore(context, place);
   interruptBy(signal, store);
   // Saving would find these faults too, but only after the whole backup was made.
   const names = orThrow(await listFiles(store));

@@ -10,13 +10,13 @@ import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import {
   backupDestination,
-  backupTitle,
+  backupDisplayName,
   loadBackupFrom,
   saveBackupTo,
 } from "../backup/stored_backup.ts";
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
-import { interruptible } from "../io/interruption.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 import { formatItem } from "../io/item_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
@@ -80,7 +80,7 @@ export function backupCommand(context: Context) {
       // A node may be on the same machine, and its clients wait for answers.
       context.lowerPriority();
       const left = target === "-" ? "the output is incomplete" : "nothing was written";
-      await interruptible(
+      await runInterruptibly(
         context,
         left,
         (signal) =>
@@ -101,7 +101,7 @@ function verifyCommand(context: Context) {
     .action(async (path) => {
       const loaded = await loadBackupFrom(context, { argument: path });
       context.stdout.write(
-        `${printableText(backupTitle(path))} can be restored: ${contentOf(loaded)}\n`,
+        `${printableText(backupDisplayName(path))} can be restored: ${contentOf(loaded)}\n`,
       );
     });
 }

@@ -9,7 +9,7 @@ import { connectEtcd } from "../backup/etcd_connect.ts";
 import { CompactedError, EtcdReader } from "../backup/etcd_data.ts";
 import { backupDestination, type BackupToSave, saveBackupTo } from "../backup/stored_backup.ts";
 import { itemCountText, ProgressCounter, sizeText } from "../io/counter.ts";
-import { interruptible } from "../io/interruption.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
 import { timeoutOption } from "../io/options.ts";
 
@@ -56,7 +56,7 @@ export function backupEtcdCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (target, options) => {
       const etcd = await connectEtcd(context, options);
-      await interruptible(context, "nothing was written", async (signal) => {
+      await runInterruptibly(context, "nothing was written", async (signal) => {
         try {
           await saveRepeatedly(context, etcd, {
             ...await backupDestination(context, target, signal),

@@ -6,11 +6,11 @@ import type { CertificateList, CertificateView, Rotation } from "../../client/mo
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { inform, reportPending } from "../io/messages.ts";
+import { printNotice, reportUnconfirmed } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_DEFAULT = 365;
@@ -99,8 +99,8 @@ function issueCommand(context: Context) {
         const { publicKey, privateKey } = await context.ports.certificateSigner.newKey();
         const ttlMs = options.days * DAY_MS;
         const issued = await client.issueCertificate(name, publicKey, { ttlMs });
-        inform(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
-        reportPending(context, issued.pending, "may not accept the certificate yet");
+        printNotice(context, `issued ${label(issued)}, valid until ${dayOf(issued)}`);
+        reportUnconfirmed(context, issued.pending, "may not accept the certificate yet");
         return issued.certificate + privateKey;
       });
     });
@@ -123,7 +123,10 @@ function revokeCommand(context: Context) {
     .summary("revoke client certificates")
     .description("Revokes a client certificate, or all that have a name.")
     .addArgument(
-      ofKind("certificate", new Argument("<name>", 'the name or id, as "keva ca list" shows them')),
+      withValueKind(
+        "certificate",
+        new Argument("<name>", 'the name or id, as "keva ca list" shows them'),
+      ),
     )
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
@@ -131,7 +134,7 @@ function revokeCommand(context: Context) {
       const client = await connect(context, options);
       const { revoked, pending } = await client.revokeCertificate(nameOrId);
       context.stdout.write(revokedText(revoked));
-      reportPending(context, pending, "may still accept the certificate");
+      reportUnconfirmed(context, pending, "may still accept the certificate");
     });
 }
 
@@ -150,7 +153,7 @@ function rotateCommand(context: Context) {
         ? await client.finishRotation({ force: options.force === true })
         : await client.rotateAuthority();
       context.stdout.write(revokedText(rotation.revoked) + rotationText(rotation));
-      reportPending(context, rotation.pending, "may still use the former authority");
+      reportUnconfirmed(context, rotation.pending, "may still use the former authority");
     });
 }
 

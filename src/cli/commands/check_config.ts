@@ -9,23 +9,23 @@ import {
   type Config,
   type LoadedConfig,
   originText,
+  securityWarnings,
   settings,
-  trustWarnings,
 } from "../../config/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, orThrow } from "../error.ts";
-import { storeAt } from "../backup/stored_backup.ts";
+import { openBackupStore } from "../backup/stored_backup.ts";
 import {
-  chooseNode,
   configInDataDirectory,
   configPath,
   givenIdentity,
   type NodeFlags,
   readConfig,
+  selectNodeConfig,
   withReachableAddress,
 } from "../config/config_file.ts";
 import { checkNodeKeys } from "../config/node_keys.ts";
-import { readCredentials } from "../config/tls_files.ts";
+import { readTlsCredentials } from "../config/tls_files.ts";
 import { warn } from "../io/messages.ts";
 import {
   configFileOption,
@@ -59,7 +59,7 @@ export function checkConfigCommand(context: Context) {
       const options = { ...given, ...configInDataDirectory(context, given) };
       const loaded = readConfig(context, options);
       const node = hasNode(context, loaded, options)
-        ? await checkNode(context, chooseNode(context, loaded, options))
+        ? await checkNode(context, selectNodeConfig(context, loaded, options))
         : { text: "", warnings: [] };
       const warnings = [...loaded.warnings, ...node.warnings];
       for (const warning of warnings) warn(context, warning);
@@ -89,7 +89,7 @@ async function checkNode(
 ): Promise<{ readonly text: string; readonly warnings: readonly string[] }> {
   const aboutFiles: string[] = [];
   const collect = (warning: string) => void aboutFiles.push(warning);
-  const tls = chosen.tls && readCredentials(context, chosen.tls, collect);
+  const tls = chosen.tls && readTlsCredentials(context, chosen.tls, collect);
   const keys = checkNodeKeys(context, chosen, collect);
   const rules = orThrow(readPolicyFiles(context.ports.disk, chosen.access.policy));
   const backups = await backupText(context, chosen);
@@ -101,7 +101,7 @@ async function checkNode(
     ...tls === undefined ? [] : [expiryText(context, tls.expiry)],
     ...rules.length === 0 ? [] : [`its policy files have ${rules.length} rules`],
     ...backups,
-    ...trustWarnings(config),
+    ...securityWarnings(config),
   ];
   return { text: `\n${facts.join("; ")}.\n`, warnings: [...aboutFiles, ...warnings, ...faults] };
 }
@@ -109,7 +109,7 @@ async function checkNode(
 /** Throws {@link CommandError} if the place for backups cannot be used. */
 async function backupText(context: Context, { backup }: Config): Promise<string[]> {
   if (backup?.to === undefined) return [];
-  const store = await storeAt(context, backup.to, backup);
+  const store = await openBackupStore(context, backup.to, backup);
   const checked = await checkStore(store);
   if (!checked.ok) throw new CommandError(`backup.to: ${checked.error}`);
   return [`one node at a time would store backups in ${store.location}`];
@@ -118,7 +118,7 @@ async function backupText(context: Context, { backup }: Config): Promise<string[
 async function certificateWarnings(
   { ports: { clock, tlsNetwork } }: Context,
   config: Config,
-  { credentials, expiry }: ReturnType<typeof readCredentials>,
+  { credentials, expiry }: ReturnType<typeof readTlsCredentials>,
 ): Promise<string[]> {
   if (credentials.certificate === undefined || expiry === undefined) return [];
   const use = { hosts: clientHosts(config), nowMs: clock.wallTime() };

@@ -2,7 +2,7 @@
 
 import { Argument } from "@commander-js/extra-typings";
 import type { ClusterStatus } from "../../client/mod.ts";
-import { spanText } from "../../diagnosis/mod.ts";
+import { durationText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
@@ -31,7 +31,7 @@ export function clockCommand(context: Context) {
       context.stdout.write(
         byMs === 0
           ? "Cluster time agrees with the clocks.\n"
-          : `Cluster time was set ${byMs > 0 ? "forward" : "back"} by ${spanText(byMs)}.\n`,
+          : `Cluster time was set ${byMs > 0 ? "forward" : "back"} by ${durationText(byMs)}.\n`,
       );
     });
 }

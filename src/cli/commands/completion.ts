@@ -2,7 +2,7 @@
 
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";
-import { answerCompletion, type LoadProgram } from "../completion/answer.ts";
+import { answerCompletion, type LoadCommands } from "../completion/answer.ts";
 import { SCRIPTS } from "../completion/scripts.ts";
 import { SHELLS } from "../completion/typed_line.ts";
 import type { Context } from "../context.ts";
@@ -18,7 +18,7 @@ Examples:
   source <(keva completion zsh)     in ~/.zshrc, after compinit
   keva completion fish | source     in ~/.config/fish/config.fish`;
 
-export function completionCommand(context: Context, load: LoadProgram) {
+export function completionCommand(context: Context, load: LoadCommands) {
   return new Command("completion")
     .summary("let Tab complete commands and keys in bash, zsh or fish")
     .description("Prints the script with which SHELL completes the command lines of keva.")

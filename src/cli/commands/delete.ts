@@ -4,13 +4,13 @@ import { type KevaClient, KevaError } from "../../client/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { itemCountText } from "../io/counter.ts";
-import { CommandError, explainError, usageError } from "../error.ts";
+import { CommandError, describeError, usageError } from "../error.ts";
 import { keyBase64Option, keyHexOption, parseKey, parsePrefix } from "../io/key_argument.ts";
 import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  revisionOption,
+  ifRevisionOption,
   timeoutOption,
 } from "../io/options.ts";
 
@@ -32,7 +32,7 @@ export function deleteCommand(context: Context) {
     .summary("remove a key and its value")
     .description("Removes a key and waits until a majority of the nodes has stored this on disk.")
     .argument("<key>", "the key")
-    .addOption(revisionOption().conflicts("prefix"))
+    .addOption(ifRevisionOption().conflicts("prefix"))
     .addOption(idempotencyKeyOption().conflicts("prefix"))
     .option("--prefix", "remove all keys that begin with KEY")
     .option("--all", "with --prefix and an empty KEY: confirm that every item is to be removed")
@@ -76,7 +76,7 @@ async function deleteAll(keva: KevaClient, prefix: Uint8Array): Promise<number> 
       if (end === null) return deleted;
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      const { text } = explainError(error, false);
+      const { text } = describeError(error, false);
       throw new CommandError(
         `${text}\ndeleted ${itemCountText(deleted)} before that; run it again`,
       );

@@ -5,11 +5,11 @@ import type { KevaError } from "../../client/mod.ts";
 import {
   diagnose,
   type Diagnosis,
-  expiredCertificates,
+  expiredCertificatesFinding,
   type Finding,
 } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, EXIT_USAGE, explainError, QuietExit } from "../error.ts";
+import { CommandError, describeError, EXIT_USAGE, QuietExit } from "../error.ts";
 import { askAllNodes } from "../connect/ask_all_nodes.ts";
 import { type ClusterTarget, type ConnectOptions, findTarget } from "../connect/connect.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
@@ -83,7 +83,7 @@ function noAnswer(errors: readonly KevaError[]): Finding {
   const others = errors.filter(({ code }) => !SILENCE.includes(code));
   const expired = others.filter(isExpiry).map(({ message }) => message);
   if (expired.length < others.length) throw others.find((error) => !isExpiry(error));
-  if (expired.length > 0) return expiredCertificates(expired);
+  if (expired.length > 0) return expiredCertificatesFinding(expired);
   return {
     kind: "noAnswer",
     severity: "critical",
@@ -104,7 +104,7 @@ function isExpiry({ code, message }: KevaError): boolean {
 function unknown(context: Context, error: unknown): never {
   if (error instanceof CommandError && error.exitCode === EXIT_USAGE) throw error;
   throw new CommandError(
-    explainError(error, context.env["KEVA_TRACE"] === "1").text,
+    describeError(error, context.env["KEVA_TRACE"] === "1").text,
     EXIT_CODES.unknown,
   );
 }

@@ -5,7 +5,7 @@ import { printedKey, terminalText } from "../../base/mod.ts";
 import type { Holder } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
-import { untilSignal } from "../io/interruption.ts";
+import { runUntilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { parseKey } from "../io/key_argument.ts";
 import { connect } from "../connect/connect.ts";
@@ -58,7 +58,7 @@ export function electCommand(context: Context) {
         if (leader === null) throw new CommandError(`${printedKey(name)} has no leader`);
         return context.stdout.write(line(leader));
       }
-      await untilSignal(context, async (signal) => {
+      await runUntilSignal(context, async (signal) => {
         for await (const leader of client.watchHolder(name, { signal })) {
           context.stdout.write(line(leader));
           if (context.stdout.closed) break;

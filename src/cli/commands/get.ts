@@ -14,7 +14,7 @@ import {
   timeoutOption,
   versionsOption,
 } from "../io/options.ts";
-import { printItems, textLine } from "./list.ts";
+import { itemTextLine, printItems } from "./list.ts";
 
 const EPILOGUE = `
 The value is written to standard output unchanged, without an added line end. If the key does not
@@ -47,7 +47,7 @@ export function getCommand(context: Context) {
         const prefix = parsePrefix(text, options);
         const client = await connect(context, options);
         const items = client.list({ prefix, values: true, ...clientReadOptions(options) });
-        return await printItems(context, items, options.json ? jsonLine : textLine);
+        return await printItems(context, items, options.json ? jsonLine : itemTextLine);
       }
       const key = parseKey(text, options);
       const client = await connect(context, options);

@@ -4,14 +4,14 @@ import { Option } from "@commander-js/extra-typings";
 import { limits } from "../../base/mod.ts";
 import { type KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, explainError, usageError } from "../error.ts";
+import { CommandError, describeError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { itemCountText, ProgressCounter } from "../io/counter.ts";
-import { ENCODINGS, ItemReader } from "../io/foreign_items.ts";
+import { ITEM_ENCODINGS, ItemReader } from "../io/foreign_items.ts";
 import { openInput } from "../io/input.ts";
 import { type ItemLine, LINE_BYTES_MAX } from "../io/item_line.ts";
-import { type JsonValue, jsonValues } from "../io/json_values.ts";
-import { linesOf } from "../io/lines.ts";
+import { type JsonValue, readJsonValues } from "../io/json_values.ts";
+import { readLines } from "../io/lines.ts";
 import { warn } from "../io/messages.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 
@@ -46,7 +46,7 @@ export function importCommand(context: Context) {
     )
     .addOption(
       new Option("--encoding <name>", "the encoding of key and value, if the file does not show it")
-        .choices(ENCODINGS),
+        .choices(ITEM_ENCODINGS),
     )
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
@@ -58,14 +58,14 @@ export function importCommand(context: Context) {
       const missing = "there are no items; name a file, or send them through a pipe";
       const { chunks, sizeBytes } = openInput(context, { file, missing });
       const counter = new ProgressCounter(context, { verb: "stored", bytesTotal: sizeBytes });
-      const lines = linesOf(counter.count(chunks), LINE_BYTES_MAX);
+      const lines = readLines(counter.count(chunks), LINE_BYTES_MAX);
       const client = await connect(context, options);
       const reader = new ItemReader(options.encoding, (warning) => {
         counter.clear();
         warn(context, warning);
       });
       const importer = new Importer({ client, parallel: options.parallel, counter, reader });
-      await importer.run(jsonValues(lines, LINE_BYTES_MAX));
+      await importer.run(readJsonValues(lines, LINE_BYTES_MAX));
       context.stdout.write(`stored ${itemCountText(counter.items)}\n`);
     });
 }
@@ -151,7 +151,7 @@ class Importer {
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
       if (error.effect === "unknown") this.#doubtful++;
-      this.#failed(number, `${place}: ${explainError(error, false).text}`);
+      this.#failed(number, `${place}: ${describeError(error, false).text}`);
     }
   }
 

@@ -14,7 +14,7 @@ import {
   printableText,
   shellPath,
 } from "../../base/mod.ts";
-import { type Config, DEFAULT_DATA, defaultDirectory } from "../../config/mod.ts";
+import { type Config, DEFAULT_DATA_ROOT, defaultDirectory } from "../../config/mod.ts";
 import {
   checkUnused,
   describeStorageError,
@@ -26,14 +26,14 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { restoreConfiguredNode } from "../backup/stored_backup.ts";
 import {
-  chooseNode,
   CONFIG_FILE,
+  givenDataDirectory,
   openStartupLog,
   readConfig,
-  workingDirectory,
+  selectNodeConfig,
 } from "../config/config_file.ts";
 import { DEV_CONFIG_FILE } from "../config/dev_config.ts";
-import { ownKey } from "../config/node_keys.ts";
+import { readOrCreateKey } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
 import {
   addressOption,
@@ -44,31 +44,31 @@ import {
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
-import { admitsLogins, prepareCluster, printInvitations } from "../setup/first_access.ts";
+import { addFirstPolicy, allowsLogin, printInvitations } from "../setup/first_access.ts";
 import { readInitState, writeInitState } from "../setup/init_state.ts";
 import {
+  chooseFirstNodeHost,
   DEFAULT_PORTS,
   externalAddresses,
-  firstHost,
-  freePorts,
+  findFreePorts,
   listenError,
   type PortPair,
 } from "../setup/new_address.ts";
 import {
   addressesText,
   checkAddressFlags,
-  checkStart,
-  defaultName,
-  firstNodeIn,
-  givenName,
-  inDataDirectory,
+  checkNodeCanStart,
+  defaultNodeName,
+  firstNodeInConfig,
+  givenNodeName,
   lockForSetup,
   newConfig,
   type NewNode,
   type NewNodeFlags,
-  type NodeStart,
+  type NodeStartFlags,
   SECURE_SETTINGS,
-  serveText,
+  serveCommandText,
+  withDataDirectoryErrors,
 } from "../setup/new_node.ts";
 import { runNode } from "./serve.ts";
 
@@ -120,9 +120,9 @@ export function initCommand(context: Context) {
       if (flags.afterRevision !== undefined && flags.from === undefined) {
         throw usageError("--after-revision is for a restore; give the backup with --from.");
       }
-      const name = givenName(context, flags);
-      const directory = workingDirectory(context, flags) ??
-        defaultDirectory(name ?? defaultName(context));
+      const name = givenNodeName(context, flags);
+      const directory = givenDataDirectory(context, flags) ??
+        defaultDirectory(name ?? defaultNodeName(context));
       const lock = lockForSetup(context, directory);
       try {
         const start = await setUp(context, { ...flags, name, directory });
@@ -145,28 +145,28 @@ type InitOptions = NewNodeFlags & {
 };
 
 /** Does what earlier runs have not done. */
-async function setUp(context: Context, options: InitOptions): Promise<NodeStart> {
+async function setUp(context: Context, options: InitOptions): Promise<NodeStartFlags> {
   const { disk } = context.ports;
   const { directory, set } = options;
   const [configFile, draftFile] = [`${directory}/${CONFIG_FILE}`, `${directory}/${DRAFT_FILE}`];
   openStartupLog(context, { configFile, set });
-  const stage = inDataDirectory(() => stageOf(context, options));
+  const stage = withDataDirectoryErrors(() => stageOf(context, options));
   const news = stage === "empty" ? await prepare(context, options, draftFile) : [];
   const file = stage === "complete" ? configFile : draftFile;
-  const nodeIdentity = options.name ?? (firstNodeIn(context, file) as NewNode).name;
+  const nodeIdentity = options.name ?? (firstNodeInConfig(context, file) as NewNode).name;
   const start = { configFile, nodeIdentity, workingDirectory: directory, set };
-  const config = chooseNode(context, readConfig(context, { configFile: file, set }), start);
+  const config = selectNodeConfig(context, readConfig(context, { configFile: file, set }), start);
   checkAddressFlags(config, options, file);
   if (stage !== "complete") {
     const draft = { ...start, configFile: draftFile, set: [...set, "cluster.may_found=true"] };
-    await runNode(context, draft, { isBrief: true, work: prepareCluster });
-    inDataDirectory(() => disk.rename(draftFile, configFile));
+    await runNode(context, draft, { isBrief: true, work: addFirstPolicy });
+    withDataDirectoryErrors(() => disk.rename(draftFile, configFile));
     await disk.syncDirectory(directory);
   }
   const state = stage === "complete" ? "exists already" : "is ready";
   const lines = [
     `The cluster ${config.cluster.name} ${state}. Its node ${nodeIdentity} starts with: ` +
-    serveText(context, start),
+    serveCommandText(context, start),
     addressesText(config),
     ...news,
   ];
@@ -215,10 +215,10 @@ async function prepare(
   draftFile: string,
 ): Promise<string[]> {
   const { directory, from, set } = options;
-  const name = options.name ?? defaultName(context);
+  const name = options.name ?? defaultNodeName(context);
   const given = options.listen?.host ?? options.address;
   const { host, others } = given === undefined
-    ? await firstHost(context)
+    ? await chooseFirstNodeHost(context)
     : { host: given, others: [] };
   const configOf = (ports: typeof DEFAULT_PORTS) =>
     newConfig(context, {
@@ -230,18 +230,21 @@ async function prepare(
       set,
     });
   const listen = configOf(DEFAULT_PORTS).loaded.config.listen ?? host;
-  const ports = options.listen ?? await freePorts(context, { listen, first: DEFAULT_PORTS });
+  const ports = options.listen ?? await findFreePorts(context, { listen, first: DEFAULT_PORTS });
   if (options.listen === undefined) {
     await checkNoRunningNode(context, { listen, chosen: ports });
-    if (workingDirectory(context, options) === undefined) checkNoStoppedNode(context);
+    if (givenDataDirectory(context, options) === undefined) checkNoStoppedNode(context);
   }
   const { loaded, text } = configOf(ports);
-  const config = chooseNode(context, loaded, { nodeIdentity: name, workingDirectory: directory });
+  const config = selectNodeConfig(context, loaded, {
+    nodeIdentity: name,
+    workingDirectory: directory,
+  });
   checkAccess(config);
-  await checkStart(context, config);
+  await checkNodeCanStart(context, config);
   await writeTextFile(context, draftFile, text);
   await writeInitState(context, directory, { from, afterRevision: options.afterRevision });
-  await ownKey(context, config);
+  await readOrCreateKey(context, config);
   const removed = removeUnfinished({ disk: context.ports.disk, path: directory });
   if (!removed.ok) throw new CommandError(describeStorageError(removed.error));
   const change = `For another address, edit ${directory}/${CONFIG_FILE} and repeat this command.`;
@@ -255,7 +258,7 @@ async function prepare(
 }
 
 function checkAccess(config: Config): void {
-  if (admitsLogins(config)) return;
+  if (allowsLogin(config)) return;
   throw new CommandError(
     '"keva login" needs tokens and the authority of the cluster, so leave access.clients, ' +
       "tls.authority, tls.certificate and tls.client_certificates alone; you can change them in " +
@@ -305,9 +308,9 @@ async function checkNoRunningNode(
 /** Looks at the default data directories. Those of `keva dev` are only for trying things. */
 function checkNoStoppedNode(context: Context): void {
   const { disk } = context.ports;
-  const found = inDataDirectory(() => {
+  const found = withDataDirectoryErrors(() => {
     const hasDev = disk.exists(DEV_CONFIG_FILE);
-    return disk.list(DEFAULT_DATA).map((name) => `${DEFAULT_DATA}/${name}`).find((path) =>
+    return disk.list(DEFAULT_DATA_ROOT).map((name) => `${DEFAULT_DATA_ROOT}/${name}`).find((path) =>
       ownerName(context.ports, path) !== undefined &&
       (!hasDev || readInitState(context, path) !== undefined)
     );

@@ -5,12 +5,12 @@ import { hostAndPort, limits, ok, type Result, type Timer } from "../../base/mod
 import {
   type Config,
   isAuthenticated,
-  isKeyed,
   listenHost,
   type LoadedConfig,
   NO_KEYS_FILE,
+  usesNodeKeys,
 } from "../../config/mod.ts";
-import { toleranceText } from "../../diagnosis/mod.ts";
+import { faultToleranceText } from "../../diagnosis/mod.ts";
 import { privateKeyPem } from "../../keys/mod.ts";
 import { ANY_NAME, type Invitation, parseInvitation } from "../../members/mod.ts";
 import { joinCluster, type JoinError } from "../../node/mod.ts";
@@ -18,15 +18,15 @@ import { mayHaveJoined } from "../../storage/mod.ts";
 import type { Context, RunningNode } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import {
-  chooseNode,
   CONFIG_FILE,
   givenConfigFile,
   locationOf,
   openStartupLog,
   readConfig,
+  selectNodeConfig,
   withReachableAddress,
 } from "../config/config_file.ts";
-import { ownKey } from "../config/node_keys.ts";
+import { readOrCreateKey } from "../config/node_keys.ts";
 import { readInvitation } from "../io/input.ts";
 import {
   addressOption,
@@ -34,33 +34,33 @@ import {
   seedOption,
   setOption,
   timeoutOption,
-  withSeeds,
+  withSeedsSetting,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { writeTextFile } from "../io/text_file.ts";
 import {
-  isBesideMember,
+  chooseJoinDirectory,
+  chooseJoinLocation,
+  hasLocalMember,
   JOIN_DRAFT_FILE,
   type JoinDirectory,
-  joinDirectory,
-  joinLocation,
   type JoinOptions,
 } from "../setup/join_location.ts";
 import { DEFAULT_PORTS } from "../setup/new_address.ts";
 import {
   addressesText,
   checkAddressFlags,
-  checkStart,
-  defaultName,
-  firstNodeIn,
-  givenName,
-  inDataDirectory,
+  checkNodeCanStart,
+  defaultNodeName,
+  firstNodeInConfig,
+  givenNodeName,
   type NewConfig,
   newConfig,
   type NewNode,
   type NewNodeFlags,
-  type NodeStart,
-  serveText,
+  type NodeStartFlags,
+  serveCommandText,
+  withDataDirectoryErrors,
 } from "../setup/new_node.ts";
 import { runNode } from "./serve.ts";
 
@@ -114,14 +114,19 @@ export function joinCommand(context: Context) {
         parse: parseInvitation,
       });
       const name = fixedName(context, invitation, given);
-      const options = { ...withSeeds(given), invitation, name, timeoutMs: given.timeout * 1000 };
-      const directory = await joinDirectory(context, options);
+      const options = {
+        ...withSeedsSetting(given),
+        invitation,
+        name,
+        timeoutMs: given.timeout * 1000,
+      };
+      const directory = await chooseJoinDirectory(context, options);
       try {
         const start = await join(context, { ...options, directory });
         const { nodeIdentity, addresses } = start;
         context.stdout.write(
           `${nodeIdentity} has joined ${invitation.clusterName}. From now on it starts with: ` +
-            `${serveText(context, start)}\n${addresses}\n`,
+            `${serveCommandText(context, start)}\n${addresses}\n`,
         );
         if (!given.serve) return;
         await runNode(context, start, {
@@ -138,7 +143,7 @@ function fixedName(
   { name }: Invitation,
   flags: NewNodeFlags,
 ): string | undefined {
-  if (name === ANY_NAME) return givenName(context, flags);
+  if (name === ANY_NAME) return givenNodeName(context, flags);
   if ((flags.nodeIdentity ?? name) === name) return name;
   throw usageError(`this invitation is for a node named ${name}; leave out --node-identity`);
 }
@@ -149,7 +154,7 @@ type Joining = JoinOptions & {
   readonly spare?: true | undefined;
 };
 
-type Joined = NodeStart & { readonly addresses: string };
+type Joined = NodeStartFlags & { readonly addresses: string };
 
 async function join(context: Context, joining: Joining): Promise<Joined> {
   const { directory: { path }, set } = joining;
@@ -157,19 +162,19 @@ async function join(context: Context, joining: Joining): Promise<Joined> {
   const named = givenConfigFile(context, joining);
   const configFile = named ?? `${path}/${CONFIG_FILE}`;
   openStartupLog(context, { configFile, set });
-  const own = named === undefined ? firstNodeIn(context, configFile) : undefined;
+  const own = named === undefined ? firstNodeInConfig(context, configFile) : undefined;
   try {
     const joined = named === undefined && own === undefined
       ? await joinAsNew(context, joining, configFile)
       : await apply(context, joining, {
         configFile,
-        name: joining.name ?? own?.name ?? defaultName(context),
+        name: joining.name ?? own?.name ?? defaultNodeName(context),
         loaded: readConfig(context, { configFile, set }),
       });
     if (!joined.ok) throw new CommandError(joined.error.reason);
     return joined.value;
   } finally {
-    inDataDirectory(() => {
+    withDataDirectoryErrors(() => {
       const isOpen = !disk.exists(configFile) && mayHaveJoined({ disk, path });
       if (!isOpen) disk.remove(`${path}/${JOIN_DRAFT_FILE}`);
     });
@@ -187,9 +192,9 @@ async function joinAsNew(
   const configOf = (node: NewNode) =>
     newConfig(context, { ...joinSettings(invitation), ...node, path: configFile, set });
   // The cluster may have admitted an earlier run with these.
-  const draft = firstNodeIn(context, draftFile);
+  const draft = firstNodeInConfig(context, draftFile);
   let { number } = directory;
-  let name = joining.name ?? draft?.name ?? defaultName(context, number);
+  let name = joining.name ?? draft?.name ?? defaultNodeName(context, number);
   const usesDraft = listen === undefined &&
     (address ?? draft?.location.host) === draft?.location.host;
   let location = usesDraft ? draft?.location : undefined;
@@ -197,7 +202,7 @@ async function joinAsNew(
   const search = { ...joining, config, log: context.openLog(config.log), portOffset: number - 1 };
   const refused: number[] = [];
   while (true) {
-    location ??= await joinLocation(context, { ...search, name, refused });
+    location ??= await chooseJoinLocation(context, { ...search, name, refused });
     const { loaded, text } = configOf({ name, location });
     await writeTextFile(context, draftFile, text);
     const joined = await apply(context, joining, { configFile, name, loaded });
@@ -205,11 +210,11 @@ async function joinAsNew(
     if (joined.ok || number + refused.length >= 2 * limits.nodesMax) return joined;
     const { conflict } = joined.error;
     if (conflict === "name" && joining.name === undefined) {
-      name = defaultName(context, ++number);
+      name = defaultNodeName(context, ++number);
       continue;
     }
     // On a machine of its own, the member with this address is a former node of that machine.
-    if (conflict !== "address" || listen || !await isBesideMember(context, invitation)) {
+    if (conflict !== "address" || listen || !await hasLocalMember(context, invitation)) {
       return joined;
     }
     refused.push(location.peerPort);
@@ -224,10 +229,10 @@ async function apply(
 ): Promise<Result<Joined, JoinError>> {
   const { invitation, directory: { path }, set, timeoutMs } = joining;
   const start = { configFile, nodeIdentity: name, workingDirectory: path, set };
-  const { config } = await withReachableAddress(context, chooseNode(context, loaded, start));
+  const { config } = await withReachableAddress(context, selectNodeConfig(context, loaded, start));
   checkJoinConfig(config, invitation);
   checkAddressFlags(config, joining, configFile);
-  await checkStart(context, config);
+  await checkNodeCanStart(context, config);
   const location = locationOf(config.self);
   const joined = await joinCluster({
     ports: { ...context.ports, log: context.openLog(config.log) },
@@ -242,7 +247,7 @@ async function apply(
     timeoutMs,
     ...hasKeys(invitation) && {
       keys: {
-        own: (await ownKey(context, config)).key,
+        own: (await readOrCreateKey(context, config)).key,
         invited: context.ports.secureNetwork.as(privateKeyPem(invitation.secret)),
       },
     },
@@ -258,7 +263,7 @@ function reportRole(context: Context, node: RunningNode, name: string): Timer {
     if (role !== "voter" && role !== "spare") return;
     timer.cancel();
     const voters = members.filter((member) => member.role === "voter").length;
-    context.stdout.write(`${name} has all data and is a ${role}. ${toleranceText(voters)}\n`);
+    context.stdout.write(`${name} has all data and is a ${role}. ${faultToleranceText(voters)}\n`);
   });
   return timer;
 }
@@ -291,11 +296,11 @@ function checkJoinConfig(config: Config, invitation: Invitation): void {
       `the invitation is for the cluster ${clusterName}, but cluster.name is ${config.cluster.name}`,
     ],
     [
-      hasKeys(invitation) && !isKeyed(config),
+      hasKeys(invitation) && !usesNodeKeys(config),
       `the nodes of ${clusterName} have keys; set keys.authorized_keys to a file, which may be empty`,
     ],
     [
-      !hasKeys(invitation) && isKeyed(config),
+      !hasKeys(invitation) && usesNodeKeys(config),
       `the nodes of ${clusterName} have no keys; remove them from this node's configuration`,
     ],
     [

@@ -4,9 +4,9 @@ import { Command } from "@commander-js/extra-typings";
 import { printableText } from "../../base/mod.ts";
 import { type KevaClient, KevaError, type KeysView } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { CommandError, explainError } from "../error.ts";
-import { connectEach, type ConnectOptions } from "../connect/connect.ts";
-import { inform } from "../io/messages.ts";
+import { CommandError, describeError } from "../error.ts";
+import { type ConnectOptions, connectToEachNode } from "../connect/connect.ts";
+import { printNotice } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -60,7 +60,7 @@ function reloadCommand(context: Context) {
     .addHelpText("after", RELOAD_EPILOGUE)
     .action(async (options) => {
       const { failures, gaps } = await each(context, options, (client) => client.reloadKeys());
-      for (const gap of gaps) inform(context, gap);
+      for (const gap of gaps) printNotice(context, gap);
       failWith(failures);
     });
 }
@@ -79,14 +79,14 @@ async function each(
   ask: (client: KevaClient) => Promise<KeysView>,
 ): Promise<Problems> {
   const problems: Problems = { failures: [], gaps: [] };
-  for (const { endpoint, client } of await connectEach(context, options)) {
+  for (const { endpoint, client } of await connectToEachNode(context, options)) {
     try {
       const view = await ask(client);
       context.stdout.write(describe(view, endpoint));
       problems.gaps.push(...gapsOf(view));
     } catch (error) {
       if (!(error instanceof KevaError)) throw error;
-      problems.failures.push(explainError(error, false).text);
+      problems.failures.push(describeError(error, false).text);
     }
   }
   return problems;

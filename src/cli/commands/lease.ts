@@ -6,18 +6,18 @@ import type { Lease } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { anyAborted, untilSignal } from "../io/interruption.ts";
-import { harmlessJson } from "../io/json_line.ts";
+import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  leaseIdFrom,
-  secondsFrom,
+  parseLeaseId,
+  parseSeconds,
   timeoutOption,
 } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Example, in which the item exists as long as the last command runs, and up to 30 seconds more:
@@ -38,8 +38,8 @@ function grant(context: Context) {
   return clientCommand("grant")
     .summary("make a lease and print its id")
     .description("Makes a lease and prints its id.")
-    .addArgument(new Argument("<seconds>", "its time to live").argParser(secondsFrom))
-    .option("--id <id>", "its id (default: one that was never used)", leaseIdFrom)
+    .addArgument(new Argument("<seconds>", "its time to live").argParser(parseSeconds))
+    .option("--id <id>", "its id (default: one that was never used)", parseLeaseId)
     .addOption(idempotencyKeyOption())
     .option("--json", "print the lease as JSON")
     .addOption(timeoutOption())
@@ -48,7 +48,7 @@ function grant(context: Context) {
       const client = await connect(context, options);
       const request = { ...clientWriteOptions(options), ...id !== undefined && { id } };
       const lease = await client.grantLease(seconds * 1000, request);
-      context.stdout.write(options.json ? harmlessJson(lease) : `${printableText(lease.id)}\n`);
+      context.stdout.write(options.json ? terminalSafeJson(lease) : `${printableText(lease.id)}\n`);
     });
 }
 
@@ -56,7 +56,7 @@ function grant(context: Context) {
 function commandWithId(name: string) {
   return clientCommand(name)
     .addArgument(
-      ofKind("lease", new Argument("<id>", "the id of the lease")).argParser(leaseIdFrom),
+      withValueKind("lease", new Argument("<id>", "the id of the lease")).argParser(parseLeaseId),
     )
     .addOption(timeoutOption());
 }
@@ -76,10 +76,10 @@ function keepAlive(context: Context) {
     .summary("renew a lease until Ctrl-C")
     .description("Renews a lease until Ctrl-C, after which it expires. Fails if the lease is lost.")
     .action((id, options) =>
-      untilSignal(context, async (signal) => {
+      runUntilSignal(context, async (signal) => {
         const kept = await (await connect(context, options)).keepLease(id, { signal });
         context.stdout.write(`keeping ${id} alive\n`);
-        await anyAborted(signal, kept.signal);
+        await untilAnyAborted(signal, kept.signal);
         await kept.stop();
         if (!signal.aborted) throw kept.signal.reason;
       })
@@ -103,7 +103,7 @@ function show(context: Context) {
       ];
       context.stdout.write(
         options.json
-          ? harmlessJson({ ...lease, keys: keys?.map((key) => key.toBase64()) })
+          ? terminalSafeJson({ ...lease, keys: keys?.map((key) => key.toBase64()) })
           : `${lines.join("\n")}\n`,
       );
     });
@@ -118,7 +118,7 @@ function list(context: Context) {
     .action(async (options) => {
       const leases = await (await connect(context, options)).leases();
       const nowMs = context.ports.clock.wallTime();
-      context.stdout.write(options.json ? harmlessJson(leases) : leaseTable(leases, nowMs));
+      context.stdout.write(options.json ? terminalSafeJson(leases) : leaseTable(leases, nowMs));
     });
 }
 

@@ -63,7 +63,7 @@ export function listCommand(context: Context) {
         values,
         ...clientReadOptions(options),
       });
-      await printItems(context, items, options.json ? jsonLine : textLine);
+      await printItems(context, items, options.json ? jsonLine : itemTextLine);
     });
 }
 
@@ -78,7 +78,7 @@ export async function printItems(
   }
 }
 
-export function textLine({ key, value }: Listed): string {
+export function itemTextLine({ key, value }: Listed): string {
   const name = printedKey(key);
   return value === undefined ? `${name}\n` : `${name} ${printedValue(value)}\n`;
 }

@@ -10,13 +10,13 @@ import { hex, printableText, utf8 } from "../../base/mod.ts";
 import { type Fetch, KevaClient, KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { overridingSource } from "../connect/configured_nodes.ts";
+import { sourceOverridingProfile } from "../connect/configured_nodes.ts";
 import { clientTlsFor, givenClientTls, type TlsFlags } from "../connect/credentials.ts";
 import { type LoginInvitation, parseLoginInvitation } from "../connect/login_invitation.ts";
 import { isUnknownAuthority, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
 import { readInvitation } from "../io/input.ts";
-import { inform, warn } from "../io/messages.ts";
+import { printNotice, warn } from "../io/messages.ts";
 import { certOption, privateKeyOption, timeoutOption } from "../io/options.ts";
 
 const EPILOGUE = `
@@ -180,7 +180,7 @@ function report(context: Context, { name, cluster, user, authority }: Profile): 
   if (authority === "") {
     warn(context, "the cluster has no TLS, so the token is sent in clear");
   }
-  const source = overridingSource(context, name);
+  const source = sourceOverridingProfile(context, name);
   if (source === undefined) return;
-  inform(context, `${source} wins over it here, unless you give --profile ${name}`);
+  printNotice(context, `${source} wins over it here, unless you give --profile ${name}`);
 }

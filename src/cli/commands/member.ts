@@ -3,16 +3,16 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { limits, listText, locationText, printableText } from "../../base/mod.ts";
 import type { Invitation, KevaClient, MemberList, Removal } from "../../client/mod.ts";
-import { toleranceText } from "../../diagnosis/mod.ts";
+import { faultToleranceText } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { interruptible } from "../io/interruption.ts";
-import { harmlessJson } from "../io/json_line.ts";
+import { runInterruptibly } from "../io/interruption.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
 import { clientCommand, locationOption, nodeCountOption, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 A new node counts for a majority only when it has all data. A change that would stop writes is
@@ -94,9 +94,9 @@ function listCommand(context: Context) {
     .addHelpText("after", LIST_EPILOGUE)
     .action(async (options) => {
       const client = await connect(context, options);
-      const text = options.json ? harmlessJson : listTable;
+      const text = options.json ? terminalSafeJson : listTable;
       if (!options.watch) return context.stdout.write(text(await client.members()));
-      await interruptible(context, "the watch has ended", async (signal) => {
+      await runInterruptibly(context, "the watch has ended", async (signal) => {
         for await (const update of client.watchMembers({ signal })) {
           const events = update.events.map(({ id, kind }) => `${printableText(`${id} ${kind}`)}\n`);
           context.stdout.write(options.json ? text(update) : `${events.join("")}${text(update)}\n`);
@@ -148,7 +148,10 @@ function removeCommand(context: Context) {
     .summary("remove nodes for good")
     .description("Removes members, one after the other.")
     .addArgument(
-      ofKind("member", new Argument("<names...>", "the members, or names that were invited")),
+      withValueKind(
+        "member",
+        new Argument("<names...>", "the members, or names that were invited"),
+      ),
     )
     .addHelpText("after", REMOVE_EPILOGUE)
     .action(async (names, options) => {
@@ -184,7 +187,7 @@ function replaceCommand(context: Context) {
   return changeCommand("replace")
     .summary("replace a failed node by a new one with its name")
     .description("Removes a member that is down, and invites a new node with the same name.")
-    .addArgument(ofKind("member", new Argument("<name>", "the member")))
+    .addArgument(withValueKind("member", new Argument("<name>", "the member")))
     .addOption(outOption("the command for the new node"))
     .addHelpText("after", REPLACE_EPILOGUE)
     .action(async (name, options) => {
@@ -201,7 +204,7 @@ function moveCommand(context: Context) {
   return changeCommand("move")
     .summary("record the new address of a node")
     .description("Tells the cluster the address at which a member runs now.")
-    .addArgument(ofKind("member", new Argument("<name>", "the member")))
+    .addArgument(withValueKind("member", new Argument("<name>", "the member")))
     .addOption(locationOption("--to", "its new addresses").makeOptionMandatory())
     .addHelpText("after", MOVE_EPILOGUE)
     .action(async (name, options) => {
@@ -226,7 +229,7 @@ function joinCommandText(context: Context, { invitation }: Invitation, where: st
 
 /** Throws {@link CommandError} if the removal is not complete. */
 export function removalText({ name, isComplete, voters }: Removal): string {
-  if (isComplete) return `${printableText(name)} is removed. ${toleranceText(voters.length)}`;
+  if (isComplete) return `${printableText(name)} is removed. ${faultToleranceText(voters.length)}`;
   throw new CommandError(
     `${name} is still leaving, and the leader continues with that; "keva status" shows which ` +
       "node it waits for, and this command can be repeated",

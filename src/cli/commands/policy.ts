@@ -7,10 +7,10 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
-import { reportPending } from "../io/messages.ts";
+import { reportUnconfirmed } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 A rule is one line in the format of Casbin:
@@ -104,7 +104,9 @@ function removeCommand(context: Context) {
   return clientCommand("remove")
     .summary("remove a rule from the cluster")
     .description("Removes a rule that the cluster stores. Rules in files do not change.")
-    .addArgument(ofKind("rule", new Argument("<rule>", 'the rule as "keva policy list" shows it')))
+    .addArgument(
+      withValueKind("rule", new Argument("<rule>", 'the rule as "keva policy list" shows it')),
+    )
     .addOption(timeoutOption())
     .action(async (rule, options) => {
       const client = await connect(context, options);
@@ -117,7 +119,7 @@ function testCommand(context: Context) {
     .summary("check whether an action is allowed, and why")
     .description("Shows whether the policy allows an action, and which rule decides.")
     .addArgument(
-      ofKind("token", new Argument("<name>", "the name of a token or client certificate")),
+      withValueKind("token", new Argument("<name>", "the name of a token or client certificate")),
     )
     .addArgument(new Argument("<action>", "the action").choices(ACTIONS))
     .argument("[key]", "the key; not for inspect and admin")
@@ -149,7 +151,7 @@ function testCommand(context: Context) {
 
 function printChange(context: Context, what: string, { rule, pending }: PolicyChange): void {
   context.stdout.write(`${what} ${printableText(rule)}\n`);
-  reportPending(context, pending, "may still use the old rules");
+  reportUnconfirmed(context, pending, "may still use the old rules");
 }
 
 function describe({ inForce, rules }: PolicyView): string {

@@ -10,10 +10,10 @@ import { type ClientTls, givenClientTls } from "../connect/credentials.ts";
 import { certificatesText, derCertificatesIn } from "../connect/login_invitation.ts";
 import { areCertificatesAmong, updateProfile } from "../connect/profile_update.ts";
 import { checkProfileName, type Profile, Profiles } from "../connect/profiles.ts";
-import { inform } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
 import { profileOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Commands use the profile of --profile or $KEVA_PROFILE. Otherwise they use the current one, unless
@@ -66,7 +66,7 @@ function listCommand(context: Context) {
       const { current } = profiles;
       const all = profiles.names().map((name) => {
         const read = profiles.read(name);
-        if (!read.ok) inform(context, read.error);
+        if (!read.ok) printNotice(context, read.error);
         const { cluster = "-", user = "-", endpoints = [] } = read.ok ? read.value : {};
         return { name, isCurrent: name === current, cluster, user, endpoints };
       });
@@ -83,7 +83,7 @@ function useCommand(context: Context) {
   return new Command("use")
     .summary("choose the current profile")
     .description("Makes a profile the one that commands use by default.")
-    .addArgument(ofKind("profile", new Argument("<name>", "the profile")))
+    .addArgument(withValueKind("profile", new Argument("<name>", "the profile")))
     .action(async (name) => {
       const profiles = new Profiles(context);
       await profiles.locked(() => profiles.use(profiles.get(name).name));
@@ -95,7 +95,7 @@ function removeCommand(context: Context) {
   return new Command("remove")
     .summary("remove a profile from this machine")
     .description('Removes a profile. Its token stays valid until "keva token revoke".')
-    .addArgument(ofKind("profile", new Argument("<name>", "the profile")))
+    .addArgument(withValueKind("profile", new Argument("<name>", "the profile")))
     .action(async (name) => {
       const profiles = new Profiles(context);
       const read = profiles.read(checkProfileName(name));

@@ -5,18 +5,18 @@ import { utf8 } from "../../base/mod.ts";
 import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
-import { readWhole } from "../io/input.ts";
+import { readWholeInput } from "../io/input.ts";
 import { keyBase64Option, keyHexOption, parseKey } from "../io/key_argument.ts";
 import {
   clientCommand,
   clientWriteOptions,
   idempotencyKeyOption,
-  leaseIdFrom,
-  revisionOption,
-  secondsFrom,
+  ifRevisionOption,
+  parseLeaseId,
+  parseSeconds,
   timeoutOption,
 } from "../io/options.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const EPILOGUE = `
 Without VALUE and --file, the value is read from standard input.
@@ -38,12 +38,12 @@ export function putCommand(context: Context) {
     .argument("[value]", "the value, as text")
     .option("-f, --file <path>", "read the value from this file")
     .option("--content-type <type>", "the type that is stored and returned with the value")
-    .option("--ttl <seconds>", "the item expires after this time", secondsFrom)
+    .option("--ttl <seconds>", "the item expires after this time", parseSeconds)
     .addOption(
-      ofKind("lease", new Option("--lease <id>", "the item is deleted when this lease ends"))
-        .argParser(leaseIdFrom).conflicts("ttl"),
+      withValueKind("lease", new Option("--lease <id>", "the item is deleted when this lease ends"))
+        .argParser(parseLeaseId).conflicts("ttl"),
     )
-    .addOption(revisionOption())
+    .addOption(ifRevisionOption())
     .addOption(idempotencyKeyOption())
     .option("--json", "print the revision as JSON")
     .addOption(keyBase64Option())
@@ -80,6 +80,6 @@ async function readValue(
   const missing =
     "there is no value; give it as an argument (after -- if it begins with a hyphen), " +
     "by --file, or through a pipe";
-  const value = await readWhole(context, { file, missing });
+  const value = await readWholeInput(context, { file, missing });
   return { value, contentType: "application/octet-stream" };
 }

@@ -18,16 +18,16 @@ import type { Context } from "../context.ts";
 import { CommandError, usageError } from "../error.ts";
 import {
   backupDestination,
-  backupOf,
   type BackupToSave,
   restoreDirectory,
   saveBackupTo,
+  stateAsBackup,
 } from "../backup/stored_backup.ts";
 import { CONFIG_FILE } from "../config/config_file.ts";
 import { KEY_FILE } from "../config/key_file.ts";
 import { itemCountText, sizeText } from "../io/counter.ts";
 import { givenFile } from "../io/given_path.ts";
-import { interruptible } from "../io/interruption.ts";
+import { runInterruptibly } from "../io/interruption.ts";
 import { readTextFile } from "../io/text_file.ts";
 
 const EPILOGUE = `
@@ -75,7 +75,7 @@ export function recoverCommand(context: Context) {
       if (!opened.ok) throw new CommandError(printableText(opened.error.reason));
       const recovery = opened.value;
       try {
-        const loaded = await interruptible(
+        const loaded = await runInterruptibly(
           context,
           "nothing was recovered",
           (signal) => load(context, recovery, signal),
@@ -85,7 +85,7 @@ export function recoverCommand(context: Context) {
         if (!recovery.isNamed(name)) {
           throw new CommandError(`the cluster is not called "${printableText(name)}"`);
         }
-        await interruptible(context, "nothing was recovered", async (signal) => {
+        await runInterruptibly(context, "nothing was recovered", async (signal) => {
           const old = recovery.found[0].path;
           const node = recovery.found[0].id || (recovery.voterIds[0] as string);
           if (file === undefined) {
@@ -229,7 +229,7 @@ async function toFile(
   recovered: RecoveredState,
   place: Omit<BackupToSave, "chunks">,
 ): Promise<void> {
-  const { chunks } = backupOf(context, recovered);
+  const { chunks } = stateAsBackup(context, recovered);
   const { size, sizeBytes } = await saveBackupTo(context, { ...place, chunks });
   const path = printableText(pathInStore(place.store, place.name));
   context.stdout.write(`Wrote ${path} (${itemCountText(size)}, ${sizeText(sizeBytes)}).\n`);
@@ -291,7 +291,7 @@ async function toDirectory(
   const { directory, cluster, node, signal } = single;
   // This comes first, so that a directory with complete data never lacks them.
   const carried = await carryOver(context, single);
-  const restored = await restoreDirectory(context, backupOf(context, recovered), {
+  const restored = await restoreDirectory(context, stateAsBackup(context, recovered), {
     self: node,
     clusterName: cluster,
     members: [{ id: node }],

@@ -23,14 +23,14 @@ import { storeChosenToken } from "../../service/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, orThrow, readOrFail, usageError } from "../error.ts";
 import {
-  chooseNode,
   CONFIG_FILE,
+  givenDataDirectory,
   openStartupLog,
+  selectNodeConfig,
   withReachableAddress,
-  workingDirectory,
 } from "../config/config_file.ts";
-import { checkPrivate, type Warn, warningOnce } from "../config/key_file.ts";
-import { ownKey } from "../config/node_keys.ts";
+import { checkPrivateFile, logWarningsOnce, type WarningHandler } from "../config/key_file.ts";
+import { readOrCreateKey } from "../config/node_keys.ts";
 import {
   addressOption,
   locationOption,
@@ -39,15 +39,15 @@ import {
   workingDirectoryOption,
 } from "../io/options.ts";
 import { readTextFile, writeTextFile } from "../io/text_file.ts";
-import { ADMIN, prepareCluster } from "../setup/first_access.ts";
-import { DEFAULT_PORTS, listedHost } from "../setup/new_address.ts";
+import { addFirstPolicy, ADMIN_NAME } from "../setup/first_access.ts";
+import { DEFAULT_PORTS, hostListedInDns } from "../setup/new_address.ts";
 import {
-  checkStart,
-  defaultName,
-  givenName,
+  checkNodeCanStart,
+  defaultNodeName,
+  givenNodeName,
   lockForSetup,
   newConfig,
-  type NodeStart,
+  type NodeStartFlags,
   SECURE_SETTINGS,
 } from "../setup/new_node.ts";
 import { runNode } from "./serve.ts";
@@ -106,12 +106,12 @@ export function replicaCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (flags) => {
       const { dns, set } = flags;
-      const name = givenName(context, flags) ?? defaultName(context).replace(/\..*/, "");
+      const name = givenNodeName(context, flags) ?? defaultNodeName(context).replace(/\..*/, "");
       const initialMembers = flags.initialMembers ?? seriesOf(name, flags.size ?? DEFAULT_SIZE);
-      const directory = workingDirectory(context, flags) ?? defaultDirectory(name);
+      const directory = givenDataDirectory(context, flags) ?? defaultDirectory(name);
       const configFile = `${directory}/${CONFIG_FILE}`;
       const log = openStartupLog(context, { configFile, set });
-      const warn = warningOnce(log);
+      const warn = logWarningsOnce(log);
       const [secret, formerSecret] = readSecrets(context, flags.secretFile, { countMax: 2, warn });
       const [token] = flags.adminTokenFile === undefined
         ? []
@@ -120,7 +120,10 @@ export function replicaCommand(context: Context) {
       const lock = lockForSetup(context, directory);
       try {
         const location = flags.listen ??
-          { ...DEFAULT_PORTS, host: flags.address ?? await listedHost(context, dns.host, log) };
+          {
+            ...DEFAULT_PORTS,
+            host: flags.address ?? await hostListedInDns(context, dns.host, log),
+          };
         const start = { configFile, nodeIdentity: name, workingDirectory: directory, set };
         const secrets = { secret, formerSecret, token };
         await runReplica(context, { start, location, dns, initialMembers, ...secrets });
@@ -165,7 +168,7 @@ function seriesOf(name: string, size: number): string[] {
 }
 
 type Replica = {
-  readonly start: NodeStart;
+  readonly start: NodeStartFlags;
   readonly location: Location;
   readonly dns: Address;
   readonly initialMembers: readonly string[];
@@ -193,7 +196,7 @@ async function runReplica(context: Context, replica: Replica): Promise<void> {
     secret: secret.reveal(),
     formerSecret: formerSecret?.reveal(),
     keys: {
-      own: (await ownKey(context, config)).key,
+      own: (await readOrCreateKey(context, config)).key,
       publicKeyOf: (key) => ports.ed25519.publicKey(privateKeyPem(key)),
       endpointOf: (key) => ports.secureNetwork.as(privateKeyPem(key)),
     },
@@ -227,8 +230,8 @@ async function configure(
   const hosts = new Set([...newConfig(context, draft).loaded.config.http.hosts, dns.host]);
   const set = [...start.set, `http.hosts=${[...hosts]}`, "cluster.may_found=false"];
   const { loaded, text } = newConfig(context, { ...draft, set });
-  const { config } = await withReachableAddress(context, chooseNode(context, loaded, start));
-  await checkStart(context, config);
+  const { config } = await withReachableAddress(context, selectNodeConfig(context, loaded, start));
+  await checkNodeCanStart(context, config);
   const earlier = readTextFile(context, path);
   if (earlier !== undefined && !earlier.startsWith("# Written by keva ")) {
     throw new CommandError(
@@ -268,9 +271,9 @@ function found(
     isBrief: true,
     autopilot: { tend: (node) => replica = node },
     work: async (node) => {
-      await prepareCluster(node);
+      await addFirstPolicy(node);
       if (token === undefined) return;
-      const admin = { name: ADMIN, roles: [ADMIN], text: token };
+      const admin = { name: ADMIN_NAME, roles: [ADMIN_NAME], text: token };
       const stored = await storeChosenToken({ ...context.ports, replica }, admin);
       if (!stored.ok) {
         throw new CommandError(`the first token was not stored: ${stored.error.detail}`);
@@ -283,7 +286,7 @@ function found(
 function readSecrets(
   context: Context,
   path: string,
-  { countMax, warn }: { readonly countMax: 1 | 2; readonly warn: Warn },
+  { countMax, warn }: { readonly countMax: 1 | 2; readonly warn: WarningHandler },
 ): [Secret, ...Secret[]] {
   const shown = printableText(path);
   const what = `the secret in ${shown}`;
@@ -302,7 +305,7 @@ function readSecrets(
       `${what} has ${length} characters, and needs ${SECRET_LENGTH_MIN}; ${SECRET_ADVICE}`,
     );
   }
-  readOrFail(what, () => checkPrivate(context, path, warn));
+  readOrFail(what, () => checkPrivateFile(context, path, warn));
   return lines.map((line) => new Secret(line)) as [Secret];
 }
 

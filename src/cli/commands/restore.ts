@@ -4,11 +4,11 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { listText, printableText } from "../../base/mod.ts";
-import { type Config, isKeyed, isOfJoinedNode } from "../../config/mod.ts";
+import { type Config, isOfJoinedNode, usesNodeKeys } from "../../config/mod.ts";
 import type { RestoredNode } from "../../node/mod.ts";
 import type { Context } from "../context.ts";
 import { restoreConfiguredNode } from "../backup/stored_backup.ts";
-import { chooseNode, configInDataDirectory, readConfig } from "../config/config_file.ts";
+import { configInDataDirectory, readConfig, selectNodeConfig } from "../config/config_file.ts";
 import { hasKeyFile } from "../config/key_file.ts";
 import { keyPath } from "../config/node_keys.ts";
 import { itemCountText } from "../io/counter.ts";
@@ -54,7 +54,7 @@ export function restoreCommand(context: Context) {
     .addHelpText("after", EPILOGUE)
     .action(async (path, given) => {
       const options = { ...given, ...configInDataDirectory(context, given) };
-      const config = chooseNode(context, readConfig(context, options), options);
+      const config = selectNodeConfig(context, readConfig(context, options), options);
       const restored = await restoreConfiguredNode(context, config, {
         argument: path,
         isOfJoinedNode: isOfJoinedNode(config),
@@ -71,7 +71,7 @@ function resultText(context: Context, config: Config, restored: RestoredNode): s
   const path = printableText(workingDirectory);
   const members = [...founders, ...returning];
   const others = members.filter((id) => id !== self);
-  const lacksKey = isKeyed(config) && !hasKeyFile(context, keyPath(config));
+  const lacksKey = usesNodeKeys(config) && !hasKeyFile(context, keyPath(config));
   const lines = [
     founders.includes(self)
       ? `Restored ${itemCountText(size)} to ${path}, for ${self} of the new cluster ${name}.`

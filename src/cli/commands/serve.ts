@@ -3,7 +3,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { hostAndPort, type Log, type Timer } from "../../base/mod.ts";
 import type { KevaClient } from "../../client/mod.ts";
-import { type Config, tlsFiles, trustWarnings } from "../../config/mod.ts";
+import { type Config, securityWarnings, tlsFiles } from "../../config/mod.ts";
 import type { Context, RunningNode, StartOptions } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
 import {
@@ -12,10 +12,10 @@ import {
   openStartupLog,
   withReachableAddress,
 } from "../config/config_file.ts";
-import { keyFiles, nodeKeys } from "../config/node_keys.ts";
+import { loadNodeKeys, watchedKeyFiles } from "../config/node_keys.ts";
 import { Reloader } from "../config/reloader.ts";
-import { nodeTls } from "../config/tls_files.ts";
-import { ownNode } from "../connect/own_node.ts";
+import { loadNodeTls } from "../config/tls_files.ts";
+import { findOwnNode } from "../connect/own_node.ts";
 import { onSignals } from "../io/interruption.ts";
 import {
   configFileOption,
@@ -23,7 +23,7 @@ import {
   seedOption,
   setOption,
   wholeNumberParser,
-  withSeeds,
+  withSeedsSetting,
   workingDirectoryOption,
 } from "../io/options.ts";
 import { cuttableNetwork } from "./dev/cuts.ts";
@@ -72,11 +72,13 @@ export function serveCommand(context: Context) {
         ? undefined
         : cuttableNetwork(context, options.cuts);
       const ports = { ...context.ports, ...network && { network } };
-      await runNode({ ...context, ports }, withSeeds(options)).finally(() => network?.cancel());
+      await runNode({ ...context, ports }, withSeedsSetting(options)).finally(() =>
+        network?.cancel()
+      );
     });
 }
 
-export type WorkingNode = {
+export type StartedNode = {
   readonly client: KevaClient;
   readonly config: Config;
   /** Aborted when the node stops. */
@@ -88,7 +90,7 @@ export type NodeHooks = {
   /** Observes the running node, until it is cancelled. */
   readonly observe?: (node: RunningNode) => Timer;
   /** Runs once after the start. If it fails, the node is stopped. */
-  readonly work?: (node: WorkingNode) => Promise<void>;
+  readonly work?: (node: StartedNode) => Promise<void>;
   /** The node serves no clients, logs only problems, and stops after `work`. */
   readonly isBrief?: boolean;
   readonly autopilot?: StartOptions["autopilot"];
@@ -108,7 +110,7 @@ export async function runNode(
   hooks: NodeHooks = {},
 ): Promise<void> {
   openStartupLog(context, given);
-  const { loaded, ...own } = ownNode(context, given);
+  const { loaded, ...own } = findOwnNode(context, given);
   const flags = { ...given, ...own.flags };
   const { config, warnings } = await withReachableAddress(context, own.config);
   const isQuiet = hooks.isBrief && config.log.level === "info";
@@ -118,19 +120,19 @@ export async function runNode(
     const files = { path: flags.configFile, unused: configPath(context, given) };
     log.info("this node uses the configuration in its data directory", files);
   }
-  for (const warning of [...loaded.warnings, ...warnings, ...trustWarnings(config)]) {
+  for (const warning of [...loaded.warnings, ...warnings, ...securityWarnings(config)]) {
     log.warn(warning);
   }
   const reloader = new Reloader(context, log, [
-    keyFiles(context, config, flags),
+    watchedKeyFiles(context, config, flags),
     tlsFiles(config.tls),
     config.access.policy,
   ]);
   try {
     // Until `serve` listens for signals, they end the process, even if a file hangs.
     await reloader.prepare();
-    const tls = config.tls && await nodeTls(context, config.tls, log);
-    const keys = await nodeKeys(context, config, { flags, log });
+    const tls = config.tls && await loadNodeTls(context, config.tls, log);
+    const keys = await loadNodeKeys(context, config, { flags, log });
     await serve(context, { flags, config, log, keys, tls, reloader, hooks });
   } finally {
     reloader.stop();

@@ -6,9 +6,9 @@ import {
   type BackupState,
   diagnose,
   type Diagnosis,
+  durationText,
+  faultToleranceText,
   type FindingKind,
-  spanText,
-  toleranceText,
   upgradeState,
   versionOf,
 } from "../../diagnosis/mod.ts";
@@ -50,7 +50,7 @@ export function statusCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const status = await client.status();
-      const assessment = new Assessment(status);
+      const assessment = new StatusAssessment(status);
       const { problems, leader } = assessment;
       const text = options.json ? `${JSON.stringify(status)}\n` : describe(status, assessment);
       const isSummed = problems.length === 0 && !options.json;
@@ -59,7 +59,7 @@ export function statusCommand(context: Context) {
     });
 }
 
-function describe(status: ClusterStatus, assessment: Assessment): string {
+function describe(status: ClusterStatus, assessment: StatusAssessment): string {
   const heading = "NODE VERSION ROLE TERM COMMIT APPLIED LAG FSYNC DELAY LEADER REACHABLE CLIENTS";
   const rows = status.members.map((member) => {
     const { role, term, commit, applied, fsyncP99Ms, loopDelayP99Ms, leader } = member.status ?? {};
@@ -95,7 +95,7 @@ function summary({ members }: ClusterStatus, leader: string): string {
 }
 
 /** What the command says about a diagnosis: the problems for which it fails, and its notes. */
-export class Assessment {
+export class StatusAssessment {
   readonly #status: ClusterStatus;
   readonly #diagnosis: Diagnosis;
 
@@ -140,7 +140,8 @@ export class Assessment {
       } more may fail.`;
     const isChanging = members.some(({ role }) => role === "joining" || role === "leaving");
     const mayGrow = failed.length === 0 && !isChanging && (voters === 1 || voters % 2 === 0);
-    return toleranceText(voters) + now + (mayGrow ? ' "keva member invite NAME" adds a node.' : "");
+    return faultToleranceText(voters) + now +
+      (mayGrow ? ' "keva member invite NAME" adds a node.' : "");
   }
 
   /** Explains a row of the table that is empty. */
@@ -167,7 +168,7 @@ function outageNote({ id, status }: MemberStatus): string[] {
   const { outage, drained, wrongData } = status ?? {};
   if (wrongData?.isReplaced === false) {
     const { index, agoMs } = wrongData;
-    return [`The data of ${id} was wrong at entry ${index}, ${spanText(agoMs)} ago.`];
+    return [`The data of ${id} was wrong at entry ${index}, ${durationText(agoMs)} ago.`];
   }
   return outage?.isPlanned && !drained ? [`${id} serves no clients: ${outage.reason}.`] : [];
 }
@@ -175,7 +176,7 @@ function outageNote({ id, status }: MemberStatus): string[] {
 function backupNote({ last, everyMs, isOverdue, problem }: BackupState): string {
   const reason = problem === undefined ? "" : `: ${problem}`;
   if (last === undefined) return `There is no backup yet${reason}.`;
-  const text = `The last backup is ${spanText(last.ageMs)} old: ${last.path}`;
-  if (isOverdue) return `${text}. One is due every ${spanText(everyMs)}${reason}.`;
+  const text = `The last backup is ${durationText(last.ageMs)} old: ${last.path}`;
+  if (isOverdue) return `${text}. One is due every ${durationText(everyMs)}${reason}.`;
   return problem === undefined ? `${text}.` : `${text}. The last attempt failed${reason}.`;
 }

@@ -18,12 +18,12 @@ import {
   loginInvitationText,
 } from "../connect/login_invitation.ts";
 import { isLoopbackUrl, memberUrls } from "../connect/profile_update.ts";
-import { harmlessJson } from "../io/json_line.ts";
-import { inform, reportPending } from "../io/messages.ts";
-import { clientCommand, listOption, secondsFrom, timeoutOption } from "../io/options.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
+import { printNotice, reportUnconfirmed } from "../io/messages.ts";
+import { clientCommand, listOption, parseSeconds, timeoutOption } from "../io/options.ts";
 import { outOption, printSecret } from "../io/secret_output.ts";
 import { table } from "../io/table.ts";
-import { ofKind } from "../io/value_kind.ts";
+import { withValueKind } from "../io/value_kind.ts";
 
 const CREATE_EPILOGUE = `
 The token is printed only once, because the cluster stores only a hash of it. If clients must
@@ -90,7 +90,9 @@ function createCommand(context: Context) {
       const client = await connect(context, options);
       await printSecret(context, out, async () => {
         const created = await client.createToken(name, role, { prefixes, readOnly });
-        if (out === undefined) inform(context, "store the token now; it cannot be shown again");
+        if (out === undefined) {
+          printNotice(context, "store the token now; it cannot be shown again");
+        }
         report(context, created, CREATED);
         return `${printableText(created.token)}\n`;
       });
@@ -103,7 +105,7 @@ function inviteCommand(context: Context) {
     .description("Prints the command with which a user gets a token and a profile, once.")
     .argument("<name>", `the name of the future token: ${NAME}`)
     .addOption(listOption("--role <role>", "a role of the user"))
-    .option("--ttl <seconds>", "how long it is valid", secondsFrom, limits.loginMs / 1000)
+    .option("--ttl <seconds>", "how long it is valid", parseSeconds, limits.loginMs / 1000)
     .addOption(outOption("the command"))
     .addOption(timeoutOption())
     .addHelpText("after", INVITE_EPILOGUE)
@@ -134,13 +136,13 @@ function listCommand(context: Context) {
     .action(async (options) => {
       const client = await connect(context, options);
       const tokens = options.invited ? [] : await client.tokens();
-      if (options.json && !options.invited) return context.stdout.write(harmlessJson(tokens));
+      if (options.json && !options.invited) return context.stdout.write(terminalSafeJson(tokens));
       const invitations = await client.userInvitations().catch((error) => {
         // A node of an earlier version.
         if (error instanceof KevaError && error.code === "routeUnknown") return [];
         throw error;
       });
-      if (options.json) return context.stdout.write(harmlessJson(invitations));
+      if (options.json) return context.stdout.write(terminalSafeJson(invitations));
       const now = context.ports.clock.wallTime();
       const tables = [
         ...tokens.length > 0 ? [tokenTable(tokens, now)] : [],
@@ -156,7 +158,10 @@ function revokeCommand(context: Context) {
     .summary("revoke a token or an invitation")
     .description("Revokes a token or an invitation, so that the nodes refuse it from now on.")
     .addArgument(
-      ofKind("token", new Argument("<name>", 'the name or id, as "keva token list" shows them')),
+      withValueKind(
+        "token",
+        new Argument("<name>", 'the name or id, as "keva token list" shows them'),
+      ),
     )
     .addOption(timeoutOption())
     .addHelpText("after", REVOKE_EPILOGUE)
@@ -209,9 +214,9 @@ const REVOKED = {
 
 function report(context: Context, change: TokenChange, words: typeof CREATED): void {
   const { rules = [], rulesOfName = [], pending } = change;
-  for (const rule of rules) inform(context, `${words.rule}: ${rule}`);
-  for (const rule of rulesOfName) inform(context, `${words.ruleOfName}: ${rule}`);
-  reportPending(context, pending, words.pending);
+  for (const rule of rules) printNotice(context, `${words.rule}: ${rule}`);
+  for (const rule of rulesOfName) printNotice(context, `${words.ruleOfName}: ${rule}`);
+  reportUnconfirmed(context, pending, words.pending);
 }
 
 /**

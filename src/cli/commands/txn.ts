@@ -6,9 +6,9 @@ import { connect } from "../connect/connect.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { openInput } from "../io/input.ts";
-import { harmlessJson } from "../io/json_line.ts";
-import { jsonValues } from "../io/json_values.ts";
-import { linesOf } from "../io/lines.ts";
+import { terminalSafeJson } from "../io/json_line.ts";
+import { readJsonValues } from "../io/json_values.ts";
+import { readLines } from "../io/lines.ts";
 import {
   clientCommand,
   clientWriteOptions,
@@ -45,7 +45,7 @@ export function txnCommand(context: Context) {
       const line = failedCheck === null
         ? { revision, branch, results }
         : { revision, branch, failedCheck, results };
-      context.stdout.write(harmlessJson(line));
+      context.stdout.write(terminalSafeJson(line));
     });
 }
 
@@ -53,9 +53,9 @@ export function txnCommand(context: Context) {
 async function read(context: Context, file: string | undefined): Promise<Transaction> {
   const missing = "there is no transaction; name a file, or send it through a pipe";
   const sizeMax = limits.valueBytesCeiling;
-  const lines = linesOf(openInput(context, { file, missing }).chunks, sizeMax);
+  const lines = readLines(openInput(context, { file, missing }).chunks, sizeMax);
   let transaction: unknown;
-  for await (const { line, value } of jsonValues(lines, sizeMax)) {
+  for await (const { line, value } of readJsonValues(lines, sizeMax)) {
     if (transaction !== undefined) {
       throw usageError(`line ${line}: a second transaction begins here; only one is allowed`);
     }

@@ -6,8 +6,13 @@ import { limits, NetworkError } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { clientForTarget, type ClusterTarget, fetchOf, findTarget } from "../connect/connect.ts";
-import { anyAborted, untilSignal } from "../io/interruption.ts";
+import {
+  clientForTarget,
+  type ClusterTarget,
+  fetchForTarget,
+  findTarget,
+} from "../connect/connect.ts";
+import { runUntilSignal, untilAnyAborted } from "../io/interruption.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
 
 const MINUTES = limits.pageCodeMs / 60_000;
@@ -35,7 +40,7 @@ export function uiCommand(context: Context) {
     .addOption(timeoutOption())
     .addHelpText("after", EPILOGUE)
     .action((options) =>
-      untilSignal(context, async (signal) => {
+      runUntilSignal(context, async (signal) => {
         const target = await findTarget(context, options);
         await checkAccess(context, target, signal);
         const proxy = await listen(context, target, options.port ?? 0);
@@ -69,7 +74,7 @@ async function listen(context: Context, target: ClusterTarget, port: number): Pr
     return await servePageProxy({
       ...context.ports,
       ...target,
-      fetch: fetchOf(context, target),
+      fetch: fetchForTarget(context, target),
       log: context.openLog({ level: "warn", format: "text" }),
       port,
     });
@@ -96,7 +101,7 @@ async function serve(
     print();
     // Without an input, as after nohup, the page goes on.
     onEnter(context, print).catch(() => {});
-    await anyAborted(signal);
+    await untilAnyAborted(signal);
   } finally {
     expiry.cancel();
     removeFile?.();

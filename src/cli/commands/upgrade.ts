@@ -6,7 +6,7 @@ import type { ClusterStatus } from "../../client/mod.ts";
 import { upgradeState, versionOf } from "../../diagnosis/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
-import { inform } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
 import { clientCommand, timeoutOption } from "../io/options.ts";
 import { table } from "../io/table.ts";
 
@@ -37,7 +37,7 @@ export function upgradeCommand(context: Context) {
       }
       const { level, pending } = await client.finishUpgrade();
       context.stdout.write(`The upgrade is finished: the cluster has level ${level}.\n`);
-      for (const node of pending) inform(context, `${node} has not confirmed this yet`);
+      for (const node of pending) printNotice(context, `${node} has not confirmed this yet`);
     });
 }
 

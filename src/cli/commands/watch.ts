@@ -6,7 +6,7 @@ import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../error.ts";
 import { connect } from "../connect/connect.ts";
-import { untilSignal } from "../io/interruption.ts";
+import { runUntilSignal } from "../io/interruption.ts";
 import { jsonLine } from "../io/json_line.ts";
 import { keyBase64Option, keyHexOption, parsePrefix, prefixArgument } from "../io/key_argument.ts";
 import { clientCommand, timeoutOption, wholeNumberParser } from "../io/options.ts";
@@ -67,7 +67,7 @@ export function watchCommand(context: Context) {
       const program = command && new EventProgram(context, { ...options, command });
       const { initial = false, from, after } = options;
       const write = options.json ? jsonLine : textLine;
-      await untilSignal(context, async (signal) => {
+      await runUntilSignal(context, async (signal) => {
         const client = await connect(context, options);
         const events = client.watch({
           prefix: parsePrefix(text, options),

@@ -13,14 +13,14 @@
 import type { Command } from "@commander-js/extra-typings";
 import type { Context } from "../context.ts";
 import { lookUpCandidates } from "./lookup.ts";
-import { cursorContextOf } from "./place.ts";
-import { type Quote, type Shell, typedLine } from "./typed_line.ts";
+import { cursorContextOf } from "./cursor_context.ts";
+import { parseTypedLine, type Quote, type Shell } from "./typed_line.ts";
 
 /** The definitions of the commands. If `first` names one, only of that, since loading all takes time. */
-export type LoadProgram = (first: string) => Promise<Command>;
+export type LoadCommands = (first: string) => Promise<Command>;
 
 export type CompletionRequest = {
-  readonly load: LoadProgram;
+  readonly load: LoadCommands;
   readonly shell: Shell;
   readonly text: string;
 };
@@ -31,8 +31,8 @@ export async function answerCompletion(
 ): Promise<string> {
   const [left = "", right = "", replaced = "", ...assignments] = text.split("\0");
   const variables = new Map(assignments.map((one) => one.split(/=(.*)/s, 2) as [string, string]));
-  const { words, quote, isEscaping } = typedLine(left, { shell, variables });
-  const after = typedLine(left + right, { shell, variables }).words.slice(words.length);
+  const { words, quote, isEscaping } = parseTypedLine(left, { shell, variables });
+  const after = parseTypedLine(left + right, { shell, variables }).words.slice(words.length);
   const before = words.slice(1, -1);
   const place = cursorContextOf(await load(before[0] ?? ""), {
     before,

@@ -5,8 +5,8 @@ import type { KevaClient } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { connect } from "../connect/connect.ts";
 import { Profiles } from "../connect/profiles.ts";
-import { looksQuoted } from "../io/key_argument.ts";
-import type { Candidate, CursorContext } from "./place.ts";
+import { looksLikeQuotedKey } from "../io/key_argument.ts";
+import type { Candidate, CursorContext } from "./cursor_context.ts";
 
 /** Such characters could control the terminal, or hide what is on the line. */
 const INVISIBLE = /(?! )[\p{C}\p{Z}]/u;
@@ -81,8 +81,8 @@ const NAMES = {
 /** What reads a configuration is loaded only here, so that other completions are quicker. */
 async function devNames(context: Context, given: string | undefined): Promise<string[]> {
   const { CONFIG_FILE, readConfig } = await import("../config/config_file.ts");
-  const { DEV_DATA, devNodes } = await import("../config/dev_config.ts");
-  const data = given ?? DEV_DATA;
+  const { DEV_DIRECTORY, devNodes } = await import("../config/dev_config.ts");
+  const data = given ?? DEV_DIRECTORY;
   const configFile = `${data}/${CONFIG_FILE}`;
   const { config } = readConfig(context, { configFile });
   return devNodes(context, { data, configFile, config }).map(({ identity }) => identity);
@@ -109,7 +109,7 @@ async function* keySegments(
     key.slice(0, key.indexOf(SLASH, prefix.length) + 1 || undefined);
   const candidateOf = (name: Uint8Array): Candidate[] => {
     const text = fromUtf8(name);
-    if (!text.ok || looksQuoted(text.value)) return [];
+    if (!text.ok || looksLikeQuotedKey(text.value)) return [];
     return [{ text: text.value, isPartial: name.length > prefix.length && name.at(-1) === SLASH }];
   };
   const last = await Array.fromAsync(client.list({ ...request, reverse: true }));

@@ -1,6 +1,6 @@
 /**
  * Splits an unfinished line of bash, zsh or fish into words. It replaces `~` and plain variables, and
- * runs nothing. Unlike `wordsOf` it accepts every line, because its result is only used for proposals.
+ * runs nothing. Unlike `splitWords` it accepts every line, because its result is only used for proposals.
  */
 
 import { fromUtf8, parseQuotedKey } from "../../base/mod.ts";
@@ -19,7 +19,10 @@ export type TypedLine = {
   readonly isEscaping: boolean;
 };
 
-export type Dialect = { readonly shell: Shell; readonly variables: ReadonlyMap<string, string> };
+export type ShellSyntax = {
+  readonly shell: Shell;
+  readonly variables: ReadonlyMap<string, string>;
+};
 
 /** The smallest parts of a line in each kind of quotes. A command in `$(…)` stays in one word. */
 const PARTS: Readonly<Record<Quote, RegExp>> = {
@@ -30,7 +33,7 @@ const PARTS: Readonly<Record<Quote, RegExp>> = {
 };
 const FISH_SINGLE_QUOTED = /\\[\\']|./suy;
 
-export function typedLine(line: string, { shell, variables }: Dialect): TypedLine {
+export function parseTypedLine(line: string, { shell, variables }: ShellSyntax): TypedLine {
   const words: string[] = [];
   let [word, quote, isEscaping] = ["", "" as Quote, false];
   for (let at = 0, start = 0; at < line.length;) {

@@ -2,19 +2,19 @@
 
 import { decodeTextFile, DiskError, type Location, type Log, pathWarning } from "../../base/mod.ts";
 import {
+  checkReachability,
   type Config,
+  configFromDkv,
+  type ConfigSources,
   defaultDirectory,
-  type DkvStart,
-  dkvStart,
+  type DkvConfig,
   explainYaml,
   loadConfig,
   type LoadedConfig,
   type NodeConfig,
   nodeConfig,
   problemText,
-  reachOf,
   requestedLogFormat,
-  type Sources,
 } from "../../config/mod.ts";
 import type { Context, FileContext } from "../context.ts";
 import { CommandError } from "../error.ts";
@@ -40,7 +40,7 @@ export function readConfig(context: FileContext, flags: ConfigFlags): LoadedConf
 /** Checks the text of a configuration, and combines it with variables and flags. */
 export function parseConfig(
   context: FileContext,
-  file: Sources["file"],
+  file: ConfigSources["file"],
   set: readonly string[],
 ): LoadedConfig {
   const loaded = loadConfig({ file, env: context.env, set });
@@ -92,7 +92,7 @@ export function configInDataDirectory(
   const given = givenIdentity(context, flags);
   const identity = given ?? context.hostname();
   try {
-    const directory = workingDirectory(context, flags) ?? defaultDirectory(identity);
+    const directory = givenDataDirectory(context, flags) ?? defaultDirectory(identity);
     const configFile = `${directory}/${CONFIG_FILE}`;
     if (!disk.exists(configFile) || dkv(context, flags) !== null) return undefined;
     const hasOther = disk.exists(configPath(context, flags));
@@ -112,14 +112,14 @@ export function configInDataDirectory(
 }
 
 /** The configuration of the node that this process runs. */
-export function chooseNode(
+export function selectNodeConfig(
   context: Context,
   loaded: LoadedConfig,
   flags: NodeFlags,
 ): Config {
   const config = nodeConfig(loaded, {
     identity: givenIdentity(context, flags) ?? context.hostname(),
-    workingDirectory: workingDirectory(context, flags),
+    workingDirectory: givenDataDirectory(context, flags),
   });
   if (!config.ok) throw new CommandError(problemText(config.error));
   return config.value;
@@ -137,7 +137,7 @@ export async function withReachableAddress(
   context: Context,
   config: Config,
 ): Promise<{ readonly config: Config; readonly warnings: readonly string[] }> {
-  const { listen, warning } = await reachOf(config, (host) => resolveHost(context, host));
+  const { listen, warning } = await checkReachability(config, (host) => resolveHost(context, host));
   const doubt = pathWarning(config.workingDirectory);
   return {
     config: listen === undefined ? config : { ...config, listen },
@@ -165,7 +165,7 @@ export function givenIdentity(
   return flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"] ?? dkv(context, flags)?.identity;
 }
 
-export function workingDirectory(
+export function givenDataDirectory(
   context: Context,
   flags: NodeFlags,
 ): string | undefined {
@@ -196,9 +196,9 @@ function checkNoQuotedDirectory(
 }
 
 /** The configuration from the variables of dkv. They are used only if no file is named. */
-function dkv(context: FileContext, flags: ConfigFlags): DkvStart | null {
+function dkv(context: FileContext, flags: ConfigFlags): DkvConfig | null {
   if (givenConfigFile(context, flags) !== undefined) return null;
-  const start = dkvStart(context.env);
+  const start = configFromDkv(context.env);
   if (!start.ok) throw new CommandError(problemText(start.error));
   return start.value;
 }

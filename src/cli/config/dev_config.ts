@@ -7,8 +7,8 @@ import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { writeTextFile } from "../io/text_file.ts";
 
-export const DEV_DATA = "./keva-data";
-export const DEV_CONFIG_FILE = `${DEV_DATA}/${CONFIG_FILE}`;
+export const DEV_DIRECTORY = "./keva-data";
+export const DEV_CONFIG_FILE = `${DEV_DIRECTORY}/${CONFIG_FILE}`;
 
 const NODES_DEFAULT = 3;
 const PORT_DEFAULT = 3801;

@@ -14,7 +14,7 @@ const GROUP_ACCESS = 0o070;
 const OTHERS_ACCESS = 0o007;
 const OTHERS_WRITE = 0o002;
 
-export type Warn = (warning: string) => void;
+export type WarningHandler = (warning: string) => void;
 
 export type KeyPair = {
   readonly pem: string;
@@ -73,10 +73,10 @@ export function hasKeyFile({ ports: { disk } }: Context, path: string): boolean 
 }
 
 /** Throws {@link CommandError} with the reason if a node cannot use the key. */
-export function readKeyFile(context: FileContext, path: string, warn?: Warn): KeyPair {
+export function readKeyFile(context: FileContext, path: string, warn?: WarningHandler): KeyPair {
   const { disk, ed25519 } = context.ports;
   try {
-    checkPrivate(context, path, warn);
+    checkPrivateFile(context, path, warn);
     const text = decodeTextFile(disk.read(path, PRIVATE_KEY_BYTES_MAX));
     const seed = text.ok ? parsePrivateKey(text.value) : text;
     if (!seed.ok) throw new CommandError(`${path} is not a valid key for a node: ${seed.error}`);
@@ -96,7 +96,11 @@ export function readKeyFile(context: FileContext, path: string, warn?: Warn): Ke
  * may have access if root or the volume has chosen it, as Kubernetes does with `fsGroup`. If everybody
  * can read a file whose mode this user cannot change, there is only a warning.
  */
-export function checkPrivate({ ports: { disk } }: FileContext, path: string, warn?: Warn): void {
+export function checkPrivateFile(
+  { ports: { disk } }: FileContext,
+  path: string,
+  warn?: WarningHandler,
+): void {
   const { mode, isOwn, isProvided = false, hasVolumeGroup = false } = disk.permissions(path);
   const isForGroup = isProvided || hasVolumeGroup;
   if (!isOwn && !isForGroup) {
@@ -119,7 +123,7 @@ export function checkPrivate({ ports: { disk } }: FileContext, path: string, war
 }
 
 /** Logs each warning once, although the files are checked at every reload. */
-export function warningOnce(log: Log): Warn {
+export function logWarningsOnce(log: Log): WarningHandler {
   const logged = new Set<string>();
   return (warning) => {
     if (logged.size >= WARNINGS_MAX) logged.clear();

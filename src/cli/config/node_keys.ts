@@ -12,11 +12,16 @@ import {
   problemListText,
   type Result,
 } from "../../base/mod.ts";
-import { type ClusterConfig, type Config, isKeyed, isKeyInRegistry } from "../../config/mod.ts";
+import {
+  type ClusterConfig,
+  type Config,
+  isKeyInRegistry,
+  usesNodeKeys,
+} from "../../config/mod.ts";
 import { AUTHORISED_KEYS_BYTES_MAX, parseAuthorisedKeys, publicKeyLine } from "../../keys/mod.ts";
 import type { NodeKey, NodeKeys } from "../../service/mod.ts";
 import type { Context, FileContext } from "../context.ts";
-import { orThrow, resultOf } from "../error.ts";
+import { catchCommandError, orThrow } from "../error.ts";
 import { directoryOf } from "../io/text_file.ts";
 import { type ConfigFlags, configPath, readConfig } from "./config_file.ts";
 import {
@@ -24,27 +29,27 @@ import {
   hasKeyFile,
   KEY_FILE,
   type KeyPair,
+  logWarningsOnce,
   readKeyFile,
-  type Warn,
-  warningOnce,
+  type WarningHandler,
 } from "./key_file.ts";
 
 /**
  * Reads the keys, and creates the node's own key if it is missing. Undefined if the cluster does
  * not use keys. Throws {@link CommandError}.
  */
-export async function nodeKeys(
+export async function loadNodeKeys(
   context: Context,
   config: Config,
   { flags, log }: { readonly flags: ConfigFlags; readonly log: Log },
 ): Promise<NodeKeys | undefined> {
-  if (!isKeyed(config)) return undefined;
-  const warn = warningOnce(log);
+  if (!usesNodeKeys(config)) return undefined;
+  const warn = logWarningsOnce(log);
   orThrow(authorisedKeys(context, config, warn)); // before a key is created
   const { identity } = config.self;
   const path = keyPath(config);
   const isNew = !hasKeyFile(context, path);
-  const { pem, key } = await ownKey(context, config, warn);
+  const { pem, key } = await readOrCreateKey(context, config, warn);
   const own = (bytes: Uint8Array) => ({ bytes, comment: identity });
   if (isNew) {
     context.stderr.write(
@@ -55,7 +60,7 @@ export async function nodeKeys(
   const { ports } = context;
   const from = (disk: FileCopies): FileContext => ({ ...context, ports: { ...ports, disk } });
   const configCopy = new FileCopies(ports, () => [{ path: configPath(context, flags) }]);
-  const current = () => resultOf(() => readConfig(from(configCopy), flags).config);
+  const current = () => catchCommandError(() => readConfig(from(configCopy), flags).config);
   const keyCopies = new FileCopies(ports, () => {
     const read = current();
     // The own key is last, so that keys can be revoked while its file hangs.
@@ -71,7 +76,7 @@ export async function nodeKeys(
       if (configCopy.hang === undefined) await keyCopies.refresh(again);
     },
     ownSource: () =>
-      resultOf(() => {
+      catchCommandError(() => {
         const { pem, key } = readKeyFile(from(keyCopies), path, warn);
         return { privateKeyPem: pem, own: own(key) };
       }),
@@ -83,16 +88,16 @@ export async function nodeKeys(
 }
 
 /** When one of these files changes, the node reloads the keys. */
-export function keyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
-  if (!isKeyed(config)) return [];
+export function watchedKeyFiles(context: Context, config: Config, flags: ConfigFlags): string[] {
+  if (!usesNodeKeys(config)) return [];
   return [configPath(context, flags), ...authorisedFiles(config), keyPath(config)];
 }
 
 /**
- * Checks the same files as {@link nodeKeys}, without creating a key. Throws {@link CommandError}.
+ * Checks the same files as {@link loadNodeKeys}, without creating a key. Throws {@link CommandError}.
  */
-export function checkNodeKeys(context: Context, config: Config, warn: Warn): string[] {
-  if (!isKeyed(config)) return [];
+export function checkNodeKeys(context: Context, config: Config, warn: WarningHandler): string[] {
+  if (!usesNodeKeys(config)) return [];
   const authorised = orThrow(authorisedKeys(context, config, warn));
   const path = keyPath(config);
   if (!hasKeyFile(context, path)) return [`it would create its key in ${path}`];
@@ -107,7 +112,11 @@ export function checkNodeKeys(context: Context, config: Config, warn: Warn): str
 type KeyPlace = Pick<Config, "keys" | "workingDirectory">;
 
 /** Reads the node's key, or creates it. Throws {@link CommandError}. */
-export async function ownKey(context: Context, place: KeyPlace, warn?: Warn): Promise<KeyPair> {
+export async function readOrCreateKey(
+  context: Context,
+  place: KeyPlace,
+  warn?: WarningHandler,
+): Promise<KeyPair> {
   const path = keyPath(place);
   if (hasKeyFile(context, path)) return readKeyFile(context, path, warn);
   return await createKeyFile(context, directoryOf(path), path);
@@ -125,7 +134,7 @@ function authorisedFiles({ keys }: ClusterConfig): string[] {
 function authorisedKeys(
   context: FileContext,
   config: ClusterConfig,
-  warn: Warn,
+  warn: WarningHandler,
 ): Result<NodeKey[], string> {
   const identities = config.nodes.map(({ identity }) => identity);
   const keys = new Map<string, NodeKey>();

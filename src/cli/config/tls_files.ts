@@ -8,9 +8,9 @@ import {
   type TlsCredentials,
 } from "../../base/mod.ts";
 import { type TlsConfig, tlsFiles } from "../../config/mod.ts";
-import type { Context, FileContext, TlsInFiles } from "../context.ts";
-import { CommandError, readOrFail, resultOf } from "../error.ts";
-import { checkPrivate, type Warn, warningOnce } from "./key_file.ts";
+import type { Context, FileContext, ReloadableTls } from "../context.ts";
+import { catchCommandError, CommandError, readOrFail } from "../error.ts";
+import { checkPrivateFile, logWarningsOnce, type WarningHandler } from "./key_file.ts";
 
 /** Enough for all certificate authorities of an operating system. */
 const PEM_BYTES_MAX = 1024 * 1024;
@@ -19,24 +19,28 @@ const PEM_BYTES_MAX = 1024 * 1024;
 const DER_SEQUENCE = 0x30;
 
 /** Throws {@link CommandError} with the reason if a node cannot use the files. */
-export async function nodeTls(context: Context, config: TlsConfig, log: Log): Promise<TlsInFiles> {
+export async function loadNodeTls(
+  context: Context,
+  config: TlsConfig,
+  log: Log,
+): Promise<ReloadableTls> {
   const files = tlsFiles(config).map((path) => ({ path, isSecret: path === config.privateKey }));
   const copies = new FileCopies(context.ports, () => files);
   await copies.refreshPatiently(log);
   const copied = { ...context, ports: { ...context.ports, disk: copies } };
-  const warn = warningOnce(log);
+  const warn = logWarningsOnce(log);
   return {
-    credentials: readCredentials(copied, config, warn).credentials,
+    credentials: readTlsCredentials(copied, config, warn).credentials,
     refresh: (again) => copies.refresh(again),
-    source: () => resultOf(() => readCredentials(copied, config, warn).credentials),
+    source: () => catchCommandError(() => readTlsCredentials(copied, config, warn).credentials),
   };
 }
 
 /** `expiry` is absent if the node has no certificate of its own. Throws {@link CommandError}. */
-export function readCredentials(
+export function readTlsCredentials(
   context: FileContext,
   config: TlsConfig,
-  warn?: Warn,
+  warn?: WarningHandler,
 ): { readonly credentials: Partial<TlsCredentials>; readonly expiry?: Expiry } {
   const { tlsNetwork } = context.ports;
   const { certificate, privateKey, clientCa } = config;
@@ -62,9 +66,12 @@ export function readCredentials(
 export function readPem(
   context: FileContext,
   path: string,
-  { isPrivate, warn }: { readonly isPrivate?: boolean; readonly warn?: Warn | undefined } = {},
+  { isPrivate, warn }: {
+    readonly isPrivate?: boolean;
+    readonly warn?: WarningHandler | undefined;
+  } = {},
 ): string {
-  if (isPrivate) readOrFail(path, () => checkPrivate(context, path, warn));
+  if (isPrivate) readOrFail(path, () => checkPrivateFile(context, path, warn));
   const bytes = readOrFail(path, () => context.ports.disk.read(path, PEM_BYTES_MAX));
   const text = decodeTextFile(bytes);
   if (text.ok) return text.value;

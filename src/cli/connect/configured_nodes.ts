@@ -14,16 +14,16 @@ import {
   CONFIG_FILE,
   configInDataDirectory,
   configPath,
+  givenDataDirectory,
   readConfig,
-  workingDirectory,
 } from "../config/config_file.ts";
 import type { Context } from "../context.ts";
-import { DEV_CONFIG_FILE, DEV_DATA, devNodes } from "../config/dev_config.ts";
+import { DEV_CONFIG_FILE, DEV_DIRECTORY, devNodes } from "../config/dev_config.ts";
 import { readTextFile } from "../io/text_file.ts";
 import { derCertificatesIn } from "./login_invitation.ts";
 
 /** The URLs of the nodes, beginning with `first`. Null without a configuration. */
-export function configuredNodes(context: Context, first?: string): string[] | null {
+export function configuredEndpoints(context: Context, first?: string): string[] | null {
   const config = configFor(context, first);
   if (config === null) return null;
   const scheme = config.tls === undefined ? "http" : "https";
@@ -33,7 +33,7 @@ export function configuredNodes(context: Context, first?: string): string[] | nu
 }
 
 /** The variable or file that client commands follow here instead of the current profile, if any. */
-export function overridingSource(context: Context, profile: string): string | undefined {
+export function sourceOverridingProfile(context: Context, profile: string): string | undefined {
   const { env, ports: { disk } } = context;
   const variable = ["KEVA_ENDPOINTS", "KEVA_CONFIG_FILE", "KEVA_TOKEN", "KEVA_TOKEN_FILE"]
     .concat("KEVA_CACERT", env["KEVA_PROFILE"] === profile ? [] : "KEVA_PROFILE")
@@ -42,7 +42,7 @@ export function overridingSource(context: Context, profile: string): string | un
 }
 
 /** What is configured about the store for backups. */
-export function configuredStore(context: Context): BackupConfig["store"] {
+export function configuredBackupStore(context: Context): BackupConfig["store"] {
   return configHere(context)?.backup?.store ?? {};
 }
 
@@ -51,7 +51,7 @@ export function configuredAuthority(context: Context, first?: string): string | 
   const config = configFor(context, first);
   if (config?.tls?.authority === undefined) return undefined;
   const directories = [
-    workingDirectory(context, {}) ?? [],
+    givenDataDirectory(context, {}) ?? [],
     config.nodes.map(({ identity }) => defaultDirectory(identity)),
   ].flat();
   const beside = configPath(context, {}).replace(/[^/]*$/, AUTHORITY_FILE);
@@ -75,7 +75,7 @@ function configHere(context: Context): ClusterConfig | null {
     if (!isNamed && !context.ports.disk.exists(configFile)) continue;
     const { config } = readConfig(context, { configFile });
     if (configFile !== DEV_CONFIG_FILE) return config;
-    return { ...config, nodes: devNodes(context, { data: DEV_DATA, configFile, config }) };
+    return { ...config, nodes: devNodes(context, { data: DEV_DIRECTORY, configFile, config }) };
   }
   return null;
 }

@@ -70,7 +70,7 @@ export async function connect(
 }
 
 /** One client per node, for requests that every node has to answer. */
-export async function connectEach(
+export async function connectToEachNode(
   context: Context,
   options: ConnectOptions,
 ): Promise<{ readonly endpoint: string; readonly client: KevaClient }[]> {
@@ -99,18 +99,21 @@ export function clientForTarget(context: Context, target: ClusterTarget): KevaCl
   return new KevaClient({
     endpoints,
     timeoutMs,
-    fetch: fetchOf(context, target),
+    fetch: fetchForTarget(context, target),
     discover: false, // takes longer than it saves for a single command
     ...token && { token: token.reveal() },
   });
 }
 
-export function fetchOf(context: Context, { trust, guard = (send) => send }: ClusterTarget): Fetch {
+export function fetchForTarget(
+  context: Context,
+  { trust, guard = (send) => send }: ClusterTarget,
+): Fetch {
   return guard(trust?.fetch ?? context.fetch);
 }
 
 /** The variables that count. `--profile` is a flag, so it wins over those about the cluster. */
-export function variablesFor(
+export function effectiveVariables(
   { env }: Context,
   { profile }: Pick<ConnectOptions, "profile">,
 ): Record<string, string> {
@@ -127,11 +130,11 @@ export async function findTarget(
   options: ConnectOptions,
   first?: string,
 ): Promise<ClusterTarget> {
-  const context = { ...outer, env: variablesFor(outer, options) };
+  const context = { ...outer, env: effectiveVariables(outer, options) };
   const named = options.profile ?? context.env["KEVA_PROFILE"];
   const text = options.endpoints ?? context.env["KEVA_ENDPOINTS"];
   const configured = text === undefined && named === undefined
-    ? (await import("./configured_nodes.ts")).configuredNodes(context, first)
+    ? (await import("./configured_nodes.ts")).configuredEndpoints(context, first)
     : null;
   const isNeeded = text === undefined && configured === null;
   const profile = findProfile(context, { named, isNeeded });

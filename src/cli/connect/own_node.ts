@@ -5,12 +5,12 @@ import { AUTHORITY_FILE, type Config, type LoadedConfig } from "../../config/mod
 import { ownerName } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import {
-  chooseNode,
   configInDataDirectory,
+  givenDataDirectory,
   givenIdentity,
   type NodeFlags,
   readConfig,
-  workingDirectory,
+  selectNodeConfig,
 } from "../config/config_file.ts";
 import type { ConnectOptions } from "./connect.ts";
 import type { TokenFlags } from "./credentials.ts";
@@ -23,24 +23,24 @@ export type OwnNode = {
 };
 
 /** Throws `CommandError`. */
-export function ownNode(context: Context, given: NodeFlags): OwnNode {
+export function findOwnNode(context: Context, given: NodeFlags): OwnNode {
   const flags = { ...given, ...configInDataDirectory(context, given) };
   const loaded = readConfig(context, flags);
   const lists = (name?: string) => loaded.config.nodes.some(({ identity }) => identity === name);
-  const directory = workingDirectory(context, flags);
+  const directory = givenDataDirectory(context, flags);
   const isNamed = givenIdentity(context, given) !== undefined || lists(context.hostname());
   const owner = isNamed || directory === undefined
     ? undefined
     : ownerName(context.ports, directory);
   const named = lists(owner) ? { ...flags, nodeIdentity: owner } : flags;
-  return { flags, loaded, config: chooseNode(context, loaded, named) };
+  return { flags, loaded, config: selectNodeConfig(context, loaded, named) };
 }
 
 type OwnAccess = Omit<ConnectOptions, "timeout"> & { readonly node: string };
 
 /** How a command on its machine reaches that node, with the files in its data directory. */
-export function ownAccess(context: Context, given: NodeFlags & TokenFlags): OwnAccess {
-  const { config } = ownNode(context, given);
+export function ownNodeConnectOptions(context: Context, given: NodeFlags & TokenFlags): OwnAccess {
+  const { config } = findOwnNode(context, given);
   const { self: { identity, address, userPort }, tls, workingDirectory } = config;
   const [tokenFile, cacert] = [
     `${workingDirectory}/operator.token`,

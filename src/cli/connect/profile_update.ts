@@ -16,11 +16,11 @@ import {
 } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { inform } from "../io/messages.ts";
+import { printNotice } from "../io/messages.ts";
 import { certificatesText, derCertificatesIn } from "./login_invitation.ts";
 import { type Profile, Profiles } from "./profiles.ts";
 
-export type UpdateOptions = {
+export type ProfileUpdateOptions = {
   /** It must trust only the authority of the profile. */
   readonly fetch: Fetch;
   readonly timeoutMs: number;
@@ -34,7 +34,7 @@ const GRACE_MS = 500;
 export function updateProfileInBackground(
   context: Context,
   profile: Profile,
-  options: UpdateOptions,
+  options: ProfileUpdateOptions,
 ): void {
   const { finishing, ports: { clock } } = context;
   if (finishing === undefined) return;
@@ -50,7 +50,7 @@ export function updateProfileInBackground(
     const timer = clock.after(GRACE_MS, () => ending.abort());
     await updating.finally(() => timer.cancel());
     if (!isUntrusted) return;
-    inform(
+    printNotice(
       context,
       `if the authority of the profile ${profile.name} was replaced, run ` +
         `"keva profile trust FILE --profile ${profile.name}"`,
@@ -67,7 +67,7 @@ export function isUnknownAuthority({ code, cause }: KevaError): boolean {
 export async function updateProfile(
   context: Context,
   profile: Profile,
-  options: UpdateOptions,
+  options: ProfileUpdateOptions,
 ): Promise<Profile> {
   const [endpoints, authority] = await Promise.all([
     unlessFailed(newEndpoints(profile, options), options),
@@ -116,7 +116,10 @@ export function areCertificatesAmong(some: string, all: string): boolean {
 }
 
 /** The node that has answered comes first, so that later commands do not wait for a dead one. */
-async function newEndpoints(profile: Profile, options: UpdateOptions): Promise<Partial<Profile>> {
+async function newEndpoints(
+  profile: Profile,
+  options: ProfileUpdateOptions,
+): Promise<Partial<Profile>> {
   let [reached = ""] = profile.endpoints;
   const noting: Fetch = async (input, init) => {
     const response = await options.fetch(input, init);
@@ -132,7 +135,10 @@ async function newEndpoints(profile: Profile, options: UpdateOptions): Promise<P
   return { endpoints, members };
 }
 
-async function newAuthority(profile: Profile, options: UpdateOptions): Promise<Partial<Profile>> {
+async function newAuthority(
+  profile: Profile,
+  options: ProfileUpdateOptions,
+): Promise<Partial<Profile>> {
   if (profile.authority === "" || profile.isExternal) return {};
   const { certificates, origin } = await clientOf(profile, options.fetch).authority(options);
   const all = derCertificatesIn(String(certificates));
@@ -152,7 +158,7 @@ function clientOf({ endpoints, token }: Profile, send: Fetch): KevaClient {
 
 async function unlessFailed<T>(
   asking: Promise<T>,
-  { onFailure }: UpdateOptions,
+  { onFailure }: ProfileUpdateOptions,
 ): Promise<T | undefined> {
   try {
     return await asking;

@@ -8,11 +8,11 @@
  */
 
 import { err, ok, type Result, utf8 } from "../../base/mod.ts";
-import { fromStrictBase64, type ItemLine, looksEncoded, parseItem } from "./item_line.ts";
+import { fromStrictBase64, type ItemLine, looksLikeBase64, parseItem } from "./item_line.ts";
 
-export const ENCODINGS = ["text", "base64"] as const;
+export const ITEM_ENCODINGS = ["text", "base64"] as const;
 /** The encoding of `key` and `value`. */
-export type ItemEncoding = typeof ENCODINGS[number];
+export type ItemEncoding = typeof ITEM_ENCODINGS[number];
 
 /** Fields in Keva's own output that import ignores. */
 const IGNORED = new Set(["revision", "bytes", "consistency", "keyText", "valueText"]);
@@ -79,7 +79,7 @@ export class ItemReader {
     if (encoding === "text") return parseItem(asText(item));
     const { key, value } = item;
     const isUnclear = revision === undefined
-      ? this.#isFirst && looksEncoded(key, value)
+      ? this.#isFirst && looksLikeBase64(key, value)
       : fromStrictBase64(String(key)) !== null;
     if (!isUnclear) return parseItem(item);
     // The first release exported such items as they are: with a content type, and without a revision.

@@ -38,7 +38,7 @@ export function openInput(context: Context, { file, missing }: InputSource): Ope
  * Reads the whole input, up to the maximum size of a value. The limit applies while reading,
  * because devices such as /dev/zero have no size.
  */
-export async function readWhole(context: Context, source: InputSource): Promise<Uint8Array> {
+export async function readWholeInput(context: Context, source: InputSource): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of openInput(context, source).chunks) {
@@ -65,7 +65,7 @@ export async function readInvitation<T>(
   if ((words.length === 0) === (file === undefined)) throw usageError(missing);
   const text = file === undefined
     ? ok(words.join(""))
-    : decodeTextFile(await readWhole(context, { file, missing }));
+    : decodeTextFile(await readWholeInput(context, { file, missing }));
   const invitation = text.ok ? parse(context.ports.hash, text.value) : text;
   if (invitation.ok) return invitation.value;
   throw new CommandError(file === undefined ? invitation.error : `${file}: ${invitation.error}`);

@@ -7,10 +7,10 @@ import type { SignalName, Timer } from "../../base/mod.ts";
 import { KevaError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError, EXIT_FAILED } from "../error.ts";
-import { inform } from "./messages.ts";
+import { printNotice } from "./messages.ts";
 
 /** A failure after which the command could not remove all that it had written. */
-export class LeftBehindError extends CommandError {
+export class IncompleteCleanupError extends CommandError {
   /** `left` names what is left; `message` contains it. */
   constructor(message: string, readonly left: string) {
     super(message);
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 8_000;
  * Runs `work`, which a signal aborts. If it fails for that reason, `left` says what is left, unless
  * its error does.
  */
-export async function interruptible<T>(
+export async function runInterruptibly<T>(
   context: Context,
   left: string,
   work: (signal: AbortSignal) => Promise<T>,
@@ -35,7 +35,7 @@ export async function interruptible<T>(
     if (controller.signal.aborted) context.exit(EXIT_FAILED);
     controller.abort();
     timer = context.ports.clock.after(TIMEOUT_MS, () => {
-      inform(context, "interrupted while waiting; unfinished files may be left");
+      printNotice(context, "interrupted while waiting; unfinished files may be left");
       context.exit(EXIT_FAILED);
     });
   });
@@ -43,7 +43,9 @@ export async function interruptible<T>(
     return await work(controller.signal);
   } catch (error) {
     if (!controller.signal.aborted) throw error;
-    throw new CommandError(`interrupted; ${error instanceof LeftBehindError ? error.left : left}`);
+    throw new CommandError(
+      `interrupted; ${error instanceof IncompleteCleanupError ? error.left : left}`,
+    );
   } finally {
     timer?.cancel();
     stopListening();
@@ -61,7 +63,7 @@ export function onSignals(
 }
 
 /** For a command that runs until Ctrl-C, which is then no failure. */
-export async function untilSignal(
+export async function runUntilSignal(
   context: Context,
   work: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
@@ -76,7 +78,7 @@ export async function untilSignal(
   }
 }
 
-export function anyAborted(...signals: AbortSignal[]): Promise<void> {
+export function untilAnyAborted(...signals: AbortSignal[]): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of signals) {
       if (signal.aborted) resolve();

@@ -7,7 +7,7 @@
 
 import * as z from "zod";
 import { err, fromUtf8, limits, ok, printableText, type Result, utf8 } from "../../base/mod.ts";
-import { harmlessJson } from "./json_line.ts";
+import { terminalSafeJson } from "./json_line.ts";
 
 export type ItemLine = {
   readonly key: Uint8Array;
@@ -42,9 +42,9 @@ export function formatItem(item: ItemLine, isFirst: boolean): string {
   const { key, value, contentType, expiresMs } = item;
   const names = { ...named("key", key), ...named("value", value) };
   const { key: text, ...others } = names;
-  const isUnclear = isFirst && looksEncoded(text, names["value"]);
+  const isUnclear = isFirst && looksLikeBase64(text, names["value"]);
   const shown = isUnclear ? { key64: key.toBase64(), ...others } : names;
-  return harmlessJson({ ...shown, contentType, expiresMs });
+  return terminalSafeJson({ ...shown, contentType, expiresMs });
 }
 
 export function parseItem(json: unknown): Result<ItemLine, string> {
@@ -64,7 +64,7 @@ export function parseItem(json: unknown): Result<ItemLine, string> {
 }
 
 /** Whether key and value are probably base64: both are valid, and the key is readable text. */
-export function looksEncoded(key: unknown, value: unknown): boolean {
+export function looksLikeBase64(key: unknown, value: unknown): boolean {
   if (typeof key !== "string" || typeof value !== "string") return false;
   if (key.length + value.length < ENCODED_LENGTH_MIN || fromStrictBase64(value) === null) {
     return false;

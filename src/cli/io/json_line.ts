@@ -22,11 +22,11 @@ export function jsonLine(
     const text = fromUtf8(given);
     if (text.ok) texts[`${name}Text`] = text.value;
   }
-  return harmlessJson({ ...fields, ...bytes, ...texts });
+  return terminalSafeJson({ ...fields, ...bytes, ...texts });
 }
 
 /** A line of JSON in which control characters are escaped, so that it cannot control a terminal. */
-export function harmlessJson(value: unknown): string {
+export function terminalSafeJson(value: unknown): string {
   return `${JSON.stringify(value).replace(INVISIBLE, escape)}\n`;
 }
 

@@ -12,7 +12,7 @@ export type JsonValue = {
 };
 
 /** Throws {@link CommandError} with the line and the reason if the input is not valid JSON. */
-export async function* jsonValues(
+export async function* readJsonValues(
   lines: AsyncIterable<Line>,
   lengthMax: number,
 ): AsyncGenerator<JsonValue, void, void> {

@@ -37,7 +37,7 @@ export function parsePrefix(text: string, options: KeyOptions): Uint8Array {
 }
 
 /** Whether commands would take this text for the quoted form of another key, or refuse it. */
-export function looksQuoted(text: string): boolean {
+export function looksLikeQuotedKey(text: string): boolean {
   const quoted = parseQuotedKey(text);
   return !quoted.ok || quoted.value !== null;
 }

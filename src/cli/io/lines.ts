@@ -12,7 +12,7 @@ const MARK_BYTES_MAX = 3;
 const COMPRESSED = ["1f8b", "28b52f", "fd377a", "504b03"];
 
 /** Empty lines are counted, but not returned. Throws {@link CommandError} if it is not text. */
-export async function* linesOf(
+export async function* readLines(
   chunks: AsyncIterable<Uint8Array>,
   bytesMax: number,
 ): AsyncGenerator<Line, void, void> {

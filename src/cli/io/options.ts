@@ -2,7 +2,7 @@
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { leaseText, limits, parseHost, parseLeaseText, parseLocation } from "../../base/mod.ts";
-import { ofKind } from "./value_kind.ts";
+import { withValueKind } from "./value_kind.ts";
 
 export function configFileOption() {
   return new Option(
@@ -45,7 +45,9 @@ export function seedOption() {
 }
 
 /** Converts the values of `seedOption` to the setting that they stand for. */
-export function withSeeds<T extends { set: string[]; seed?: string[] | undefined }>(options: T): T {
+export function withSeedsSetting<T extends { set: string[]; seed?: string[] | undefined }>(
+  options: T,
+): T {
   const { set, seed } = options;
   return seed === undefined ? options : { ...options, set: [...set, `cluster.seeds=${seed}`] };
 }
@@ -108,7 +110,7 @@ export function clientCommand(name: string) {
 }
 
 export function profileOption() {
-  return ofKind(
+  return withValueKind(
     "profile",
     new Option(
       "--profile <name>",
@@ -138,13 +140,13 @@ export function timeoutOption() {
     .default(5);
 }
 
-export function secondsFrom(text: string): number {
+export function parseSeconds(text: string): number {
   const [seconds, most] = [Number(text), limits.ttlMsMax / 1000];
   if (/^\d+(\.\d{1,3})?$/.test(text) && seconds > 0 && seconds <= most) return seconds;
   throw new InvalidArgumentError(`It must be a number of seconds above 0, at most ${most}.`);
 }
 
-export function leaseIdFrom(text: string): string {
+export function parseLeaseId(text: string): string {
   const id = parseLeaseText(text.trim());
   if (id !== null) return leaseText(id);
   throw new InvalidArgumentError("It must be 1 to 16 hexadecimal digits.");
@@ -192,7 +194,7 @@ export function clientReadOptions<Revision>(
   return { consistency, ...revision !== undefined && { revision }, ...versions && { versions } };
 }
 
-export function revisionOption() {
+export function ifRevisionOption() {
   return new Option(
     "--if-revision <revision>",
     "only if the key has this revision; 0: only if the key does not exist",
@@ -200,7 +202,7 @@ export function revisionOption() {
 }
 
 export function idempotencyKeyOption() {
-  return ofKind(
+  return withValueKind(
     "other",
     new Option(
       "--idempotency-key <key>",
@@ -209,7 +211,7 @@ export function idempotencyKeyOption() {
   );
 }
 
-/** Converts the values of `revisionOption` and `idempotencyKeyOption` to options of the client. */
+/** Converts the values of `ifRevisionOption` and `idempotencyKeyOption` to options of the client. */
 export function clientWriteOptions(
   { ifRevision, idempotencyKey }: {
     readonly ifRevision?: number | undefined;

@@ -31,12 +31,12 @@ const BY_PLACEHOLDER: Readonly<Record<string, ValueKind>> = {
 const declared = new WeakMap<Parameter, ValueKind>();
 
 /** For a parameter whose placeholder, such as `<name>`, does not tell its kind. */
-export function ofKind<T extends Parameter>(kind: ValueKind, parameter: T): T {
+export function withValueKind<T extends Parameter>(kind: ValueKind, parameter: T): T {
   declared.set(parameter, kind);
   return parameter;
 }
 
-export function kindOf(parameter: Parameter): ValueKind {
+export function valueKindOf(parameter: Parameter): ValueKind {
   const placeholder = "flags" in parameter
     ? /[<[](\w+)/.exec(parameter.flags)?.[1]
     : parameter.name();

@@ -7,7 +7,7 @@ import { CommandError } from "../error.ts";
 const EXIT_CANNOT_RUN = 126;
 const EXIT_NOT_FOUND = 127;
 
-export function cannotRun(
+export function cannotRunError(
   [name]: readonly string[],
   { isMissing, reason }: ProgramFailure,
 ): CommandError {

@@ -5,9 +5,9 @@ import type { WatchEvent } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
 import { jsonLine } from "../io/json_line.ts";
-import { looksQuoted } from "../io/key_argument.ts";
-import { inform, warn } from "../io/messages.ts";
-import { cannotRun } from "./cannot_run.ts";
+import { looksLikeQuotedKey } from "../io/key_argument.ts";
+import { printNotice, warn } from "../io/messages.ts";
+import { cannotRunError } from "./cannot_run.ts";
 
 /** Less than the ten seconds after which Docker kills a container. */
 export const GRACE_SECONDS = 5;
@@ -29,7 +29,7 @@ export class EventProgram {
   /** Throws if the program is missing, because the first change may come days later. */
   constructor(context: Context, options: EventProgramOptions) {
     const run = context.findProgram(options.command);
-    if (run === undefined) throw cannotRun(options.command, { isMissing: true, reason: "" });
+    if (run === undefined) throw cannotRunError(options.command, { isMissing: true, reason: "" });
     this.#context = context;
     this.#options = options;
     this.#run = run;
@@ -57,14 +57,14 @@ export class EventProgram {
       graceMs: GRACE_SECONDS * 1000,
     });
     if (!ended.ok) {
-      const { message, exitCode } = cannotRun(command, ended.error);
+      const { message, exitCode } = cannotRunError(command, ended.error);
       throw new CommandError(`${message}${this.#howToRepeat(event)}`, exitCode);
     }
     if (ended.value === 0) return;
     const what = "key" in event ? `${event.kind} ${printedKey(event.key)}` : event.kind;
     const how = signal.aborted ? "was stopped" : `ended with ${ended.value}`;
     const failure = `the command ${how} for "${what}" of revision ${event.revision}`;
-    if (signal.aborted) inform(this.#context, `${failure}${this.#howToRepeat(event)}`);
+    if (signal.aborted) printNotice(this.#context, `${failure}${this.#howToRepeat(event)}`);
     else if (keepGoing) warn(this.#context, failure);
     else throw new CommandError(`${failure}${this.#howToRepeat(event)}`, ended.value);
   }
@@ -93,6 +93,6 @@ function variablesOf(event: WatchEvent): Record<string, string> {
 /** The key itself if a variable can hold it and commands take it literally, else its quoted form. */
 function keyArgument(key: Uint8Array): string {
   const text = fromUtf8(key);
-  const isLiteral = text.ok && !text.value.includes("\0") && !looksQuoted(text.value);
+  const isLiteral = text.ok && !text.value.includes("\0") && !looksLikeQuotedKey(text.value);
   return isLiteral ? text.value : printedKey(key);
 }

@@ -20,10 +20,10 @@ import {
 import type { Context } from "../context.ts";
 import { CommandError, QuietExit, usageError } from "../error.ts";
 import { connect, type ConnectOptions } from "../connect/connect.ts";
-import { anyAborted, onSignals } from "../io/interruption.ts";
+import { onSignals, untilAnyAborted } from "../io/interruption.ts";
 import { warn } from "../io/messages.ts";
-import { clientCommand, secondsFrom, timeoutOption } from "../io/options.ts";
-import { cannotRun } from "./cannot_run.ts";
+import { clientCommand, parseSeconds, timeoutOption } from "../io/options.ts";
+import { cannotRunError } from "./cannot_run.ts";
 
 const EXIT_BUSY = 75;
 const EXIT_LOST = 76;
@@ -69,13 +69,13 @@ export function lockHolderCommand(name: string) {
 }
 
 function ttlFrom(text: string): number {
-  const seconds = secondsFrom(text);
+  const seconds = parseSeconds(text);
   if (seconds >= 1) return seconds;
   throw new InvalidArgumentError("It must be at least 1 second.");
 }
 
 function secondsOrZero(text: string): number {
-  return /^0+(\.0+)?$/.test(text) ? 0 : secondsFrom(text);
+  return /^0+(\.0+)?$/.test(text) ? 0 : parseSeconds(text);
 }
 
 /** Separates the arguments before `--` from the command after it. */
@@ -110,7 +110,7 @@ export async function runWithLock(context: Context, options: RunWithLockOptions)
   const graceMs = command.length === 0 ? 0 : grace * 1000;
   const prepared = command.length === 0 ? null : await context.prepareProgram({ command, graceMs });
   if (prepared?.ok === false) {
-    throw cannotRun(command, { isMissing: false, reason: prepared.error });
+    throw cannotRunError(command, { isMissing: false, reason: prepared.error });
   }
   await new Holder(context, { ...options, graceMs, program: prepared?.value }).run(client);
 }
@@ -207,7 +207,7 @@ class Holder {
 
   async #holdUntilSignal(lock: Lock): Promise<void> {
     this.#context.stdout.write(`${printedKey(lock.key)}\n`);
-    await anyAborted(lock.signal, this.#interruption.signal);
+    await untilAnyAborted(lock.signal, this.#interruption.signal);
     if (!lock.isHeld()) throw lost(lock, "");
   }
 
@@ -222,11 +222,11 @@ class Holder {
       KEVA_LOCK_KEY: text.ok && !text.value.includes("\0") ? text.value : printedKey(lock.key),
       KEVA_LOCK_LEASE: lock.lease,
     });
-    if (!started.ok) throw cannotRun(this.#options.command, started.error);
+    if (!started.ok) throw cannotRunError(this.#options.command, started.error);
     this.#isRunning = true;
     await new Promise((resolve) => {
       started.value.then(resolve);
-      anyAborted(lock.signal).then(resolve);
+      untilAnyAborted(lock.signal).then(resolve);
     });
     return lock.isHeld() ? await started.value : null;
   }
@@ -261,7 +261,7 @@ class Holder {
 
   /** A lock counts as lost before its lease expires, so a renewal may still keep the next holder out. */
   async #keepOthersWaiting(client: KevaClient, signal: AbortSignal): Promise<void> {
-    await anyAborted((this.#lock as Lock).signal, signal);
+    await untilAnyAborted((this.#lock as Lock).signal, signal);
     while (!signal.aborted) {
       const isKept = await this.#renewOrRetake(client, signal).catch((error) => {
         if (!(error instanceof KevaError)) throw error;

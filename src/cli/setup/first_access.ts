@@ -15,8 +15,10 @@ import {
 import { locationOf } from "../config/config_file.ts";
 
 /** The name of the role, and of the first token that has it. */
-export const ADMIN = "admin";
-const ADMIN_RULES = ["admin", "consume", "produce"].map((what) => `p, role:${ADMIN}, *, ${what}`);
+export const ADMIN_NAME = "admin";
+const ADMIN_RULES = ["admin", "consume", "produce"].map((what) =>
+  `p, role:${ADMIN_NAME}, *, ${what}`
+);
 /** The node may have to load its data and to be elected first. */
 const TIMEOUT_MS = 30_000;
 const RETRY_MS = 500;
@@ -25,7 +27,7 @@ const POLL_MS = 50;
 type NodeClient = { readonly client: KevaClient; readonly signal: AbortSignal };
 
 /** Whether an invitation for `keva login` with the cluster's authority works with these settings. */
-export function admitsLogins({ access, tls }: Config): boolean {
+export function allowsLogin({ access, tls }: Config): boolean {
   return access.clients === "authenticated" && tls?.authority !== undefined &&
     tls.certificate === "" && tls.clientCertificates !== "required";
 }
@@ -34,7 +36,7 @@ export function admitsLogins({ access, tls }: Config): boolean {
  * Adds the policy. A backup that has tokens and rules keeps its own. If it has only tokens, their rules
  * may have been in files, so they must not be allowed everything.
  */
-export async function prepareCluster(node: NodeClient): Promise<void> {
+export async function addFirstPolicy(node: NodeClient): Promise<void> {
   const { client } = node;
   // A new cluster raises its level only once by itself, and the process may have ended before that.
   await client.finishUpgrade(callOptions(node));
@@ -146,23 +148,23 @@ async function loginInvitation(
   { saved: { login, isHandedOver }, tokens }: { saved: InitState; tokens: readonly TokenView[] },
 ): Promise<PrintedInvitation | undefined> {
   const { client, config } = node;
-  if (isHandedOver || !admitsLogins(config)) return undefined;
+  if (isHandedOver || !allowsLogin(config)) return undefined;
   const location = locationText(locationOf(config.self));
   const open = (await client.userInvitations(callOptions(node)))
-    .filter(({ roles }) => roles.includes(ADMIN));
+    .filter(({ roles }) => roles.includes(ADMIN_NAME));
   const isOpen = open.some(({ expiresMs }) => expiresMs === login?.expiresMs);
   if (isOpen && login?.location === location) return login;
   // If it is gone before its time, it was used or withdrawn.
   if (open.length === 0 && clock.wallTime() < (login?.expiresMs ?? 0)) return undefined;
   const { missing, others } = await rulesOf(node);
-  const hasAdmin = tokens.some(({ roles }) => others > 0 || roles.includes(ADMIN));
+  const hasAdmin = tokens.some(({ roles }) => others > 0 || roles.includes(ADMIN_NAME));
   if (hasAdmin || missing.length > 0) return undefined;
   const { certificates: authority } = await client.authority(callOptions(node));
-  let name = ADMIN;
+  let name = ADMIN_NAME;
   for (let number = 2; tokens.some((one) => one.name === name); number++) {
-    name = `${ADMIN}-${number}`;
+    name = `${ADMIN_NAME}-${number}`;
   }
-  const invited = await client.inviteUser(name, { roles: [ADMIN], ...callOptions(node) });
+  const invited = await client.inviteUser(name, { roles: [ADMIN_NAME], ...callOptions(node) });
   const endpoints = [`https://${hostAndPort(config.self.address, config.self.userPort)}`];
   const clusterName = config.cluster.name;
   const text = loginInvitationText(hash, { ...invited, clusterName, endpoints, authority });

@@ -17,18 +17,18 @@ import { findOwnAddress, type Ports } from "../../node/mod.ts";
 import { hasJoinedWith } from "../../storage/mod.ts";
 import type { Context } from "../context.ts";
 import { CommandError } from "../error.ts";
-import { CONFIG_FILE, workingDirectory } from "../config/config_file.ts";
+import { CONFIG_FILE, givenDataDirectory } from "../config/config_file.ts";
 import {
   addressesOfName,
   externalAddresses,
-  freePorts,
+  findFreePorts,
   isIpAddress,
   isThisMachine,
 } from "./new_address.ts";
 import {
-  defaultName,
-  directoryInUse,
-  firstNodeIn,
+  defaultNodeName,
+  directoryInUseError,
+  firstNodeInConfig,
   lockForSetup,
   type NewNodeFlags,
   tryLockForSetup,
@@ -54,19 +54,19 @@ export type JoinDirectory = {
 };
 
 /** The given directory; else that of an earlier run on this machine; else the first unused one. */
-export async function joinDirectory(
+export async function chooseJoinDirectory(
   context: Context,
   options: JoinOptions,
 ): Promise<JoinDirectory> {
-  const path = workingDirectory(context, options) ??
+  const path = givenDataDirectory(context, options) ??
     (options.name && defaultDirectory(options.name));
   if (path !== undefined) return { path, number: 1, lock: lockForSetup(context, path) };
   const all = Array.from({ length: limits.nodesMax }, (_, at) => ({
-    path: defaultDirectory(defaultName(context, at + 1)),
+    path: defaultDirectory(defaultNodeName(context, at + 1)),
     number: at + 1,
   }));
   const used = all.filter(({ path }) => hostIn(context, path) !== undefined);
-  const search = { ...options, isBeside: await isBesideMember(context, options.invitation) };
+  const search = { ...options, isBeside: await hasLocalMember(context, options.invitation) };
   for (const place of new Set([...used, ...all])) {
     const lock = await tryDirectory(context, place.path, search);
     if (lock !== null) return { ...place, lock };
@@ -98,20 +98,20 @@ async function tryDirectory(
     if (lock === null && isBeside) return null;
     // Without a file, the process that has the directory has not chosen its address yet.
     if (lock === null && (host !== undefined || clock.now() >= giveUpAt)) {
-      throw directoryInUse(path);
+      throw directoryInUseError(path);
     }
     await sleep(clock, POLL_MS);
   }
 }
 
 function hostIn(context: Context, path: string): string | undefined {
-  const node = firstNodeIn(context, `${path}/${JOIN_DRAFT_FILE}`) ??
-    firstNodeIn(context, `${path}/${CONFIG_FILE}`);
+  const node = firstNodeInConfig(context, `${path}/${JOIN_DRAFT_FILE}`) ??
+    firstNodeInConfig(context, `${path}/${CONFIG_FILE}`);
   return node?.location.host;
 }
 
 /** Whether a member runs on this machine. Then somebody wants several nodes here. */
-export async function isBesideMember(context: Context, { contacts }: Invitation): Promise<boolean> {
+export async function hasLocalMember(context: Context, { contacts }: Invitation): Promise<boolean> {
   const found = await Promise.all(
     contacts.map(({ location }) => isThisMachine(context, location.host)),
   );
@@ -130,7 +130,10 @@ export type LocationSearch = JoinOptions & {
 };
 
 /** By default the ports of the inviting node, or the next free ones. */
-export async function joinLocation(context: Context, search: LocationSearch): Promise<Location> {
+export async function chooseJoinLocation(
+  context: Context,
+  search: LocationSearch,
+): Promise<Location> {
   const { invitation: { contacts }, config, refused, portOffset } = search;
   if (search.listen !== undefined) return search.listen;
   const host = search.address ?? await joinHost(context, search);
@@ -138,7 +141,7 @@ export async function joinLocation(context: Context, search: LocationSearch): Pr
     .filter((location) => normalizeHost(location.host) === normalizeHost(host));
   const { peerPort, userPort } = inviter(search.invitation);
   const offset = beside.length > 0 ? portOffset : 0;
-  const ports = await freePorts(context, {
+  const ports = await findFreePorts(context, {
     listen: config.listen ?? host,
     first: { peerPort: peerPort + offset, userPort: userPort + offset },
     taken: [...refused, ...beside.flatMap(({ peerPort, userPort }) => [peerPort, userPort])],

@@ -36,7 +36,7 @@ export type ChosenHost = {
 };
 
 /** The address of a first node. Throws {@link CommandError} if several are equally likely. */
-export async function firstHost(context: Context): Promise<ChosenHost> {
+export async function chooseFirstNodeHost(context: Context): Promise<ChosenHost> {
   const all = externalAddresses(context);
   const named = await addressesOfName(context, context.hostname());
   const preferences = [
@@ -59,7 +59,7 @@ export async function firstHost(context: Context): Promise<ChosenHost> {
 }
 
 /** The address of a replica. If the machine has several, this waits until DNS lists one of them. */
-export async function listedHost(context: Context, name: string, log: Log): Promise<string> {
+export async function hostListedInDns(context: Context, name: string, log: Log): Promise<string> {
   const { clock } = context.ports;
   for (let round = 1;; round++) {
     const own = externalAddresses(context).map(({ host }) => host);
@@ -114,7 +114,7 @@ export type PortSearch = {
 };
 
 /** The first free ports from `first` on, or else from the usual ones on. */
-export async function freePorts(
+export async function findFreePorts(
   context: Context,
   { listen, first, taken = [] }: PortSearch,
 ): Promise<PortPair> {

@@ -30,7 +30,7 @@ import {
   parseConfig,
   readConfig,
 } from "../config/config_file.ts";
-import { readCredentials } from "../config/tls_files.ts";
+import { readTlsCredentials } from "../config/tls_files.ts";
 import { listenProblem } from "./new_address.ts";
 
 /** The flags of both commands. */
@@ -53,14 +53,14 @@ export const SECURE_SETTINGS = {
 };
 
 /** The name of the node from the flag or the variable. */
-export function givenName(context: Context, flags: NewNodeFlags): string | undefined {
+export function givenNodeName(context: Context, flags: NewNodeFlags): string | undefined {
   const name = flags.nodeIdentity ?? context.env["KEVA_NODE_IDENTITY"];
   if (name === undefined || isNodeName(name)) return name;
   throw usageError(`the name of a node must be ${NODE_NAME_RULE}`);
 }
 
 /** The host name for 1; for higher numbers, with that number. */
-export function defaultName(context: Context, number = 1): string {
+export function defaultNodeName(context: Context, number = 1): string {
   const suffix = number === 1 ? "" : `-${number}`;
   const name = context.hostname().slice(0, 64 - suffix.length) + suffix;
   if (isNodeName(name)) return name;
@@ -72,7 +72,7 @@ export function defaultName(context: Context, number = 1): string {
  * for that, because it is released between their steps. Null if either is held.
  */
 export function tryLockForSetup({ ports: { disk } }: Context, directory: string): DiskLock | null {
-  return inDataDirectory(() => {
+  return withDataDirectoryErrors(() => {
     disk.makeDirectory(directory);
     const own = disk.lock(`${directory}/setup.lock`);
     if (!own.ok) return null;
@@ -85,11 +85,11 @@ export function tryLockForSetup({ ports: { disk } }: Context, directory: string)
 /** Like {@link tryLockForSetup}, but throws {@link CommandError} if the directory is in use. */
 export function lockForSetup(context: Context, directory: string): DiskLock {
   const lock = tryLockForSetup(context, directory);
-  if (lock === null) throw directoryInUse(directory);
+  if (lock === null) throw directoryInUseError(directory);
   return lock;
 }
 
-export function directoryInUse(directory: string): CommandError {
+export function directoryInUseError(directory: string): CommandError {
   return new CommandError(
     `${directory} is in use by another process, so its node runs already and nothing was changed; ` +
       "another node needs its own --node-identity and --working-directory",
@@ -97,7 +97,7 @@ export function directoryInUse(directory: string): CommandError {
 }
 
 /** Turns a failure of the disk into a {@link CommandError}. */
-export function inDataDirectory<T>(act: () => T): T {
+export function withDataDirectoryErrors<T>(act: () => T): T {
   try {
     return act();
   } catch (error) {
@@ -109,8 +109,8 @@ export function inDataDirectory<T>(act: () => T): T {
 }
 
 /** The first node of a configuration file. Undefined if there is no such file. */
-export function firstNodeIn(context: Context, configFile: string): NewNode | undefined {
-  if (!inDataDirectory(() => context.ports.disk.exists(configFile))) return undefined;
+export function firstNodeInConfig(context: Context, configFile: string): NewNode | undefined {
+  if (!withDataDirectoryErrors(() => context.ports.disk.exists(configFile))) return undefined;
   const [node] = readConfig(context, { configFile }).config.nodes;
   return node && { name: node.identity, location: locationOf(node) };
 }
@@ -177,7 +177,7 @@ export function checkAddressFlags({ self }: Config, flags: NewNodeFlags, configF
 }
 
 /** Checks all that the node needs, so that no member is made that cannot start. */
-export async function checkStart(context: Context, config: Config): Promise<void> {
+export async function checkNodeCanStart(context: Context, config: Config): Promise<void> {
   const { self } = config;
   if (isWildcard(self.address)) {
     throw new CommandError(
@@ -185,7 +185,7 @@ export async function checkStart(context: Context, config: Config): Promise<void
         `network.listen to ${self.address}`,
     );
   }
-  if (config.tls !== undefined) readCredentials(context, config.tls);
+  if (config.tls !== undefined) readTlsCredentials(context, config.tls);
   orThrow(readPolicyFiles(context.ports.disk, config.access.policy));
   const reason = await listenProblem(context, listenHost(config, self), self.userPort);
   if (reason !== null) throw new CommandError(`cannot listen for clients: ${reason}; see --listen`);
@@ -196,7 +196,7 @@ export function addressesText({ self: { address, peerPort, userPort } }: Config)
     `${hostAndPort(address, userPort)}.`;
 }
 
-export type NodeStart = {
+export type NodeStartFlags = {
   readonly configFile: string;
   readonly nodeIdentity: string;
   readonly workingDirectory: string;
@@ -204,10 +204,10 @@ export type NodeStart = {
 };
 
 /** The shortest command that starts the node from here. */
-export function serveText(context: Context, start: NodeStart): string {
+export function serveCommandText(context: Context, start: NodeStartFlags): string {
   const { configFile, nodeIdentity, workingDirectory } = start;
   const isFound = configFile === `${workingDirectory}/${CONFIG_FILE}` &&
-    !inDataDirectory(() => context.ports.disk.exists(configPath(context, {})));
+    !withDataDirectoryErrors(() => context.ports.disk.exists(configPath(context, {})));
   const file = isFound ? "" : ` -c ${shellWord(configFile)} -i ${shellWord(nodeIdentity)}`;
   return `keva serve${file} -w ${shellWord(workingDirectory)}`;
 }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
 import { type Context, run } from "../../../src/cli/mod.ts";
-import { wordsOf } from "../../../src/cli/commands/shell/words.ts";
+import { splitWords } from "../../../src/cli/commands/shell/words.ts";
 import { MemoryDisk } from "../../../src/memory/mod.ts";
 import { createTestCluster } from "../../../src/mod.ts";
 import { systemClock } from "../../../src/platform/mod.ts";
@@ -53,7 +53,7 @@ Deno.test("wordsOf() splits a line like other shells, and refuses incomplete lin
     [`put k \\`, /ends with a backslash/],
   ];
   for (const [line, expected] of cases) {
-    const words = wordsOf(line);
+    const words = splitWords(line);
     if (words.ok) assert.deepEqual(words.value, expected, line);
     else assert.match(words.error, expected as RegExp, line);
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { harmlessJson, jsonLine } from "../../../src/cli/io/json_line.ts";
+import { jsonLine, terminalSafeJson } from "../../../src/cli/io/json_line.ts";
 
 Deno.test("jsonLine() adds keyText and valueText after the other fields if they are text", () => {
   const item = { key: utf8("größe"), value: utf8("5 €\n"), contentType: "text/plain", revision: 7 };
@@ -25,7 +25,7 @@ Deno.test("jsonLine() adds keyText and valueText after the other fields if they 
 
 Deno.test("harmlessJson() returns equivalent JSON without control characters", () => {
   const value = { "a\x9b31m": "\x1b[2J \u202eabc \u2028 \x7f \u{e0001} ü 🙂 \ud800" };
-  const line = harmlessJson(value);
+  const line = terminalSafeJson(value);
   assert.deepEqual(JSON.parse(line), value);
   assert.doesNotMatch(line.trimEnd(), /[\p{C}\p{Zl}]/u);
   assert.match(line, / ü 🙂 /);

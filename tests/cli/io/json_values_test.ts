@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/mod.ts";
-import { jsonValues } from "../../../src/cli/io/json_values.ts";
-import { linesOf } from "../../../src/cli/io/lines.ts";
+import { readJsonValues } from "../../../src/cli/io/json_values.ts";
+import { readLines } from "../../../src/cli/io/lines.ts";
 
 const ITEMS = [{ key: "größe {[", value: 'a "b" \\ \n' }, { key: "b", value: "" }];
 
@@ -15,7 +15,7 @@ async function* pieces(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 async function read(file: string | Uint8Array, lengthMax = 1_000) {
   const bytes = typeof file === "string" ? utf8(file) : file;
   const found = [];
-  for await (const value of jsonValues(linesOf(pieces(bytes), 10_000), lengthMax)) {
+  for await (const value of readJsonValues(readLines(pieces(bytes), 10_000), lengthMax)) {
     found.push(value);
   }
   return found;

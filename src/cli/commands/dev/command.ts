@@ -4,13 +4,18 @@ import { Argument, Command, InvalidArgumentError } from "@commander-js/extra-typ
 import type { NodeConfig } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
 import { CommandError } from "../../error.ts";
-import { DEV_DATA, devNodes, type DevOptions, prepareDevCluster } from "../../config/dev_config.ts";
+import {
+  DEV_DIRECTORY,
+  devNodes,
+  type DevOptions,
+  prepareDevCluster,
+} from "../../config/dev_config.ts";
 import { wholeNumberParser } from "../../io/options.ts";
-import { ofKind } from "../../io/value_kind.ts";
+import { withValueKind } from "../../io/value_kind.ts";
 import { listenError } from "../../setup/new_address.ts";
-import { Experiments } from "./experiments.ts";
-import { type DevOrder, giveOrder, takeOrders } from "./orders.ts";
-import { DevRun } from "./run.ts";
+import { DevRequestHandler } from "./request_handler.ts";
+import { type DevRequest, sendDevRequest, serveDevRequests } from "./requests.ts";
+import { DevProcesses } from "./processes.ts";
 
 const EPILOGUE = `
 The logs of all nodes are printed, each line with the name of its node. Ctrl-C stops all nodes.
@@ -22,7 +27,7 @@ Examples:
   keva dev --nodes 5 --port 4801 --data /tmp/five
   keva dev add && keva dev kill host1 && keva status`;
 
-const NODE_ORDERS = [
+const NODE_REQUESTS = [
   ["remove", "remove a node from the cluster"],
   ["kill", "end the process of a node, as kill -9 does"],
   ["start", "start a node that has ended"],
@@ -36,7 +41,7 @@ export function devCommand(context: Context) {
     .summary("run a whole cluster on this machine, to try Keva")
     .description("Runs a cluster of 1, 3 or 5 nodes that only this machine can reach.")
     .option("-n, --nodes <number>", "the number of nodes: 1, 3 or 5 (default: 3)", nodeNumber)
-    .option("-d, --data <path>", "the directory for the data of the nodes", DEV_DATA)
+    .option("-d, --data <path>", "the directory for the data of the nodes", DEV_DIRECTORY)
     .option(
       "-p, --port <port>",
       "the port of the first node for clients; each further node has the next one. The port for " +
@@ -48,23 +53,23 @@ export function devCommand(context: Context) {
     )
     .addHelpText("after", EPILOGUE)
     .action((options) => dev(context, options));
-  const give = async (order: DevOrder) =>
-    context.stdout.write(`${await giveOrder(context, command.opts().data, order)}\n`);
+  const give = async (request: DevRequest) =>
+    context.stdout.write(`${await sendDevRequest(context, command.opts().data, request)}\n`);
   const subcommand = (name: string, summary: string, example: string) =>
     command.command(name).summary(summary).description(`In a running "keva dev": ${summary}.`)
       .addHelpText("after", `\nExample:\n  keva dev ${name} ${example}`.trimEnd());
   subcommand("add", "let a new node join", "--spare")
     .option("--spare", "it does not vote")
     .action(({ spare = false }) => give({ kind: "add", isSpare: spare }));
-  for (const [kind, summary] of NODE_ORDERS) {
+  for (const [kind, summary] of NODE_REQUESTS) {
     subcommand(kind, summary, "host2")
-      .addArgument(ofKind("devNode", new Argument("<node>", "its name")))
+      .addArgument(withValueKind("devNode", new Argument("<node>", "its name")))
       .action((node) => give({ kind, node }));
   }
   subcommand("cut", "cut the links of a node", "host1 host2")
-    .addArgument(ofKind("devNode", new Argument("<node>", "its name")))
+    .addArgument(withValueKind("devNode", new Argument("<node>", "its name")))
     .addArgument(
-      ofKind(
+      withValueKind(
         "devNode",
         new Argument("[others...]", "the other ends of the links (default: all nodes)"),
       ),
@@ -79,11 +84,11 @@ async function dev(context: Context, options: DevOptions): Promise<void> {
   context.openLog({ level: "info", format: "text" });
   const cluster = await prepareDevCluster(context, options);
   await checkPorts(context, devNodes(context, cluster));
-  const run = new DevRun(context, cluster);
-  const experiments = new Experiments(context, cluster, run);
-  const orders = takeOrders(context, cluster.data, (order) => experiments.carryOut(order));
-  experiments.heal();
-  await run.run().finally(() => orders.cancel());
+  const run = new DevProcesses(context, cluster);
+  const handler = new DevRequestHandler(context, cluster, run);
+  const requests = serveDevRequests(context, cluster.data, (request) => handler.carryOut(request));
+  handler.heal();
+  await run.run().finally(() => requests.cancel());
 }
 
 /** Checks the ports first, because the logs of three nodes would hide the reason. */

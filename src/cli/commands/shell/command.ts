@@ -2,14 +2,14 @@
 
 import type { Command } from "@commander-js/extra-typings";
 import { ok, type Result } from "../../../base/mod.ts";
-import { cursorContextOf } from "../../completion/place.ts";
+import { cursorContextOf } from "../../completion/cursor_context.ts";
 import type { Context } from "../../context.ts";
 import { CommandError, EXIT_USAGE, usageError } from "../../error.ts";
-import { linesOf } from "../../io/lines.ts";
+import { readLines } from "../../io/lines.ts";
 import { clientCommand } from "../../io/options.ts";
 import { ShellHistory } from "./history.ts";
-import { wordsOf } from "./words.ts";
-import { variablesFor } from "../../connect/connect.ts";
+import { splitWords } from "./words.ts";
+import { effectiveVariables } from "../../connect/connect.ts";
 
 const EPILOGUE = `
 Each line is a command without "keva", with quotes and backslashes as in other shells. The options
@@ -58,7 +58,7 @@ type RunLine = (words: readonly string[]) => Promise<number>;
 
 /** Passes the shell's options to all commands, by the variable that each option has. */
 function environment(context: Context, command: Command): Readonly<Record<string, string>> {
-  const env = variablesFor(context, { profile: command.getOptionValue("profile" as never) });
+  const env = effectiveVariables(context, { profile: command.getOptionValue("profile" as never) });
   for (const option of command.options) {
     const name = option.attributeName();
     const value: unknown = command.getOptionValue(name as never);
@@ -71,7 +71,7 @@ function environment(context: Context, command: Command): Readonly<Record<string
 }
 
 async function piped(context: Context, runLine: RunLine): Promise<void> {
-  for await (const { number, text } of linesOf(context.stdin.chunks(), LINE_BYTES_MAX)) {
+  for await (const { number, text } of readLines(context.stdin.chunks(), LINE_BYTES_MAX)) {
     const words = commandOf(text);
     if (!words.ok) throw new CommandError(`line ${number}: ${words.error}`, EXIT_USAGE);
     if (words.value.length === 0) continue;
@@ -88,7 +88,7 @@ async function piped(context: Context, runLine: RunLine): Promise<void> {
  */
 function commandOf(line: string): Result<string[], string> {
   if (line.trimStart().startsWith("#")) return ok([]);
-  const words = wordsOf(line);
+  const words = splitWords(line);
   return words.ok && words.value[0] === "keva" ? ok(words.value.slice(1)) : words;
 }
 

@@ -5,7 +5,7 @@
 
 import { fromUtf8, utf8 } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
-import { wordsOf } from "./words.ts";
+import { splitWords } from "./words.ts";
 import { ignoreDiskError } from "../../error.ts";
 
 const FILE = "history";
@@ -64,7 +64,7 @@ export class ShellHistory {
 }
 
 function mayKeep(line: string): boolean {
-  const words = wordsOf(line);
+  const words = splitWords(line);
   if (!words.ok || line.includes("\n")) return false;
   const [command = "", ...rest] = words.value;
   return KEPT.includes(command) && !rest.some((word) => /^--token(=|$)/.test(word));

@@ -11,7 +11,7 @@ import { err, fromUtf8, ok, parseQuotedKey, type Result } from "../../../base/mo
 const BLANK = /\s/;
 const ESCAPED = /\$'(?:[^\\']|\\.)*'/suy;
 
-export function wordsOf(line: string): Result<string[], string> {
+export function splitWords(line: string): Result<string[], string> {
   const words: string[] = [];
   /** Null between words, since a word can be empty, as in "". */
   let word: string | null = null;

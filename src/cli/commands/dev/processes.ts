@@ -2,23 +2,23 @@
 
 import { hostAndPort, printableText, shellWord, sleep } from "../../../base/mod.ts";
 import { KevaClient, KevaError } from "../../../client/mod.ts";
-import type { Child, Context } from "../../context.ts";
+import type { ChildProcess, Context } from "../../context.ts";
 import { CommandError, EXIT_FAILED } from "../../error.ts";
 import { type DevCluster, type DevNode, devNodes, markRemoved } from "../../config/dev_config.ts";
 import { onSignals } from "../../io/interruption.ts";
-import { inform } from "../../io/messages.ts";
+import { printNotice } from "../../io/messages.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const READY_POLL_MS = 50;
 const STOP_TIMEOUT_MS = 4_800;
 const COLOURS = [36, 35, 33, 32, 34];
 
-export class DevRun {
+export class DevProcesses {
   readonly #context: Context;
   readonly #cluster: DevCluster;
-  /** Nodes that were killed by an order, and may be started by another. */
+  /** Nodes that were killed by a request, and may be started by another. */
   readonly #killed = new Set<string>();
-  readonly #children = new Map<string, Child>();
+  readonly #children = new Map<string, ChildProcess>();
   readonly #lastLines = new Map<string, string>();
   readonly #over = Promise.withResolvers<void>();
   readonly #giveUp = new AbortController();
@@ -84,7 +84,7 @@ export class DevRun {
     stderr.write(`${prefix} ${text}\n`);
   }
 
-  #ended(node: DevNode, status: Awaited<Child["done"]>): void {
+  #ended(node: DevNode, status: Awaited<ChildProcess["done"]>): void {
     this.#children.delete(node.identity);
     if (!this.#stopping) this.#report(node, status);
     this.#endIfIdle();
@@ -97,15 +97,15 @@ export class DevRun {
   }
 
   /** Reports a node that has failed. The others continue, so that users can try out a failure. */
-  #report(node: DevNode, { code, signal }: Awaited<Child["done"]>): void {
+  #report(node: DevNode, { code, signal }: Awaited<ChildProcess["done"]>): void {
     const how = signal === null ? `ended with exit code ${code}` : `was ended by ${signal}`;
     const lastLine = this.#lastLines.get(node.identity);
     const why = code === 0 || signal !== null || lastLine === undefined ? "" : `: ${lastLine}`;
-    inform(this.#context, `${node.identity} ${how}${why}`);
+    printNotice(this.#context, `${node.identity} ${how}${why}`);
     if (why.includes(`${node.identity} was removed from`)) void markRemoved(this.#context, node);
     else if (this.#children.size + this.#killed.size === 0) this.#failure = "all nodes have ended";
     else if (!this.#killed.has(node.identity)) {
-      inform(
+      printNotice(
         this.#context,
         `start it again with: keva ${this.#serveArguments(node).map(shellWord).join(" ")}`,
       );
@@ -154,7 +154,7 @@ export class DevRun {
 
   #stop(): void {
     this.#stopping = true;
-    inform(this.#context, "stopping");
+    printNotice(this.#context, "stopping");
     this.#giveUp.abort();
     for (const child of this.#children.values()) child.kill("SIGTERM");
     const timer = this.#context.ports.clock.after(STOP_TIMEOUT_MS, () => this.#killAll());
@@ -163,7 +163,7 @@ export class DevRun {
   }
 
   #killAll(): void {
-    inform(
+    printNotice(
       this.#context,
       `${[...this.#children.keys()].join(", ")} did not stop in time and were killed`,
     );

@@ -1,14 +1,14 @@
 /**
  * How commands such as `keva dev kill` reach the running `keva dev`: as files in its data directory.
- * So only those who may change the data can give orders, and no further port is needed.
+ * So only those who may change the data can give requests, and no further port is needed.
  */
 
 import { hex, sleep, type Timer } from "../../../base/mod.ts";
 import type { Context } from "../../context.ts";
-import { CommandError, explainError } from "../../error.ts";
+import { CommandError, describeError } from "../../error.ts";
 import { readTextFile, writeTextFile } from "../../io/text_file.ts";
 
-export type DevOrder =
+export type DevRequest =
   | { readonly kind: "add"; readonly isSpare: boolean }
   | { readonly kind: "remove" | "kill" | "start"; readonly node: string }
   | { readonly kind: "cut"; readonly node: string; readonly others: readonly string[] }
@@ -17,14 +17,18 @@ export type DevOrder =
 type Answer = { readonly isDone: boolean; readonly text: string };
 
 const POLL_MS = 100;
-const ORDER = ".order";
+const REQUEST = ".order";
 
 /** Returns what was done. Throws {@link CommandError}. */
-export async function giveOrder(context: Context, data: string, order: DevOrder): Promise<string> {
+export async function sendDevRequest(
+  context: Context,
+  data: string,
+  request: DevRequest,
+): Promise<string> {
   const { disk, clock, random } = context.ports;
   const path = `${folderOf(data)}/${hex(random.bytes(8))}`;
   assertRunning(context, data);
-  await writeTextFile(context, path + ORDER, JSON.stringify(order));
+  await writeTextFile(context, path + REQUEST, JSON.stringify(request));
   while (true) {
     await sleep(clock, POLL_MS);
     const written = readTextFile(context, path);
@@ -39,11 +43,11 @@ export async function giveOrder(context: Context, data: string, order: DevOrder)
   }
 }
 
-/** Carries out orders until the result is cancelled. */
-export function takeOrders(
+/** Carries out requests until the result is cancelled. */
+export function serveDevRequests(
   context: Context,
   data: string,
-  carryOut: (order: DevOrder) => Promise<string>,
+  carryOut: (request: DevRequest) => Promise<string>,
 ): Timer {
   const { disk, clock } = context.ports;
   const folder = folderOf(data);
@@ -51,17 +55,17 @@ export function takeOrders(
   if (!lock.ok) throw new CommandError(`another keva dev uses ${data}; choose one with --data`);
   for (const name of disk.list(folder)) disk.remove(`${folder}/${name}`); // for an earlier run
   const serve = async (path: string) => {
-    const order = JSON.parse(readTextFile(context, path + ORDER) ?? "");
-    disk.remove(path + ORDER);
-    const answer: Answer = await carryOut(order).then(
+    const request = JSON.parse(readTextFile(context, path + REQUEST) ?? "");
+    disk.remove(path + REQUEST);
+    const answer: Answer = await carryOut(request).then(
       (text) => ({ isDone: true, text }),
-      (error) => ({ isDone: false, text: explainError(error, false).text }),
+      (error) => ({ isDone: false, text: describeError(error, false).text }),
     );
     await writeTextFile(context, path, JSON.stringify(answer));
   };
   const timer = clock.every(POLL_MS, () => {
     for (const name of disk.list(folder)) {
-      if (name.endsWith(ORDER)) void serve(`${folder}/${name.slice(0, -ORDER.length)}`);
+      if (name.endsWith(REQUEST)) void serve(`${folder}/${name.slice(0, -REQUEST.length)}`);
     }
   });
   return {

@@ -3,7 +3,7 @@
 import type { Argument, Command, Option } from "@commander-js/extra-typings";
 import { ALIASES } from "../io/aliases.ts";
 import { clientCommand } from "../io/options.ts";
-import { kindOf, type ValueKind } from "../io/value_kind.ts";
+import { type ValueKind, valueKindOf } from "../io/value_kind.ts";
 
 export type Candidate = {
   readonly text: string;
@@ -13,7 +13,7 @@ export type Candidate = {
 };
 
 /** The words of a line without quotes, and without the name of the program. */
-export type Words = {
+export type WordsAtCursor = {
   readonly before: readonly string[];
   /** The word at the cursor, up to the cursor. */
   readonly word: string;
@@ -37,7 +37,10 @@ export type CursorContext = {
   readonly options: Readonly<Record<string, string>>;
 };
 
-export function cursorContextOf(program: Command, { before, word, after }: Words): CursorContext {
+export function cursorContextOf(
+  program: Command,
+  { before, word, after }: WordsAtCursor,
+): CursorContext {
   const line = new Line(program);
   for (const each of before) line.read(each);
   const place = line.cursorContextOf(word);
@@ -149,5 +152,5 @@ function valuesOf(
 ): Pick<CursorContext, "candidates" | "kind"> {
   if (parameter === undefined) return { candidates: [], kind: "other" };
   const candidates = (parameter.argChoices ?? []).map((text) => ({ text }));
-  return { candidates, kind: kindOf(parameter) };
+  return { candidates, kind: valueKindOf(parameter) };
 }

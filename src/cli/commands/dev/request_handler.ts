@@ -1,13 +1,13 @@
-/** What the orders for a running `keva dev` do. */
+/** What the requests for a running `keva dev` do. */
 
 import { hostAndPort, listText, locationText, sleep } from "../../../base/mod.ts";
 import { KevaClient } from "../../../client/mod.ts";
-import { isKeyed } from "../../../config/mod.ts";
+import { usesNodeKeys } from "../../../config/mod.ts";
 import type { Context } from "../../context.ts";
 import { CommandError } from "../../error.ts";
 import { removalText } from "../member.ts";
 import { readTextFile, writeTextFile } from "../../io/text_file.ts";
-import { toleranceText } from "../../../diagnosis/mod.ts";
+import { faultToleranceText } from "../../../diagnosis/mod.ts";
 import {
   type DevCluster,
   type DevNode,
@@ -15,45 +15,45 @@ import {
   markRemoved,
   nextDevNode,
 } from "../../config/dev_config.ts";
-import type { DevOrder } from "./orders.ts";
-import type { DevRun } from "./run.ts";
+import type { DevRequest } from "./requests.ts";
+import type { DevProcesses } from "./processes.ts";
 
 const TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
 
-export class Experiments {
+export class DevRequestHandler {
   readonly #context: Context;
   readonly #cluster: DevCluster;
-  readonly #run: DevRun;
+  readonly #run: DevProcesses;
   #isAdding = false;
 
-  constructor(context: Context, cluster: DevCluster, run: DevRun) {
+  constructor(context: Context, cluster: DevCluster, run: DevProcesses) {
     this.#context = context;
     this.#cluster = cluster;
     this.#run = run;
   }
 
   /** Returns what was done. Throws if it cannot be done. */
-  async carryOut(order: DevOrder): Promise<string> {
-    switch (order.kind) {
+  async carryOut(request: DevRequest): Promise<string> {
+    switch (request.kind) {
       case "add":
         if (this.#isAdding) throw new CommandError("another node is still being added");
         this.#isAdding = true;
-        return await this.#add(order.isSpare).finally(() => this.#isAdding = false);
+        return await this.#add(request.isSpare).finally(() => this.#isAdding = false);
       case "remove": {
-        const node = this.#node(order.node);
+        const node = this.#node(request.node);
         const text = removalText(await this.#client(node).removeMember(node.identity));
         await markRemoved(this.#context, node);
         return text;
       }
       case "kill":
-        await this.#run.kill(this.#node(order.node));
-        return `${order.node} is killed; "keva dev start ${order.node}" starts it again.`;
+        await this.#run.kill(this.#node(request.node));
+        return `${request.node} is killed; "keva dev start ${request.node}" starts it again.`;
       case "start":
-        this.#run.start(this.#node(order.node));
-        return `${order.node} is started.`;
+        this.#run.start(this.#node(request.node));
+        return `${request.node} is started.`;
       case "cut":
-        return await this.#cut(this.#node(order.node), order.others);
+        return await this.#cut(this.#node(request.node), request.others);
       case "heal":
         this.heal();
         return "All links work.";
@@ -84,7 +84,7 @@ export class Experiments {
       const { role, status } = members.find(({ id }) => id === name) ?? {};
       if (role !== "joining" && typeof status?.leader === "string") {
         const voters = members.filter(({ isVoter }) => isVoter).length;
-        return `${name} is a ${role} and serves ${url}. ${toleranceText(voters)}`;
+        return `${name} is a ${role} and serves ${url}. ${faultToleranceText(voters)}`;
       }
       await sleep(clock, POLL_MS);
     }
@@ -92,7 +92,7 @@ export class Experiments {
   }
 
   async #cut(node: DevNode, names: readonly string[]): Promise<string> {
-    if (isKeyed(this.#cluster.config)) throw new CommandError("links with keys cannot be cut");
+    if (usesNodeKeys(this.#cluster.config)) throw new CommandError("links with keys cannot be cut");
     const named = names.length === 0 ? this.#nodes : names.map((name) => this.#node(name));
     const others = named.filter(({ identity }) => identity !== node.identity);
     if (others.length === 0) throw new CommandError("a link needs two different nodes");
