@@ -8,7 +8,7 @@ import { runJob } from "../../bench/load/job.ts";
 import type { Load, LoadJob } from "../../bench/target.ts";
 import { WATCHES, type Workload } from "../../bench/workload.ts";
 import * as etcd from "../../src/api/etcd/messages.ts";
-import { framed, messageIn } from "../../src/api/grpc/frames.ts";
+import { decodeFrame, frameMessages } from "../../src/api/grpc/frames.ts";
 import { Flag, FrameType, FrameWriter, PREFACE } from "../../src/api/http2/frames.ts";
 import { writeField } from "../../src/api/http2/hpack.ts";
 import type { Decoded, Encodable, Schema } from "../../src/api/protobuf/schema.ts";
@@ -102,7 +102,7 @@ class Store {
         watch_id: BigInt(this.mistake === "repeats" && response.events && id === 1 ? 0 : id),
       }));
       if (this.mistake === "loses" && response.events) responses.pop();
-      reply(framed(etcd.WATCH_RESPONSE, responses) as Uint8Array);
+      reply(frameMessages(etcd.WATCH_RESPONSE, responses) as Uint8Array);
     };
     tell({ created: true });
     this.#watches.push((kv) => {
@@ -113,13 +113,13 @@ class Store {
 }
 
 function decoded<S extends Schema>(schema: S, bytes: Uint8Array): Decoded<S> {
-  const message = messageIn(schema, bytes);
+  const message = decodeFrame(schema, bytes);
   assert.ok(message.ok);
   return message.value;
 }
 
 function encoded<S extends Schema>(schema: S, message: Encodable<S>): Uint8Array {
-  return framed(schema, [message]) as Uint8Array;
+  return frameMessages(schema, [message]) as Uint8Array;
 }
 
 /** Fills the store, which then begins to make the mistake, and runs a round. */

@@ -7,7 +7,7 @@ import { eachKey, type Endless, requestsOf } from "../../bench/load/sources.ts";
 import type { Request } from "../../bench/load/clients.ts";
 import { BATCH_KEYS, type Data, keysOf } from "../../bench/workload.ts";
 import * as etcd from "../../src/api/etcd/messages.ts";
-import { messageIn } from "../../src/api/grpc/frames.ts";
+import { decodeFrame } from "../../src/api/grpc/frames.ts";
 import { FRAME_HEAD_BYTES, FrameType } from "../../src/api/http2/frames.ts";
 import { concat } from "../../src/base/mod.ts";
 import { workload } from "./support.ts";
@@ -44,7 +44,7 @@ Deno.test("a batch has each key in its put and its value, also across the end of
       at = start + (head >>> 8);
       if ((head & 0xff) === FrameType.data) parts.push(bytes.subarray(start, at));
     }
-    const txn = messageIn(etcd.TXN_REQUEST, concat(parts));
+    const txn = decodeFrame(etcd.TXN_REQUEST, concat(parts));
     assert.ok(txn.ok);
     const puts = txn.value.success.map(({ request_put }) => request_put!);
     assert.deepEqual(concat(puts.map(({ key }) => key)), keys);

@@ -7,7 +7,7 @@ import * as z from "zod";
 import { latin1Text, utf8 } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
-import { jsonBody } from "../http/json_body.ts";
+import { parseJsonBody } from "../http/json_body.ts";
 import type { Request } from "../http/request.ts";
 import { jsonResponse, type Response, TEXT_HEADERS } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
@@ -88,7 +88,7 @@ async function open(request: Request, service: Service, name: string): Promise<R
 /** Clients of version 1 send no body. */
 async function offeredVersions(body: Uint8Array, service: Service): Promise<readonly number[]> {
   if (body.length === 0) return [1];
-  const json = await jsonBody(body, service);
+  const json = await parseJsonBody(body, service);
   return offerSchema.safeParse(json.ok && json.value).data?.supportedVersions ?? [];
 }
 

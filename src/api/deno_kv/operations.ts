@@ -14,7 +14,7 @@ import {
 } from "../../base/mod.ts";
 import type { Caller, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { type Response, type ResponseStream, UNBUFFERED } from "../http/response.ts";
+import { NO_PROXY_BUFFERING, type Response, type ResponseStream } from "../http/response.ts";
 import { decodeMessage, encodeMessage } from "../protobuf/codec.ts";
 import type { Decoded, Schema } from "../protobuf/schema.ts";
 import type { Database } from "./database.ts";
@@ -24,7 +24,7 @@ type Call = { readonly service: Service; readonly caller: Caller; readonly datab
 type Answer = Promise<Result<Response, HttpError>>;
 
 const HEADERS = { "Content-Type": "application/x-protobuf" };
-const WATCH_HEADERS = { "Content-Type": "application/octet-stream", ...UNBUFFERED };
+const WATCH_HEADERS = { "Content-Type": "application/octet-stream", ...NO_PROXY_BUFFERING };
 const KEEPALIVE = new Uint8Array(4);
 
 /**

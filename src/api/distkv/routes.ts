@@ -10,14 +10,14 @@ import { defineRoute, mapOk, type Parsed } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { JSON_HEADERS, REPLAYED, type Response } from "../http/response.ts";
+import { JSON_HEADERS, REPLAYED_HEADER, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
   READ_ERRORS,
   type Route,
   success,
-  TEXT as TEXT_CONTENT,
+  TEXT_CONTENT,
   textParameter,
   WRITE_ERRORS,
 } from "../http/route.ts";
@@ -98,7 +98,7 @@ export const distkvRoutes: readonly Route[] = [
  */
 function done({ replayed }: WriteAnswer, { level }: Service): Response {
   const isReplayed = replayed === true && level > 1;
-  return isReplayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED]: "true" } } : DONE;
+  return isReplayed ? { ...DONE, headers: { ...DONE.headers, [REPLAYED_HEADER]: "true" } } : DONE;
 }
 
 const NO_TEXT = refusal(

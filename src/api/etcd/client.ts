@@ -131,7 +131,7 @@ export class EtcdClient {
 
   /** Without this check, a change of the endpoint could mix the keys of two clusters. */
   #checkCluster<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
-    const { cluster_id: id } = (response as Decoded<typeof messages.HEADED>).header;
+    const { cluster_id: id } = (response as Decoded<typeof messages.WITH_HEADER>).header;
     if (id === (this.#clusterId ??= id)) return ok(response);
     const reason = `${authority} belongs to another cluster than the endpoint before it`;
     return err({ kind: "other", reason });

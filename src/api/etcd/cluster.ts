@@ -4,11 +4,11 @@ import { err, ok } from "../../base/mod.ts";
 import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
 import type { UnaryHandler } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
-import { isOfGoClient } from "../http/go_client.ts";
+import { isFromGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
 import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
-import { headerOf, idOf } from "./responses.ts";
+import { headerOf, memberIdOf } from "./responses.ts";
 
 type Nothing = Record<never, never>;
 
@@ -47,7 +47,7 @@ export const memberList: UnaryHandler<Nothing, typeof messages.MEMBERS_RESPONSE>
   }
   const { origin } = service.position;
   const members = overview.value.members.map(({ id, role, peerAddress, clientAddress }) => ({
-    ID: idOf(origin, id),
+    ID: memberIdOf(origin, id),
     name: id,
     peerURLs: [`keva://${peerAddress}`],
     clientURLs: [`${scheme}://${clientAddress}`],
@@ -68,7 +68,7 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
     header: headerOf(service),
     version: VERSION.etcdserver,
     dbSize: sizeBytes,
-    leader: leader === null ? 0n : idOf(origin, leader),
+    leader: leader === null ? 0n : memberIdOf(origin, leader),
     raftIndex: commit,
     raftTerm: term,
     raftAppliedIndex: applied,
@@ -81,7 +81,7 @@ export const status: UnaryHandler<Nothing, typeof messages.STATUS_RESPONSE> = (
 const ACTIVATE = 1;
 
 /** Keva has no alarms to clear: writes resume by themselves when disk or quota have room again. */
-export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.HEADED> = (
+export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.WITH_HEADER> = (
   { action },
   { service },
 ) =>
@@ -90,8 +90,10 @@ export const alarm: UnaryHandler<typeof messages.ALARM_REQUEST, typeof messages.
     : ok({ header: headerOf(service) });
 
 /** Defragmenting does nothing, because Keva reclaims disk space by taking snapshots. */
-export const defragment: UnaryHandler<Nothing, typeof messages.HEADED> = (_request, { service }) =>
-  ok({ header: headerOf(service) });
+export const defragment: UnaryHandler<Nothing, typeof messages.WITH_HEADER> = (
+  _request,
+  { service },
+) => ok({ header: headerOf(service) });
 
 /** Logs a client in. The password must be a Keva token, and is returned as the session token. */
 export const authenticate: UnaryHandler<
@@ -105,6 +107,6 @@ export const authenticate: UnaryHandler<
   if (!caller.ok && caller.error.code !== "unauthenticated") return caller;
   if (!service.needsCredentials) return err(errors.authenticationOff);
   const isInDoubt = !caller.ok && caller.error === TOKEN_UNKNOWN_ON_STALE_NODE &&
-    isOfGoClient(request);
+    isFromGoClient(request);
   return err(isInDoubt ? TOKEN_UNKNOWN_ON_STALE_NODE : errors.authenticationFailed);
 };

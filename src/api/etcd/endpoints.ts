@@ -13,8 +13,8 @@ import { jsonResponse } from "../http/response.ts";
 import { type Endpoint, textParameter } from "../http/route.ts";
 import type { Schema } from "../protobuf/schema.ts";
 import * as cluster from "./cluster.ts";
-import { translatorFor } from "./errors.ts";
-import { reading, writing } from "./failover.ts";
+import { errorTranslator } from "./errors.ts";
+import { readWithFailover, writeWithFailover } from "./failover.ts";
 import { jsonStream, jsonUnary } from "./gateway.ts";
 import * as kv from "./kv.ts";
 import * as lease from "./lease.ts";
@@ -30,7 +30,7 @@ type Method<In, Out> = Pick<Endpoint, "permission"> & {
 
 const COMMON = {
   authorization: cluster.authorization,
-  translator: translatorFor,
+  translator: errorTranslator,
   wrapsValues: true,
 };
 
@@ -72,28 +72,28 @@ const PUBLIC = { permission: "public" } as const;
 
 add(
   { ...READ, paths: ["KV/Range", "kv/range"], input: m.RANGE_REQUEST, output: m.RANGE_RESPONSE },
-  reading(kv.range, ({ serializable }) => serializable),
+  readWithFailover(kv.range, ({ serializable }) => serializable),
 );
 add(
   { ...WRITE, paths: ["KV/Put", "kv/put"], input: m.PUT_REQUEST, output: m.PUT_RESPONSE },
-  writing(kv.put),
+  writeWithFailover(kv.put),
 );
 add({
   ...WRITE,
   paths: ["KV/DeleteRange", "kv/deleterange"],
   input: m.DELETE_REQUEST,
   output: m.DELETE_RESPONSE,
-}, writing(kv.deleteRange));
+}, writeWithFailover(kv.deleteRange));
 add(
   { ...WRITE, paths: ["KV/Txn", "kv/txn"], input: m.TXN_REQUEST, output: m.TXN_RESPONSE },
-  writing(kv.txn, kv.isStale),
+  writeWithFailover(kv.txn, kv.isStale),
 );
 add({
   ...WRITE,
   paths: ["KV/Compact", "kv/compaction"],
   input: m.COMPACTION_REQUEST,
-  output: m.HEADED,
-}, writing(kv.compact));
+  output: m.WITH_HEADER,
+}, writeWithFailover(kv.compact));
 addStream({
   permission: "watch",
   paths: ["Watch/Watch", "watch"],
@@ -105,13 +105,13 @@ add({
   paths: ["Lease/LeaseGrant", "lease/grant"],
   input: m.GRANT_REQUEST,
   output: m.LEASE_RESPONSE,
-}, writing(lease.grant));
+}, writeWithFailover(lease.grant));
 add({
   ...WRITE,
   paths: ["Lease/LeaseRevoke", "lease/revoke", "kv/lease/revoke"],
   input: m.LEASE_ID,
-  output: m.HEADED,
-}, writing(lease.revoke));
+  output: m.WITH_HEADER,
+}, writeWithFailover(lease.revoke));
 addStream({
   ...WRITE,
   paths: ["Lease/LeaseKeepAlive", "lease/keepalive"],
@@ -123,13 +123,13 @@ add({
   paths: ["Lease/LeaseTimeToLive", "lease/timetolive", "kv/lease/timetolive"],
   input: m.TIME_TO_LIVE_REQUEST,
   output: m.TIME_TO_LIVE_RESPONSE,
-}, reading(lease.timeToLive));
+}, readWithFailover(lease.timeToLive));
 add({
   ...READ,
   paths: ["Lease/LeaseLeases", "lease/leases", "kv/lease/leases"],
   input: {},
   output: m.LEASES_RESPONSE,
-}, reading(lease.list));
+}, readWithFailover(lease.list));
 add({
   ...PUBLIC,
   paths: ["Cluster/MemberList", "cluster/member/list"],
@@ -146,13 +146,13 @@ add({
   ...KNOWN,
   paths: ["Maintenance/Alarm", "maintenance/alarm"],
   input: m.ALARM_REQUEST,
-  output: m.HEADED,
+  output: m.WITH_HEADER,
 }, cluster.alarm);
 add({
   ...KNOWN,
   paths: ["Maintenance/Defragment", "maintenance/defragment"],
   input: {},
-  output: m.HEADED,
+  output: m.WITH_HEADER,
 }, cluster.defragment);
 add({
   ...PUBLIC,

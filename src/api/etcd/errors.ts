@@ -4,7 +4,7 @@
  *
  * | client      | repeats                | after                                                 |
  * | ----------- | ---------------------- | ----------------------------------------------------- |
- * | Go          | any call               | codes 1 and 4, an invalid token, and `SEND_AGAIN`     |
+ * | Go          | any call               | codes 1 and 4, an invalid token, `GO_RETRY_MESSAGE`   |
  * |             | reads, grants, revokes | code 14                                               |
  * |             | a watch                | codes 13 and 14, unless the text is "no leader"       |
  * | npm's etcd3 | any call               | codes 1, 2, 4, 8, 10, 13 and 14, and an invalid token |
@@ -13,12 +13,12 @@
 import { latin1Text } from "../../base/mod.ts";
 import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
-import type { CallError, Translate } from "../grpc/method.ts";
+import type { CallError, TranslateError } from "../grpc/method.ts";
 import { GrpcCode, grpcStatus } from "../grpc/status.ts";
 import { describeError, type ErrorCode, refusal } from "../http/errors.ts";
-import { isOfGoClient, SEND_AGAIN } from "../http/go_client.ts";
+import { GO_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
 import type { Request } from "../http/request.ts";
-import { TOO_MANY } from "../protobuf/schema.ts";
+import { TOO_MANY_PREFIX } from "../protobuf/schema.ts";
 
 type Status = readonly [grpcCode: number, text: string];
 export type EtcdError = Required<Pick<CallError, "message" | "grpcCode">> & CallError;
@@ -83,7 +83,7 @@ export const errors = {
 } as const;
 
 /** The start of the decoder's error message for a list with too many elements. */
-const TOO_LONG_LIST = invalidMessage(TOO_MANY).detail.slice(0, -1);
+const TOO_LONG_LIST = invalidMessage(TOO_MANY_PREFIX).detail.slice(0, -1);
 
 export function etcdError(error: CallError): EtcdError {
   if (error.grpcCode !== undefined) return error as EtcdError;
@@ -111,9 +111,9 @@ export function needsLeader(request: Request): boolean {
  * etcd's error would make the client repeat a write that may have happened, or give up a call that
  * another node can serve.
  */
-export function translatorFor(request: Request): Translate {
+export function errorTranslator(request: Request): TranslateError {
   if (!request.isHttp2) return etcdError;
-  const isGo = isOfGoClient(request);
+  const isGo = isFromGoClient(request);
   const path = latin1Text(request.target);
   // The Go client sets `hasleader` on all lease renewals, but would give up some leases after the
   // error "no leader".
@@ -131,7 +131,7 @@ export function translatorFor(request: Request): Translate {
       ? !wantsNoLeader
       : describeError(error).status === 503 || error.detail === TOKEN_UNKNOWN_ON_STALE_NODE.detail;
     return isGo && isOfThisNode
-      ? { ...error, grpcCode: GrpcCode.unavailable, message: SEND_AGAIN }
+      ? { ...error, grpcCode: GrpcCode.unavailable, message: GO_RETRY_MESSAGE }
       : error;
   };
 }

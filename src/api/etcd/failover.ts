@@ -6,7 +6,7 @@
 
 import { err } from "../../base/mod.ts";
 import type { Call, Reply, UnaryHandler } from "../grpc/method.ts";
-import { isOfGoClient } from "../http/go_client.ts";
+import { isFromGoClient } from "../http/go_client.ts";
 import type { Decoded } from "../protobuf/schema.ts";
 import { needsLeader } from "./errors.ts";
 
@@ -16,24 +16,24 @@ type IsStale<In> = (request: Decoded<In>) => boolean;
 const READ_MS_MIN = 500;
 
 /** Wraps a write handler. A write cannot be repeated safely, so it keeps its whole timeout. */
-export function writing<In, Out>(
+export function writeWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
 ): UnaryHandler<In, Out> {
   return (input, call) =>
     // A client that sets `hasleader` wants the error "no leader" instead of a failover.
-    isOfGoClient(call.request) && !isStale?.(input) && !needsLeader(call.request)
+    isFromGoClient(call.request) && !isStale?.(input) && !needsLeader(call.request)
       ? withLeader(call, () => run(input, call))
       : run(input, call);
 }
 
 /** Wraps a read handler. A read gets half its timeout, which leaves time to try another node. */
-export function reading<In, Out>(
+export function readWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
 ): UnaryHandler<In, Out> {
   return (input, call) => {
-    if (!isOfGoClient(call.request) || isStale?.(input)) return run(input, call);
+    if (!isFromGoClient(call.request) || isStale?.(input)) return run(input, call);
     const { timeoutMs = 0 } = call.options;
     const options = timeoutMs > 2 * READ_MS_MIN ? { timeoutMs: timeoutMs / 2 } : call.options;
     return withLeader(call, () => run(input, { ...call, options }));

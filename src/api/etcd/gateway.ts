@@ -4,22 +4,22 @@ import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.t
 import type { Service } from "../../service/mod.ts";
 import { invalidMessage } from "../grpc/frames.ts";
 import {
+  abortedListReply,
   type Call,
   type CallError,
-  interrupted,
   type MessageStream,
   type Reply,
   type StreamHandler,
   type UnaryHandler,
 } from "../grpc/method.ts";
 import { refusal } from "../http/errors.ts";
-import { jsonBody } from "../http/json_body.ts";
+import { parseJsonBody } from "../http/json_body.ts";
 import {
+  allOrNothingStream,
   JSON_HEADERS,
   jsonText,
+  NO_PROXY_BUFFERING,
   type Response,
-  UNBUFFERED,
-  wholeStream,
 } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import { jsonPieces, keepDigits, messageFromJson } from "../protobuf/json.ts";
@@ -68,7 +68,7 @@ export function jsonUnary<In extends Schema, Out extends Schema>(
     const input = await messageIn(route.input, call.request.body, call.service);
     const reply = input.ok ? await run(input.value, call) : input;
     if (!reply.ok) return gatewayProblem(reply.error);
-    const response = await bodyOf(jsonPieces(route.output, [reply.value])).catch(interrupted);
+    const response = await bodyOf(jsonPieces(route.output, [reply.value])).catch(abortedListReply);
     return response.ok ? response.value : gatewayProblem(response.error);
   });
 }
@@ -89,7 +89,12 @@ export function jsonStream<In extends Schema, Out extends Schema>(
     if (messages.end !== undefined) {
       const next = async () => (await pieces.next()).value ?? null;
       const stream = { next, end: () => messages.end?.() };
-      return { status: 200, headers: { ...JSON_HEADERS, ...UNBUFFERED }, body: null, stream };
+      return {
+        status: 200,
+        headers: { ...JSON_HEADERS, ...NO_PROXY_BUFFERING },
+        body: null,
+        stream,
+      };
     }
     // This stream has no more responses than requests, so it is sent as an ordinary body. That
     // keeps the connection reusable, and lets an error have an HTTP status.
@@ -169,7 +174,7 @@ async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<R
     while (first.length > 0) yield first.shift() as Uint8Array;
     yield* pieces;
   };
-  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream: wholeStream(all()) });
+  return ok({ status: 200, headers: JSON_HEADERS, body: null, stream: allOrNothingStream(all()) });
 }
 
 /** An empty body is an empty message. */
@@ -178,7 +183,7 @@ async function messageIn<S extends Schema>(
   body: Uint8Array,
   service: Service,
 ): Promise<Reply<Decoded<S>>> {
-  const json = isBlank(body) ? ok({}) : await jsonBody(body, service, keepDigits);
+  const json = isBlank(body) ? ok({}) : await parseJsonBody(body, service, keepDigits);
   if (!json.ok) return err(refusal("bodyInvalid", `The body is not valid. ${json.error}`));
   const message = messageFromJson(schema, json.value);
   return message.ok ? message : err(invalidMessage(message.error));

@@ -18,18 +18,18 @@ import { errors } from "./errors.ts";
 import type * as messages from "./messages.ts";
 import {
   deleteOperation,
-  natural,
   putOperation,
   rangeOperation,
+  toNonNegative,
   txnOperation,
 } from "./operations.ts";
 import {
   type Header,
   headerOf,
+  historyOverrun,
   type KeyValueMessage,
   keyValueOf,
-  listOf,
-  overtaken,
+  lazyList,
 } from "./responses.ts";
 
 type Items = Extract<ReadResult, { kind: "items" }>;
@@ -68,14 +68,16 @@ export function isStale({ success, failure }: Decoded<typeof messages.TXN_REQUES
     operations.every(({ request_range }) => request_range?.serializable);
 }
 
-export const compact: UnaryHandler<typeof messages.COMPACTION_REQUEST, typeof messages.HEADED> =
-  async (
-    { revision },
-    { service, caller, options },
-  ) => {
-    const done = await service.actions.compact(caller, natural(revision), options);
-    return done.ok ? ok({ header: headerOf(service, done.value.revision) }) : done;
-  };
+export const compact: UnaryHandler<
+  typeof messages.COMPACTION_REQUEST,
+  typeof messages.WITH_HEADER
+> = async (
+  { revision },
+  { service, caller, options },
+) => {
+  const done = await service.actions.compact(caller, toNonNegative(revision), options);
+  return done.ok ? ok({ header: headerOf(service, done.value.revision) }) : done;
+};
 
 async function run<T>(
   operation: Reply<ActionStepRequest>,
@@ -165,10 +167,10 @@ function keyValuesOf(
   items: readonly KeyValue[] | ItemStream,
   service: Service,
 ): KeyValueMessage[] | LongList<KeyValueMessage> {
-  if (typeof items !== "function") return listOf(items, keyValue, service);
+  if (typeof items !== "function") return lazyList(items, keyValue, service);
   return async function* () {
     for await (const page of items()) {
-      if (page === null) throw overtaken();
+      if (page === null) throw historyOverrun();
       yield page.map(keyValue);
     }
   };

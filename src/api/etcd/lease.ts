@@ -3,11 +3,11 @@
 import { err, limits, ok } from "../../base/mod.ts";
 import type { RequestOptions } from "../../service/mod.ts";
 import type { StreamHandler, UnaryHandler } from "../grpc/method.ts";
-import { isOfGoClient } from "../http/go_client.ts";
+import { isFromGoClient } from "../http/go_client.ts";
 import { errors } from "./errors.ts";
 import { withLeader } from "./failover.ts";
 import type * as messages from "./messages.ts";
-import { headerOf, listOf } from "./responses.ts";
+import { headerOf, lazyList } from "./responses.ts";
 
 /** The shortest time to live that etcd grants. */
 const SECONDS_MIN = 2;
@@ -30,7 +30,7 @@ export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.
     return ok({ header: headerOf(service, revision), ID: lease.id, TTL: ttlMs / 1000 });
   };
 
-export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.HEADED> = async (
+export const revoke: UnaryHandler<typeof messages.LEASE_ID, typeof messages.WITH_HEADER> = async (
   { ID },
   { service, caller, options },
 ) => {
@@ -43,7 +43,7 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
   input,
   { service, caller, request },
 ) => {
-  const isGo = isOfGoClient(request);
+  const isGo = isFromGoClient(request);
   let options: RequestOptions = {};
   return ok({
     async next() {
@@ -88,7 +88,7 @@ export const list: UnaryHandler<Record<never, never>, typeof messages.LEASES_RES
 ) => {
   const listed = await service.leases.list(caller, options);
   if (!listed.ok) return listed;
-  const leases = listOf(listed.value.leases, ({ id }) => ({ ID: id }), service);
+  const leases = lazyList(listed.value.leases, ({ id }) => ({ ID: id }), service);
   return ok({ header: headerOf(service, listed.value.revision), leases });
 };
 

@@ -41,13 +41,13 @@ export function rangeOperation(request: Decoded<typeof RANGE_REQUEST>): Converte
   return ok({
     kind: "range",
     keys: keysOf(request.key, request.range_end),
-    limit: natural(request.limit),
-    revision: natural(request.revision),
+    limit: toNonNegative(request.limit),
+    revision: toNonNegative(request.revision),
     sortBy,
     descending: request.sort_order === DESCEND,
     returns: request.count_only ? "count" : request.keys_only ? "keys" : "items",
-    revisions: [natural(request.min_mod_revision), upperBound(request.max_mod_revision)],
-    created: [natural(request.min_create_revision), upperBound(request.max_create_revision)],
+    revisions: [toNonNegative(request.min_mod_revision), upperBound(request.max_mod_revision)],
+    created: [toNonNegative(request.min_create_revision), upperBound(request.max_create_revision)],
   });
 }
 
@@ -188,10 +188,10 @@ function all<T, U>(values: readonly T[], convert: (value: T) => Reply<U>): Reply
 }
 
 /** Clamps a number to the safe integers from 0 on. etcd treats a negative number as absent. */
-export function natural(number: number): number {
+export function toNonNegative(number: number): number {
   return Math.min(Math.max(0, number), Number.MAX_SAFE_INTEGER);
 }
 
 function upperBound(number: number): number {
-  return number === 0 ? Number.MAX_SAFE_INTEGER : natural(number);
+  return number === 0 ? Number.MAX_SAFE_INTEGER : toNonNegative(number);
 }

@@ -22,7 +22,10 @@ export function headerOf(service: Service, revision?: Revision): Header {
   const { id, origin, term } = position;
   let known = ids.get(service);
   if (known?.origin !== origin) {
-    ids.set(service, known = { origin, cluster: idOf(origin, ""), member: idOf(origin, id) });
+    ids.set(
+      service,
+      known = { origin, cluster: memberIdOf(origin, ""), member: memberIdOf(origin, id) },
+    );
   }
   return {
     cluster_id: known.cluster,
@@ -35,7 +38,7 @@ export function headerOf(service: Service, revision?: Revision): Header {
 /**
  * The numeric id of a member, equal on all nodes: an FNV-1a hash, cut to 53 bits for JavaScript.
  */
-export function idOf(origin: string | null, member: string): bigint {
+export function memberIdOf(origin: string | null, member: string): bigint {
   let hash = FNV_OFFSET;
   for (const byte of utf8(`${origin} ${member}`)) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV_PRIME);
@@ -55,7 +58,7 @@ export function keyValueOf(key: Uint8Array, item: Item): KeyValueMessage {
 }
 
 /** Converts many `values` a few at a time, so that other requests are served in between. */
-export function listOf<T, U>(
+export function lazyList<T, U>(
   values: readonly T[],
   convert: (value: T) => U,
   service: Service,
@@ -71,7 +74,7 @@ export function listOf<T, U>(
 }
 
 /** The error that aborts a long response. Clients would take a shortened response for complete. */
-export function overtaken(): NetworkError {
+export function historyOverrun(): NetworkError {
   return new NetworkError(
     "reset",
     "more was written meanwhile than storage.history_bytes can keep",

@@ -12,13 +12,13 @@ import type {
   WatchStream,
 } from "../../service/mod.ts";
 import type { MessageStream, Reply, StreamHandler } from "../grpc/method.ts";
-import { isOfGoClient } from "../http/go_client.ts";
+import { isFromGoClient } from "../http/go_client.ts";
 import { preEncoded } from "../protobuf/codec.ts";
 import type { Decoded, Encodable } from "../protobuf/schema.ts";
 import { etcdError, needsLeader } from "./errors.ts";
 import { EVENT, type WATCH_CREATE, type WATCH_REQUEST, type WATCH_RESPONSE } from "./messages.ts";
-import { keysOf, natural } from "./operations.ts";
-import { headerOf, keyValueOf, listOf } from "./responses.ts";
+import { keysOf, toNonNegative } from "./operations.ts";
+import { headerOf, keyValueOf, lazyList } from "./responses.ts";
 
 type Request = Decoded<typeof WATCH_REQUEST>;
 type Event = Encodable<typeof EVENT>;
@@ -47,7 +47,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
   input,
   { service, caller, request },
 ) => {
-  const hasLastMessages = isOfGoClient(request);
+  const hasLastMessages = isFromGoClient(request);
   const opened = await service.rangeWatches.open<Watch>(caller, {
     needsLeader: needsLeader(request),
   });
@@ -140,7 +140,7 @@ class WatchSession implements MessageStream<Response> {
     const watch = {
       id: request.watch_id || this.#nextId,
       keys,
-      from: request.start_revision < 0 ? 1 : natural(request.start_revision),
+      from: request.start_revision < 0 ? 1 : toNonNegative(request.start_revision),
       wantsProgress: request.progress_notify,
       wants: filterOf(request.filters),
       wantsPrevious: request.prev_kv,
@@ -180,7 +180,7 @@ class WatchSession implements MessageStream<Response> {
     const parts = watch.allowsFragments ? fragmentsOf(changes, watch) : [changes];
     for (const part of parts) {
       const events = sharedEvents(part, watch) ??
-        listOf(part, (change) => eventOf(change, watch), service);
+        lazyList(part, (change) => eventOf(change, watch), service);
       responses.push({ header, watch_id, events, fragment: part !== parts.at(-1) });
     }
   }

@@ -27,7 +27,7 @@ export function invalidMessage(reason: string): HttpError {
   return refusal("bodyInvalid", `The message is not valid: ${reason}.`);
 }
 
-export function messageIn<S extends Schema>(
+export function decodeFrame<S extends Schema>(
   schema: S,
   frame: Uint8Array,
 ): Result<Decoded<S>, HttpError> {
@@ -43,7 +43,7 @@ export function messageIn<S extends Schema>(
 }
 
 /** Returns a function that reads the next batch of request messages, or null after the last one. */
-export function messagesIn<S extends Schema>(
+export function frameDecoder<S extends Schema>(
   schema: S,
   input: RequestStream,
   pause: () => Promise<void>,
@@ -60,7 +60,7 @@ export function messagesIn<S extends Schema>(
         return err(refusal("valueTooLarge", detail));
       }
       if (rest.length >= MESSAGE_HEAD_BYTES + length) {
-        const message = messageIn(schema, rest.subarray(0, MESSAGE_HEAD_BYTES + length));
+        const message = decodeFrame(schema, rest.subarray(0, MESSAGE_HEAD_BYTES + length));
         if (!message.ok) return message;
         messages.push(message.value);
         rest = rest.subarray(MESSAGE_HEAD_BYTES + length);
@@ -79,7 +79,7 @@ export function messagesIn<S extends Schema>(
 }
 
 /** Returns all messages in one buffer, or their encoders if they are too long for that. */
-export function framed<S extends Schema>(
+export function frameMessages<S extends Schema>(
   schema: S,
   messages: readonly Encodable<S>[],
 ): Uint8Array | MessageEncoder<S>[] {

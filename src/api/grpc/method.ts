@@ -4,10 +4,10 @@ import { err, limits, NetworkError, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
 import { describeError, type HttpError, refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
-import { problemResponse, type Response, wholeStream } from "../http/response.ts";
+import { allOrNothingStream, problemResponse, type Response } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
-import { framed, longMessage, messageIn, messagesIn } from "./frames.ts";
+import { decodeFrame, frameDecoder, frameMessages, longMessage } from "./frames.ts";
 import { GrpcCode, grpcStatus } from "./status.ts";
 
 export type Call = {
@@ -37,10 +37,10 @@ type Method<In, Out> = Pick<Endpoint, "path" | "permission" | "authorization" | 
   readonly input: In;
   readonly output: Out;
   /** Lets a protocol rewrite every error of a call, including those of the transport. */
-  readonly translator?: (request: Request) => Translate;
+  readonly translator?: (request: Request) => TranslateError;
 };
 
-export type Translate = (error: CallError) => CallError;
+export type TranslateError = (error: CallError) => CallError;
 
 type Batch<Out> = Reply<readonly Encodable<Out>[] | null>;
 
@@ -78,14 +78,14 @@ export function unary<const In extends Schema, const Out extends Schema>(
 ): Endpoint {
   return endpointOf(method, async (call) => {
     const { request } = call;
-    const input = messageIn(method.input, request.body);
+    const input = decodeFrame(method.input, request.body);
     const reply = input.ok ? await run(input.value, call) : input;
     if (!reply.ok) return failure(method, request, reply.error);
-    const body = framed(method.output, [reply.value]);
+    const body = frameMessages(method.output, [reply.value]);
     if (body instanceof Uint8Array) {
       return { status: 200, headers: HEADERS, body, trailers: () => SUCCESS };
     }
-    const long = await longMessage(body[0] as typeof body[number]).catch(interrupted);
+    const long = await longMessage(body[0] as typeof body[number]).catch(abortedListReply);
     if (!long.ok) return failure(method, request, long.error);
     const { length, pieces } = long.value;
     // A message without long lists keeps all of its values in memory until it is sent.
@@ -93,7 +93,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
       length,
       body[0]?.hasLongLists ? limits.turnBytesMax : HELD_BYTES_MAX,
     );
-    const longBody = { length, heldBytes, pieces: wholeStream(pieces) };
+    const longBody = { length, heldBytes, pieces: allOrNothingStream(pieces) };
     return { status: 200, headers: HEADERS, body: null, longBody, trailers: () => SUCCESS };
   });
 }
@@ -105,7 +105,7 @@ export function streaming<const In extends Schema, const Out extends Schema>(
 ): Endpoint {
   return endpointOf(method, async (call) => {
     const { request } = call;
-    const input = messageIn(method.input, request.body);
+    const input = decodeFrame(method.input, request.body);
     if (!input.ok) return failure(method, request, input.error);
     const messages = open(input.value, call);
     const first = await messages.next();
@@ -124,7 +124,7 @@ export function duplex<const In extends Schema, const Out extends Schema>(
     if (input === undefined) {
       return failure(method, request, refusal("badTarget", "A method has no query."));
     }
-    const opened = await open({ next: messagesIn(method.input, input, service.pause) }, call);
+    const opened = await open({ next: frameDecoder(method.input, input, service.pause) }, call);
     if (!opened.ok) return failure(method, request, opened.error);
     const translate = method.translator?.(request);
     return streamOf(method.output, opened.value, { first: null, translate });
@@ -141,7 +141,7 @@ export function unimplemented(path: string, message: string): Endpoint {
 function streamOf<Out extends Schema>(
   output: Out,
   messages: MessageStream<Encodable<Out>>,
-  { first, translate }: { first: Batch<Out> | null; translate: Translate | undefined },
+  { first, translate }: { first: Batch<Out> | null; translate: TranslateError | undefined },
 ): Response {
   let error: CallError | null = null;
   let long: AsyncGenerator<Uint8Array, void> | null = null;
@@ -159,7 +159,7 @@ function streamOf<Out extends Schema>(
     first = null;
     if (!reply.ok) error = reply.error;
     if (!reply.ok || reply.value === null) return null;
-    const bytes = framed(output, reply.value);
+    const bytes = frameMessages(output, reply.value);
     if (bytes instanceof Uint8Array) return bytes;
     long = (async function* () {
       for (const encoder of bytes) {
@@ -198,7 +198,7 @@ function endpointOf(
 }
 
 /** Converts the NetworkError of an aborted `LongList` to an error reply, and rethrows others. */
-export function interrupted(error: unknown): Reply<never> {
+export function abortedListReply(error: unknown): Reply<never> {
   if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
   throw error;
 }
@@ -225,7 +225,7 @@ function failure(method: Method<unknown, unknown>, request: Request, error: Call
 
 function statusFields(
   original: CallError,
-  translate: Translate | undefined,
+  translate: TranslateError | undefined,
 ): Record<string, string> {
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);

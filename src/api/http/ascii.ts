@@ -43,13 +43,13 @@ export function isHost(bytes: Uint8Array, at: number, end: number): boolean {
 export function lineEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && LINE[bytes[at] as number] === 1) at++;
   if (at === end) return MORE;
-  if (bytes[at] !== CR) return BAD;
+  if (bytes[at] !== CR) return BAD_LINE;
   if (at + 1 === end) return MORE;
-  return bytes[at + 1] === LF ? at : BAD;
+  return bytes[at + 1] === LF ? at : BAD_LINE;
 }
 
 const MORE = -1;
-export const BAD = -2;
+export const BAD_LINE = -2;
 
 /** Compares a range of bytes with `lower`, which must be in lower case. */
 export function equalsIgnoreCase(
@@ -92,7 +92,7 @@ export function hexDigit(byte: number): number {
  * Parses an unsigned decimal number. Returns -1 if there is anything but digits, or more than 15 of
  * them, because a number would not be exact.
  */
-export function decimal(bytes: Uint8Array, start: number, end: number): number {
+export function parseDecimal(bytes: Uint8Array, start: number, end: number): number {
   if (start === end || end - start > 15) return -1;
   let value = 0;
   for (let i = start; i < end; i++) {

@@ -20,7 +20,7 @@ export interface Routing {
 }
 
 /** Returns a promise that new requests must wait for, at most for seconds, or null to go ahead. */
-export type Hold = () => Promise<void> | null;
+export type RequestDelay = () => Promise<void> | null;
 
 export type ServerContext = {
   readonly clock: Clock;
@@ -31,7 +31,7 @@ export type ServerContext = {
   readonly memory: BodyMemory;
   readonly http2: Http2Budget;
   readonly router: Routing;
-  readonly hold?: Hold | undefined;
+  readonly hold?: RequestDelay | undefined;
   readonly counters: HttpCounters;
   /** While this is true, every response closes its connection. */
   draining: boolean;

@@ -10,7 +10,7 @@ import type { output, ZodType } from "zod";
 import { err, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
 import { type HttpError, refusal } from "./errors.ts";
-import { jsonBody, pauseIfLong } from "./json_body.ts";
+import { parseJsonBody, pauseIfLong } from "./json_body.ts";
 import type { Request } from "./request.ts";
 import { jsonResponse, problemResponse, type Response } from "./response.ts";
 import { json, type ParameterDoc, type Route, success } from "./route.ts";
@@ -149,7 +149,7 @@ async function parseBody<T>(
   service: Service,
 ): Promise<Parsed<T>> {
   const body = parse(
-    bytes.length > bytesMax ? err("It is too long.") : await jsonBody(bytes, service),
+    bytes.length > bytesMax ? err("It is too long.") : await parseJsonBody(bytes, service),
   );
   await pauseIfLong(bytes, service);
   return body;

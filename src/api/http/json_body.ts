@@ -22,7 +22,7 @@ const NO_JSON = err("It is not JSON in UTF-8.");
 const TOO_MANY = err(`It has more than ${limits.jsonValuesMax} values.`);
 
 /** The parsed value, or an error in one sentence. `body` must not be changed meanwhile. */
-export async function jsonBody(
+export async function parseJsonBody(
   body: Uint8Array,
   service: Pick<Service, "pause">,
   reviver?: (name: string, value: unknown) => unknown,

@@ -47,10 +47,10 @@ export interface ResponseStream {
 export const JSON_HEADERS = { "Content-Type": "application/json" };
 export const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 /** The header that marks a stored response, sent again for a repeated idempotency key. */
-export const REPLAYED = "Idempotency-Replayed";
+export const REPLAYED_HEADER = "Idempotency-Replayed";
 /** Without this, nginx would buffer the response instead of passing it on at once. */
-export const UNBUFFERED = { "X-Accel-Buffering": "no" } as const;
-export const EVENT_HEADERS = { "Content-Type": "text/event-stream", ...UNBUFFERED };
+export const NO_PROXY_BUFFERING = { "X-Accel-Buffering": "no" } as const;
+export const EVENT_HEADERS = { "Content-Type": "text/event-stream", ...NO_PROXY_BUFFERING };
 const PROBLEM_TYPE = "application/problem+json";
 
 export function jsonResponse(value: unknown): Response {
@@ -70,7 +70,7 @@ export function problemResponse(
   const headers: Record<string, string> = { "Content-Type": PROBLEM_TYPE };
   if (retryAfterSeconds) headers["Retry-After"] = String(retryAfterSeconds);
   if (error.code === "unauthenticated") headers["WWW-Authenticate"] = "Bearer";
-  if (error.replayed === true) headers[REPLAYED] = "true";
+  if (error.replayed === true) headers[REPLAYED_HEADER] = "true";
   if (error.revision !== undefined) headers["Keva-Revision"] = String(error.revision);
   if (error.asOf !== undefined) headers["Keva-As-Of"] = error.asOf;
   const problem = {
@@ -90,7 +90,7 @@ export function problemResponse(
 }
 
 /** Streams a body that is useless if truncated: after an early `end`, `next` rejects. */
-export function wholeStream(pieces: AsyncIterator<Uint8Array, void>): ResponseStream {
+export function allOrNothingStream(pieces: AsyncIterator<Uint8Array, void>): ResponseStream {
   let state: "open" | "complete" | "broken" = "open";
   return {
     async next() {
@@ -111,11 +111,11 @@ export function isCacheable({ headers }: Response): boolean {
 }
 
 /** Frees what the response holds, when no more of it will be sent. */
-export function discard({ stream, longBody }: Response): void {
+export function discardResponse({ stream, longBody }: Response): void {
   (stream ?? longBody?.pieces)?.end();
 }
 
-export function closing(response: Response): Response {
+export function withClose(response: Response): Response {
   return { ...response, close: true };
 }
 

@@ -94,7 +94,7 @@ export type Responses = Readonly<
  */
 type Content = Readonly<Record<string, (() => ZodType) | null>>;
 
-export const TEXT = { "text/plain; charset=utf-8": null };
+export const TEXT_CONTENT = { "text/plain; charset=utf-8": null };
 
 export function json(schema: () => ZodType): Content {
   return { "application/json": schema };

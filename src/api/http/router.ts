@@ -11,9 +11,16 @@ import { type Caller, nobody, type Service } from "../../service/mod.ts";
 import type { AnswerCounter, HttpCounters } from "./counters.ts";
 import { type HttpError, refusal } from "./errors.ts";
 import type { Request } from "./request.ts";
-import { closing, problemResponse, type Response } from "./response.ts";
+import { problemResponse, type Response, withClose } from "./response.ts";
 import type { Endpoint } from "./route.ts";
-import { isKeyTarget, KEY_PATH, quote, REST, splitTarget, targetParser } from "./target.ts";
+import {
+  isKeyTarget,
+  KEY_PATH,
+  KEY_PLACEHOLDER,
+  quote,
+  splitTarget,
+  targetParser,
+} from "./target.ts";
 
 /**
  * Methods that close the connection: CONNECT asks for a tunnel, and TRACE would echo credentials.
@@ -63,8 +70,8 @@ export class Router {
       this.#paths.set(path, methods);
     }
     this.#prefixes = [...this.#paths]
-      .filter(([path]) => path.endsWith(REST) && path !== KEY_PATH)
-      .map(([path, methods]) => [path.slice(0, -REST.length), methods]);
+      .filter(([path]) => path.endsWith(KEY_PLACEHOLDER) && path !== KEY_PATH)
+      .map(([path, methods]) => [path.slice(0, -KEY_PLACEHOLDER.length), methods]);
   }
 
   /** The counter for the route of the last request. */
@@ -200,7 +207,7 @@ function problemOf(route: Endpoint, request: Request, error: HttpError): Respons
 }
 
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {
-  if (REFUSED_METHODS.includes(method)) return closing(notAllowed(method, ALL_METHODS));
+  if (REFUSED_METHODS.includes(method)) return withClose(notAllowed(method, ALL_METHODS));
   if (path === "*") return options(ALL_METHODS); // The parser accepts this target for OPTIONS only.
   // Users of Deno KV easily leave out the name of the database.
   const hint = method === "POST" && (path === "/" || path === "/deno")

@@ -34,8 +34,8 @@ import { hexDigit, startsWith } from "./ascii.ts";
 
 export const KEY_PREFIX = "/v1/storage/key/";
 /** The placeholder at the end of a route's path that stands for the key. */
-export const REST = "{key}";
-export const KEY_PATH = `${KEY_PREFIX}${REST}`;
+export const KEY_PLACEHOLDER = "{key}";
+export const KEY_PATH = `${KEY_PREFIX}${KEY_PLACEHOLDER}`;
 
 const PERCENT = 0x25;
 const QUESTION = 0x3f;
@@ -59,7 +59,7 @@ const UNKNOWN_SHOWN_MAX = 3;
  */
 export function targetParser(path: string, known: readonly string[]): Parse {
   if (path === KEY_PATH) return (target) => parseKeyTarget(target, known);
-  if (path.endsWith(REST)) return (target) => parsePathRest(target, path, known);
+  if (path.endsWith(KEY_PLACEHOLDER)) return (target) => parsePathRest(target, path, known);
   return (target) => {
     const parameters = parseQuery(splitTarget(target).query, known);
     return parameters.ok ? ok({ key: EMPTY, parameters: parameters.value }) : parameters;
@@ -97,7 +97,7 @@ function parsePathRest(
   path: string,
   known: readonly string[],
 ): Result<Target, HttpError> {
-  const start = path.length - REST.length;
+  const start = path.length - KEY_PLACEHOLDER.length;
   const mark = target.indexOf(QUESTION, start);
   const end = mark < 0 ? target.length : mark;
   const parameters = parseQuery(latin1Text(target, end + 1, target.length), known);

@@ -20,11 +20,11 @@ import type { AnswerCounter } from "../http/counters.ts";
 import type { HttpLimits } from "../http/limits.ts";
 import { RequestReader } from "./request_reader.ts";
 import {
-  closing,
-  discard,
+  discardResponse,
   problemResponse,
   type Response,
   type ResponseStream,
+  withClose,
 } from "../http/response.ts";
 import { type Framing, ResponseWriter } from "./response_writer.ts";
 
@@ -133,7 +133,7 @@ export class ServerConnection {
       }
     } finally {
       this.close();
-      for (const { answer } of this.#pending) void Promise.resolve(answer).then(discard);
+      for (const { answer } of this.#pending) void Promise.resolve(answer).then(discardResponse);
     }
   }
 
@@ -202,7 +202,7 @@ export class ServerConnection {
   async #decide(refused: Response | null): Promise<void> {
     const reader = this.#reader;
     if (refused !== null) {
-      this.#push(closing(refused));
+      this.#push(withClose(refused));
       return await this.#flush();
     }
     if (reader.awaitsContinue) {
@@ -326,7 +326,7 @@ export class ServerConnection {
     const { body, longBody } = response;
     if (longBody !== undefined) {
       this.#writer.writeHead(response, framing);
-      if (framing.headOnly) discard(response);
+      if (framing.headOnly) discardResponse(response);
       return this.#sendPieces(longBody.pieces);
     }
     if (body instanceof Uint8Array && body.length > COPIED_BYTES_MAX && !framing.headOnly) {

@@ -13,12 +13,12 @@
 import { latin1Text } from "../../base/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import {
-  BAD,
-  decimal,
+  BAD_LINE,
   equalsIgnoreCase,
   isHost,
   isTarget,
   lineEnd,
+  parseDecimal,
   startsWith,
   tokenEnd,
 } from "../http/ascii.ts";
@@ -96,7 +96,9 @@ export class HeadParser {
     while (this.error === null) {
       const limit = start + this.#lineLimit();
       const cr = lineEnd(bytes, start + this.#scanned, Math.min(end, limit));
-      if (cr === BAD) return this.#fail("malformedRequest", "A control byte stands in the head.");
+      if (cr === BAD_LINE) {
+        return this.#fail("malformedRequest", "A control byte stands in the head.");
+      }
       if (cr < 0) return end >= limit ? this.#tooLong() : this.#wait(bytes, start, end);
       const line = start + this.#line;
       this.#line = this.#scanned = cr + 2 - start;
@@ -285,7 +287,7 @@ export class HeadParser {
 
   #contentLength(bytes: Uint8Array, from: number, to: number): void {
     this.#lengthCount++;
-    this.bodyLength = decimal(bytes, from, to);
+    this.bodyLength = parseDecimal(bytes, from, to);
     if (this.#lengthCount > 1) return this.#malformed("There is more than one Content-Length.");
     if (this.bodyLength < 0) this.#malformed("Content-Length is not a number.");
   }

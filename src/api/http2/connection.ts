@@ -12,7 +12,7 @@
 
 import { type Connection, limits } from "../../base/mod.ts";
 import type { ServerContext } from "../http/context.ts";
-import { isOfGoClient } from "../http/go_client.ts";
+import { isFromGoClient } from "../http/go_client.ts";
 import type { Response } from "../http/response.ts";
 import { type Frame, FrameReader } from "./frame_reader.ts";
 import {
@@ -31,8 +31,8 @@ import { HpackDecoder } from "./hpack.ts";
 import type { Field } from "./hpack_tables.ts";
 import { Http2Request } from "./request.ts";
 import { Sender } from "./sender.ts";
-import { NOT_HANDLED, Stream, type StreamOwner } from "./stream.ts";
-import { Turns } from "./turns.ts";
+import { GO_RETRY_RESPONSE, Stream, type StreamOwner } from "./stream.ts";
+import { ConcurrencyLimit } from "./concurrency_limit.ts";
 import { Uploads } from "./uploads.ts";
 
 /** `Uploads` and `BodyMemory` limit the memory, so this window only has to be large enough. */
@@ -55,7 +55,7 @@ export type Http2Start = {
 export class Http2Connection implements StreamOwner {
   readonly context: ServerContext;
   readonly sender: Sender;
-  readonly handlers: Turns<Stream>;
+  readonly handlers: ConcurrencyLimit<Stream>;
   readonly uploads: Uploads;
   initialWindow = WINDOW_DEFAULT;
   readonly #connection: Connection;
@@ -90,7 +90,10 @@ export class Http2Connection implements StreamOwner {
     this.#reader = new FrameReader(first);
     this.sender = new Sender(connection, context, () => this.close());
     // A rejection is a failed assertion. It is not handled, so that it ends the process.
-    this.handlers = new Turns(limits.pipelinedRequestsMax, (stream) => void stream.handle());
+    this.handlers = new ConcurrencyLimit(
+      limits.pipelinedRequestsMax,
+      (stream) => void stream.handle(),
+    );
     this.uploads = new Uploads(context);
     this.#countedSince = this.#incompleteSince = this.#idleSince = clock.now();
     if (refused === null) return;
@@ -265,7 +268,7 @@ export class Http2Connection implements StreamOwner {
     const request = new Http2Request(fields.value, requests, this.#connection);
     if (this.#phase === "finishing" || !this.#hasPlace()) {
       this.#countControlFrame();
-      if (isOfGoClient(request)) return this.sender.head(id, NOT_HANDLED, true);
+      if (isFromGoClient(request)) return this.sender.head(id, GO_RETRY_RESPONSE, true);
       return void this.sender.frames.reset(id, Code.refusedStream);
     }
     const stream = new Stream(id, request, this);
@@ -278,7 +281,7 @@ export class Http2Connection implements StreamOwner {
     // The Go client reconnects at once, and fails a write that meets a GOAWAY twice. So its GOAWAY
     // is delayed until the next `expire`, which still lets a load balancer choose another node
     // soon.
-    if (isOfGoClient(request)) this.#drainAt = clock.now();
+    if (isFromGoClient(request)) this.#drainAt = clock.now();
     else this.drain();
   }
 

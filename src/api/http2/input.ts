@@ -9,7 +9,7 @@ import type { HttpError } from "../http/errors.ts";
 import { CHUNKED, type RequestStream } from "../http/request.ts";
 import { WINDOW_DEFAULT } from "./frames.ts";
 
-export class Input implements RequestStream {
+export class DuplexInput implements RequestStream {
   readonly #buffer: BodyBuffer;
   /** Called when the handler wants more bytes, to reopen the stream's flow-control window. */
   readonly #onTaken: () => void;

@@ -12,7 +12,7 @@ import { Flag, FRAME_PAYLOAD_BYTES_MAX, FrameType, FrameWriter, WINDOW_DEFAULT }
 import { SIZE_UPDATE, writeField } from "./hpack.ts";
 
 /** A stream with bytes to send. */
-export interface Source {
+export interface DataSource {
   readonly id: number;
   /**
    * The stream's flow-control window. It is negative if the client has reduced the initial size.
@@ -43,7 +43,7 @@ export class Sender {
   readonly #connection: Connection;
   readonly #context: ServerContext;
   readonly #onBroken: () => void;
-  readonly #waiting = new Set<Source>();
+  readonly #waiting = new Set<DataSource>();
   #batch = new FrameWriter();
   #spare = new FrameWriter();
   #flushing: Promise<void> | null = null;
@@ -92,12 +92,12 @@ export class Sender {
   }
 
   /** Sends the unsent bytes of a stream. Call it again when the stream's window has grown. */
-  data(source: Source): void {
+  data(source: DataSource): void {
     if (source.unsent.length > 0) this.#waiting.add(source);
     this.resume();
   }
 
-  cancel(source: Source): void {
+  cancel(source: DataSource): void {
     this.#waiting.delete(source);
   }
 
@@ -112,7 +112,7 @@ export class Sender {
     }
   }
 
-  #sendFrame(source: Source): void {
+  #sendFrame(source: DataSource): void {
     const { id: stream, unsent, sendWindow } = source;
     const count = Math.min(unsent.length, sendWindow, this.window, FRAME_PAYLOAD_BYTES_MAX);
     const isAll = count === unsent.length;

@@ -15,17 +15,17 @@ import { AssertionError, EMPTY, latin1Bytes, NetworkError } from "../../base/mod
 import { BodyBuffer } from "../http/body_buffer.ts";
 import type { ServerContext } from "../http/context.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
-import { isOfGoClient, SEND_AGAIN } from "../http/go_client.ts";
+import { GO_RETRY_MESSAGE, isFromGoClient } from "../http/go_client.ts";
 import { CHUNKED } from "../http/request.ts";
-import { discard, type Response, type ResponseStream } from "../http/response.ts";
+import { discardResponse, type Response, type ResponseStream } from "../http/response.ts";
 import { isKeyTarget } from "../http/target.ts";
 import type { Frame } from "./frame_reader.ts";
 import { Code, Flag, FrameType, WINDOW_DEFAULT } from "./frames.ts";
 import type { Field } from "./hpack_tables.ts";
-import { Input } from "./input.ts";
+import { DuplexInput } from "./input.ts";
 import { checkTrailers, type Http2Request, malformed } from "./request.ts";
-import type { Sender, Source } from "./sender.ts";
-import type { Turns } from "./turns.ts";
+import type { DataSource, Sender } from "./sender.ts";
+import type { ConcurrencyLimit } from "./concurrency_limit.ts";
 import type { Uploads } from "./uploads.ts";
 
 /** What the streams of a connection share. */
@@ -33,7 +33,7 @@ export interface StreamOwner {
   readonly context: ServerContext;
   readonly sender: Sender;
   /** Limits how many streams of the connection run their handlers at a time. */
-  readonly handlers: Turns<Stream>;
+  readonly handlers: ConcurrencyLimit<Stream>;
   readonly uploads: Uploads;
   readonly initialWindow: number;
   /** Lets other connections be served. */
@@ -51,12 +51,12 @@ const ENDLESS_TRAILERS = malformed("A second header block must end the request."
  * A gRPC refusal that etcd's Go client retries. It would not retry a write after a 503, or after a
  * second REFUSED_STREAM.
  */
-export const NOT_HANDLED: Response = {
+export const GO_RETRY_RESPONSE: Response = {
   status: 200,
   headers: {
     "content-type": "application/grpc",
     "grpc-status": "14",
-    "grpc-message": SEND_AGAIN,
+    "grpc-message": GO_RETRY_MESSAGE,
     "keva-effect": "none",
   },
   body: null,
@@ -68,7 +68,7 @@ const RESPONSE_LOST = {
   "keva-effect": "unknown",
 };
 
-export class Stream implements Source {
+export class Stream implements DataSource {
   readonly id: number;
   sendWindow: number;
   unsent: Uint8Array = EMPTY;
@@ -88,7 +88,7 @@ export class Stream implements Source {
   #silentBytes = 0;
   #body: BodyBuffer | null = null;
   /** The incoming bytes of a duplex stream, which has no `#body`. */
-  #input: Input | null = null;
+  #input: DuplexInput | null = null;
   #response: Response | null = null;
   /** Since when the stream waits for the client, and how many bytes were received or unsent then. */
   #waitingSince = Infinity;
@@ -118,7 +118,7 @@ export class Stream implements Source {
 
   #beginDuplex(): void {
     const { context: { memory }, sender, handlers } = this.#owner;
-    this.#input = this.#request.input = new Input(memory, () => {
+    this.#input = this.#request.input = new DuplexInput(memory, () => {
       if (this.#receiveWindow > WINDOW_DEFAULT / 2) return;
       sender.frames.windowUpdate(this.id, WINDOW_DEFAULT - this.#receiveWindow);
       this.#receiveWindow = WINDOW_DEFAULT;
@@ -265,8 +265,8 @@ export class Stream implements Source {
 
   /** Refuses a stream whose handler has not started, in a way that lets the client retry. */
   turnAway(): void {
-    if (!isOfGoClient(this.#request)) return this.reset(Code.refusedStream);
-    this.#owner.sender.head(this.id, NOT_HANDLED, true);
+    if (!isFromGoClient(this.#request)) return this.reset(Code.refusedStream);
+    this.#owner.sender.head(this.id, GO_RETRY_RESPONSE, true);
     this.close();
   }
 
@@ -280,7 +280,7 @@ export class Stream implements Source {
     const { context: { requests }, sender } = this.#owner;
     if (this.isDuplex) return this.reset(Code.internal);
     if (!requests.paths?.writingMethods.has(this.#request.header(":path") ?? "")) {
-      return this.reset(isOfGoClient(this.#request) ? Code.cancel : code);
+      return this.reset(isFromGoClient(this.#request) ? Code.cancel : code);
     }
     sender.trailers(this.id, RESPONSE_LOST);
     this.close();
@@ -298,7 +298,7 @@ export class Stream implements Source {
     this.#owner.sender.cancel(this);
     this.#countUnsent(0);
     this.#input?.close();
-    if (this.#response !== null) discard(this.#response);
+    if (this.#response !== null) discardResponse(this.#response);
     this.#release();
     this.#owner.closed(this);
   }
@@ -325,9 +325,9 @@ export class Stream implements Source {
   }
 
   #respond(response: Response): void {
-    if (response.status === 503 && isOfGoClient(this.#request)) response = NOT_HANDLED;
+    if (response.status === 503 && isFromGoClient(this.#request)) response = GO_RETRY_RESPONSE;
     const { body, longBody, stream, trailers } = response;
-    if (this.#phase === "closed") return discard(response);
+    if (this.#phase === "closed") return discardResponse(response);
     this.#phase = "responding";
     this.#waitingSince = Infinity;
     this.#response = response;

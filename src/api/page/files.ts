@@ -6,7 +6,7 @@ import { refusal } from "../http/errors.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, textResponse } from "../http/response.ts";
 import type { Endpoint } from "../http/route.ts";
-import { quote, REST } from "../http/target.ts";
+import { KEY_PLACEHOLDER, quote } from "../http/target.ts";
 import type { EmbeddedFile } from "./embedded.ts";
 
 export const PAGE_PATH = "/ui/";
@@ -92,7 +92,7 @@ export const pageEndpoints: readonly Endpoint[] = [
   { method: "GET", path: "/ui", permission: "public", handle: redirectToPage },
   {
     method: "GET",
-    path: `${PAGE_PATH}${REST}`,
+    path: `${PAGE_PATH}${KEY_PLACEHOLDER}`,
     permission: "public",
     handle: (request, _service, _caller, { key }) => nodeFiles.respond(request, latin1Text(key)),
   },

@@ -137,7 +137,7 @@ export function isPresent({ isOneof }: FieldInfo, value: unknown): boolean {
 
 /** What a decoder reports when a message has more of something than is allowed. */
 export function tooMany(countMax: number, what: string): string {
-  return `${TOO_MANY} ${countMax} ${what}`;
+  return `${TOO_MANY_PREFIX} ${countMax} ${what}`;
 }
 
-export const TOO_MANY = "it has more than";
+export const TOO_MANY_PREFIX = "it has more than";

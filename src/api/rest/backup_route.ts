@@ -2,7 +2,7 @@
 
 import { NetworkError } from "../../base/mod.ts";
 import type { Backup } from "../../service/mod.ts";
-import { problemResponse, type ResponseStream, UNBUFFERED } from "../http/response.ts";
+import { NO_PROXY_BUFFERING, problemResponse, type ResponseStream } from "../http/response.ts";
 import { READ_ERRORS, type Route, success } from "../http/route.ts";
 
 export const backupRoute: Route = {
@@ -23,7 +23,7 @@ export const backupRoute: Route = {
       "Keva-Cluster-Id": clusterId,
       "Keva-Origin": origin,
       "Keva-Revision": String(revision),
-      ...UNBUFFERED,
+      ...NO_PROXY_BUFFERING,
     };
     const stream = new BackupStream(backup.value);
     if (method === "HEAD") stream.end();

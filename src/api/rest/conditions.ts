@@ -53,7 +53,7 @@ export function writeConditions(
 }
 
 /** Whether an If-Match or If-None-Match list contains `revision`. With `weak`, `W/` tags count. */
-export function namesRevision(list: string, revision: Revision, weak: boolean): boolean {
+export function matchesRevision(list: string, revision: Revision, weak: boolean): boolean {
   if (list === "*") return true;
   const wanted = entityTag(revision);
   return list.split(",").some((entry) => {

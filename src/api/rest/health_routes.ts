@@ -4,7 +4,7 @@ import { utf8 } from "../../base/mod.ts";
 import { exposition, nodeFamilies } from "../metrics/mod.ts";
 import { httpFamilies } from "../metrics/http_families.ts";
 import { problemResponse, textResponse } from "../http/response.ts";
-import { READ_ERRORS, type Route, success, TEXT } from "../http/route.ts";
+import { READ_ERRORS, type Route, success, TEXT_CONTENT } from "../http/route.ts";
 
 export const healthRoutes: readonly Route[] = [
   {
@@ -32,7 +32,7 @@ export const healthRoutes: readonly Route[] = [
     description: "Answers as long as the process does.",
     permission: "public",
     handle: () => textResponse(200, "ok"),
-    responses: success("It is alive.", TEXT),
+    responses: success("It is alive.", TEXT_CONTENT),
     errors: [],
   },
   {
@@ -49,7 +49,7 @@ export const healthRoutes: readonly Route[] = [
       const { code, effect, detail } = answer.error;
       return problemResponse({ code, effect, detail });
     },
-    responses: success("It does.", TEXT),
+    responses: success("It does.", TEXT_CONTENT),
     errors: READ_ERRORS,
   },
 ];

@@ -15,13 +15,13 @@ import type {
   WriteAnswer,
   WriteOptions,
 } from "../../service/mod.ts";
-import { conditionHeaders, entityTag, namesRevision, writeConditions } from "./conditions.ts";
+import { conditionHeaders, entityTag, matchesRevision, writeConditions } from "./conditions.ts";
 import { parseParameters } from "../http/define_route.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { idempotencyHeader, idempotencyKeyOf } from "../http/idempotency.ts";
 import { versionFields, versions } from "./item_fields.ts";
 import {
-  EXPIRES,
+  EXPIRES_HEADER,
   expiresHeader,
   LEASE_ERRORS,
   leaseParameter,
@@ -38,7 +38,7 @@ import {
   timeoutOf,
 } from "./parameters.ts";
 import type { Request } from "../http/request.ts";
-import { problemResponse, REPLAYED, type Response } from "../http/response.ts";
+import { problemResponse, REPLAYED_HEADER, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -195,7 +195,7 @@ function written({ revision, replayed }: WriteAnswer, body: string, tagged: bool
   const headers: Record<string, string> = { "Content-Type": "application/json" };
   if (tagged) headers["ETag"] = entityTag(revision);
   headers["Keva-Revision"] = String(revision);
-  if (replayed === true) headers[REPLAYED] = "true";
+  if (replayed === true) headers[REPLAYED_HEADER] = "true";
   return { status: 200, headers, body };
 }
 
@@ -205,7 +205,7 @@ function itemResponse(
   { ifMatch, ifNoneMatch }: Preconditions,
 ): Response {
   const revision = item === null ? 0 : item.revision;
-  if (ifMatch !== null && (item === null || !namesRevision(ifMatch, revision, false))) {
+  if (ifMatch !== null && (item === null || !matchesRevision(ifMatch, revision, false))) {
     const detail = item === null
       ? "There is no item under this key."
       : `The item under this key has revision ${revision}.`;
@@ -220,11 +220,11 @@ function itemResponse(
     "ETag": entityTag(revision),
     "Keva-Revision": String(revision),
     "Keva-Consistency": consistency,
-    ...item.expiresMs !== undefined && { [EXPIRES]: String(item.expiresMs) },
+    ...item.expiresMs !== undefined && { [EXPIRES_HEADER]: String(item.expiresMs) },
     ...item.lease !== undefined && { "Keva-Lease": leaseText(item.lease) },
     ...versions && versionHeaders(item),
   };
-  if (ifNoneMatch !== null && namesRevision(ifNoneMatch, revision, true)) {
+  if (ifNoneMatch !== null && matchesRevision(ifNoneMatch, revision, true)) {
     return { status: 304, headers, body: null };
   }
   return { status: 200, headers, body: item.value };

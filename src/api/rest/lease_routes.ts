@@ -7,7 +7,7 @@ import type { Lease as LeaseJson } from "../../wire/mod.ts";
 import { defineRoute, jsonRoute, mapOk } from "../http/define_route.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
 import { jsonWithArray } from "../http/json_bytes.ts";
-import { JSON_HEADERS, jsonResponse, REPLAYED } from "../http/response.ts";
+import { JSON_HEADERS, jsonResponse, REPLAYED_HEADER } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -60,7 +60,7 @@ export const leaseRoutes: readonly Route[] = [
       const { revision, lease, replayed } = granted.value;
       const response = jsonResponse({ done: "true", revision, ...fieldsOf(lease) });
       if (!replayed) return ok(response);
-      return ok({ ...response, headers: { ...response.headers, [REPLAYED]: "true" } });
+      return ok({ ...response, headers: { ...response.headers, [REPLAYED_HEADER]: "true" } });
     },
   }),
   defineRoute({

@@ -12,7 +12,7 @@ import type { Request } from "../http/request.ts";
 import type { ParameterDoc, ParameterDocs } from "../http/route.ts";
 import { type Parameters, quote } from "../http/target.ts";
 
-export const EXPIRES = "Keva-Expires";
+export const EXPIRES_HEADER = "Keva-Expires";
 
 export const ttl = optional({
   description: "The item goes by itself after so many seconds; excludes Keva-Expires.",
@@ -21,7 +21,7 @@ export const ttl = optional({
 }, ttlMsOf);
 
 export const expiresHeader: ParameterDocs = {
-  [EXPIRES]: {
+  [EXPIRES_HEADER]: {
     description: "The item goes by itself at this time, in milliseconds since 1970.",
     schema: { type: "integer", minimum: 1 },
     example: 4_102_444_800_000,

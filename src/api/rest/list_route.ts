@@ -13,7 +13,7 @@ import type { KeyValue, ListAnswer } from "../../service/mod.ts";
 import { Accept } from "../http/accept.ts";
 import { defineRoute } from "../http/define_route.ts";
 import { JsonWriter } from "../http/json_bytes.ts";
-import { type Response, UNBUFFERED } from "../http/response.ts";
+import { NO_PROXY_BUFFERING, type Response } from "../http/response.ts";
 import { json, READ_ERRORS, type Route, success } from "../http/route.ts";
 import { itemFields, versionFields, versions } from "./item_fields.ts";
 import {
@@ -140,7 +140,7 @@ async function pageResponse(
     "Content-Type": lines ? NDJSON : JSON_TYPE,
     "Keva-Revision": String(revision),
     "Keva-Consistency": consistency,
-    ...UNBUFFERED,
+    ...NO_PROXY_BUFFERING,
     ...next !== undefined && { "Keva-Next": next },
   };
   if (!lines) writer.raw(`${JSON.stringify({ revision, consistency }).slice(0, -1)},"items":[`);

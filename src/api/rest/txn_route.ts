@@ -10,7 +10,7 @@ import { defineRoute } from "../http/define_route.ts";
 import { refusal } from "../http/errors.ts";
 import { idempotencyHeader } from "../http/idempotency.ts";
 import { jsonWithArray } from "../http/json_bytes.ts";
-import { JSON_HEADERS, REPLAYED, type Response } from "../http/response.ts";
+import { JSON_HEADERS, REPLAYED_HEADER, type Response } from "../http/response.ts";
 import {
   IDEMPOTENCY_ERRORS,
   json,
@@ -97,7 +97,7 @@ async function transactionResponse(
   const headers = {
     ...JSON_HEADERS,
     "Keva-Revision": String(revision),
-    ...replayed === true && { [REPLAYED]: "true" },
+    ...replayed === true && { [REPLAYED_HEADER]: "true" },
   };
   return { status: 200, headers, body };
 }

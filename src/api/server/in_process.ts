@@ -8,7 +8,7 @@
 
 import { type Log, utf8 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
-import type { Hold } from "../http/context.ts";
+import type { RequestDelay } from "../http/context.ts";
 import { HttpCounters } from "../http/counters.ts";
 import type { Response as Answer, ResponseStream } from "../http/response.ts";
 import { Router } from "../http/router.ts";
@@ -19,12 +19,16 @@ export type InProcessFetch = (
   init?: RequestInit,
 ) => Promise<Response>;
 
-type InProcessOptions = { readonly service: Service; readonly log: Log; readonly hold?: Hold };
+type InProcessOptions = {
+  readonly service: Service;
+  readonly log: Log;
+  readonly hold?: RequestDelay;
+};
 
 export class InProcessHttp {
   readonly #router: Router;
   readonly #streams = new Set<ResponseStream>();
-  readonly #hold: Hold | undefined;
+  readonly #hold: RequestDelay | undefined;
   #closed = false;
 
   constructor({ service, log, hold }: InProcessOptions) {

@@ -11,7 +11,7 @@ import { type HttpError, refusal } from "../http/errors.ts";
 import { httpLimits } from "../http/limits.ts";
 import type { Request } from "../http/request.ts";
 import { problemResponse, type Response, textResponse } from "../http/response.ts";
-import { REST, splitTarget } from "../http/target.ts";
+import { KEY_PLACEHOLDER, splitTarget } from "../http/target.ts";
 import { endpoints, specialPaths } from "./endpoints.ts";
 import { type HttpOptions, type HttpServer, serveConnections } from "./server.ts";
 
@@ -44,7 +44,9 @@ function answer(request: Request): Response {
 function problem(request: Request, error: HttpError): Response {
   const wanted = splitTarget(request.target).path;
   const endpoint = endpoints.find(({ path }) =>
-    path.endsWith(REST) ? wanted.startsWith(path.slice(0, -REST.length)) : wanted === path
+    path.endsWith(KEY_PLACEHOLDER)
+      ? wanted.startsWith(path.slice(0, -KEY_PLACEHOLDER.length))
+      : wanted === path
   );
   return endpoint?.problem?.(error, request) ?? problemResponse(error);
 }

@@ -19,7 +19,7 @@ import { redirectToPage } from "../page/files.ts";
 import { policyRoutes } from "../rest/policy_routes.ts";
 import { requestRoute } from "../rest/request_route.ts";
 import { jsonResponse, type Response, textResponse } from "../http/response.ts";
-import { json, type Route, success, TEXT } from "../http/route.ts";
+import { json, type Route, success, TEXT_CONTENT } from "../http/route.ts";
 import { tokenRoutes } from "../rest/token_routes.ts";
 import { transactRoute } from "../rest/txn_route.ts";
 import { watchRoute } from "../rest/watch_route.ts";
@@ -59,8 +59,8 @@ export const routes: readonly Route[] = [
     permission: "public",
     handle: describe,
     responses: {
-      ...success("The routes.", TEXT),
-      302: { description: "For browsers: the web page is at ui/.", content: TEXT },
+      ...success("The routes.", TEXT_CONTENT),
+      302: { description: "For browsers: the web page is at ui/.", content: TEXT_CONTENT },
     },
     errors: [],
   },

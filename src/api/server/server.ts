@@ -15,11 +15,11 @@ import { Http2Budget } from "../http/http2_budget.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 import { BodyMemory } from "../http/body_memory.ts";
 import { ServerConnection } from "../http1/connection.ts";
-import type { Hold, Routing, ServerContext } from "../http/context.ts";
+import type { RequestDelay, Routing, ServerContext } from "../http/context.ts";
 import { HttpCounters, type TlsCounters } from "../http/counters.ts";
 import { Hosts } from "../http/hosts.ts";
 import { type HttpLimits, httpLimits, type SpecialPaths } from "../http/limits.ts";
-import { closing, problemResponse } from "../http/response.ts";
+import { problemResponse, withClose } from "../http/response.ts";
 import { DateHeader } from "../http/date_header.ts";
 import { Router } from "../http/router.ts";
 
@@ -43,7 +43,7 @@ export type HttpOptions = {
   readonly hosts: readonly string[];
   /** Whether responses have a Date header. RFC 9110 requires it from servers with a clock. */
   readonly dated?: boolean;
-  readonly hold?: Hold;
+  readonly hold?: RequestDelay;
 };
 
 export type HttpServer = {
@@ -227,7 +227,7 @@ class Connections {
     counters.refused++;
     if (this.#refused.size >= limits.refusedConnectionsMax) return connection.close();
     const refused = new ServerConnection(connection, this.#context);
-    const ended = refused.dismiss(closing(problemResponse(refusalOf(reason, limits))));
+    const ended = refused.dismiss(withClose(problemResponse(refusalOf(reason, limits))));
     this.#track(this.#refused, refused, ended);
   }
 

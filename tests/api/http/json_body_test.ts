@@ -1,7 +1,7 @@
 /** Bodies in JSON: what is parsed, and what is refused before it costs anything. */
 
 import assert from "node:assert/strict";
-import { jsonBody } from "../../../src/api/http/json_body.ts";
+import { parseJsonBody } from "../../../src/api/http/json_body.ts";
 import { limits, utf8 } from "../../../src/base/mod.ts";
 import { fc } from "../../support/property.ts";
 
@@ -13,7 +13,7 @@ async function parsed(
   body: Uint8Array | string,
   pause = () => Promise.resolve(),
 ): Promise<unknown> {
-  const result = await jsonBody(typeof body === "string" ? utf8(body) : body, { pause });
+  const result = await parseJsonBody(typeof body === "string" ? utf8(body) : body, { pause });
   return result.ok ? result.value : result.error;
 }
 

@@ -1,7 +1,7 @@
 /** Encoding of responses, and that stored data cannot add headers. */
 
 import assert from "node:assert/strict";
-import { entityTag, namesRevision, writeConditions } from "../../../src/api/rest/conditions.ts";
+import { entityTag, matchesRevision, writeConditions } from "../../../src/api/rest/conditions.ts";
 import type { Request } from "../../../src/api/http/request.ts";
 import { problemResponse, type Response, textResponse } from "../../../src/api/http/response.ts";
 import { type Framing, ResponseWriter } from "../../../src/api/http1/response_writer.ts";
@@ -131,12 +131,12 @@ Deno.test("writeConditions() accepts one revision or *, and refuses everything e
 
 Deno.test("namesRevision() compares lists, with weak ETags only if they are allowed", () => {
   assert.equal(entityTag(7), '"7"');
-  assert.ok(namesRevision('"7"', 7, false));
-  assert.ok(namesRevision("*", 7, false));
-  assert.ok(namesRevision('"1" , "7"', 7, false));
-  assert.ok(namesRevision('W/"7"', 7, true));
-  assert.equal(namesRevision('W/"7"', 7, false), false);
+  assert.ok(matchesRevision('"7"', 7, false));
+  assert.ok(matchesRevision("*", 7, false));
+  assert.ok(matchesRevision('"1" , "7"', 7, false));
+  assert.ok(matchesRevision('W/"7"', 7, true));
+  assert.equal(matchesRevision('W/"7"', 7, false), false);
   for (const list of ["", "7", '"77"', '"8"', 'w/"7"', '"7']) {
-    assert.equal(namesRevision(list, 7, true), false, list);
+    assert.equal(matchesRevision(list, 7, true), false, list);
   }
 });

@@ -1,6 +1,6 @@
 /** Limits how many streams of a connection are active at a time. The others wait in order. */
 
-export class Turns<T> {
+export class ConcurrencyLimit<T> {
   readonly #countMax: number;
   readonly #start: (one: T) => void;
   readonly #active = new Set<T>();
