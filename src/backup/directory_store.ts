@@ -15,10 +15,10 @@ import {
   discardAfterError,
   type StoredFile,
   StoreError,
+  TEMP_SUFFIX,
   type UnverifiedFile,
 } from "./store.ts";
 
-const TEMPORARY = ".tmp";
 const READ_BYTES = 1024 * 1024;
 /** The program that writes into a pipe may take its time. */
 const PIPE_TIMEOUT_MS = 24 * 3_600_000;
@@ -43,7 +43,7 @@ export class DirectoryStore implements BackupStore {
   /** Creates a file and removes it, because permissions do not say everything. */
   async check(): Promise<void> {
     await this.list();
-    const path = `${this.#prefix}keva-check${TEMPORARY}`;
+    const path = `${this.#prefix}keva-check${TEMP_SUFFIX}`;
     await guard(`cannot write into the directory ${this.location}`, async () => {
       await this.#files.remove(path);
       await (await this.#files.open(path, "create")).close();
@@ -61,11 +61,15 @@ export class DirectoryStore implements BackupStore {
 
   async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
     const path = this.#prefix + name;
-    const temporary = path + TEMPORARY;
+    const temporary = path + TEMP_SUFFIX;
     const what = `cannot write ${path}`;
     await guard(what, async () => {
       await this.#checkAbsent(path);
-      await this.#checkNoUnfinished(temporary);
+      if (!await this.#files.exists(temporary)) return;
+      throw new StoreError(
+        `${printableText(temporary)} exists: another process writes this backup, or one was ` +
+          "killed; in that case remove the file",
+      );
     });
     /** Where the new file is, or may be after a call that hangs. */
     let written: string | undefined;
@@ -126,14 +130,6 @@ export class DirectoryStore implements BackupStore {
   async #checkAbsent(path: string): Promise<void> {
     if (!await this.#files.exists(path)) return;
     throw new StoreError(`${printableText(path)} exists already, and a backup replaces no file`);
-  }
-
-  async #checkNoUnfinished(path: string): Promise<void> {
-    if (!await this.#files.exists(path)) return;
-    throw new StoreError(
-      `${printableText(path)} exists: another process writes this backup, or one was killed; in ` +
-        "that case remove the file",
-    );
   }
 }
 

@@ -95,15 +95,19 @@ export function checkRevision(
 }
 
 /** The names of all files in `store`. */
-export async function listFiles(store: BackupStore): Promise<Result<string[], string>> {
-  const names = await catchStoreErrors(async () => ok(await store.list()));
-  return names.ok ? names : err(names.error.reason);
+export function listFiles(store: BackupStore): Promise<Result<string[], string>> {
+  return tryStore(() => store.list());
 }
 
-/** Fails if it is certain that nothing can be stored there. */
-export async function checkStore(store: BackupStore): Promise<Result<void, string>> {
-  const checked = await catchStoreErrors(async () => ok(await store.check()));
-  return checked.ok ? checked : err(checked.error.reason);
+/** Fails if it is certain that the store cannot be written to. */
+export function checkStore(store: BackupStore): Promise<Result<void, string>> {
+  return tryStore(() => store.check());
+}
+
+/** Runs calls of a store, and returns the message of a {@link StoreError} instead of throwing. */
+export async function tryStore<T>(run: () => Promise<T>): Promise<Result<T, string>> {
+  const result = await catchStoreErrors(async () => ok(await run()));
+  return result.ok ? result : err(result.error.reason);
 }
 
 export function pathInStore({ location }: BackupStore, name: string): string {

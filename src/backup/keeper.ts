@@ -10,11 +10,12 @@ import {
   listFiles,
   type LoadOptions,
   pathInStore,
+  tryStore,
 } from "./file.ts";
 import { type BackupName, backupName, clusterInName, parseBackupName } from "./name.ts";
 import { expiredBackups, type RetentionPeriods } from "./retention.ts";
 import { saveBackup } from "./save.ts";
-import { type BackupStore, StoreError } from "./store.ts";
+import { type BackupStore, TEMP_SUFFIX } from "./store.ts";
 
 /** What `keva.toml` says about scheduled backups. */
 export type BackupPlan = {
@@ -42,7 +43,6 @@ export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
   readonly path: string;
 };
 
-const TEMPORARY = ".tmp";
 /** No backup takes so long that its unfinished file has this age. */
 const ABANDONED_MS = 24 * 3_600_000;
 
@@ -105,13 +105,10 @@ export class BackupKeeper {
     const expired = await expiredBackups(own.value, { keep, nowMs, doubtfulSince, isValid });
     if (!expired.ok) return expired;
     const all = [...expired.value, ...names.value.filter((name) => this.#isAbandoned(name, nowMs))];
-    try {
+    return await tryStore(async () => {
       for (const name of all) await store.remove(name);
-    } catch (error) {
-      if (error instanceof StoreError) return err(error.message);
-      throw error;
-    }
-    return ok(all.length);
+      return all.length;
+    });
   }
 
   /** Files with the shared id are read only when they are old enough to be deleted. */
@@ -143,10 +140,7 @@ export class BackupKeeper {
     this.#hasReportedOthers = true;
     log.warn(
       "backups of another or an unknown owner are kept; delete them when nobody needs them",
-      {
-        count: files.length,
-        example: pathInStore(store, files[0] as string),
-      },
+      { count: files.length, example: pathInStore(store, files[0] as string) },
     );
   }
 
@@ -179,8 +173,8 @@ export class BackupKeeper {
 
   /** Whether it is the unfinished file of a process that was killed. */
   #isAbandoned(name: string, nowMs: number): boolean {
-    const file = name.slice(0, -TEMPORARY.length);
-    if (!name.endsWith(TEMPORARY) || !this.hasOwnName(file)) return false;
+    const file = name.slice(0, -TEMP_SUFFIX.length);
+    if (!name.endsWith(TEMP_SUFFIX) || !this.hasOwnName(file)) return false;
     return nowMs - (parseBackupName(file) as BackupName).atMs > ABANDONED_MS;
   }
 }

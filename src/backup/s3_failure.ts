@@ -3,11 +3,7 @@
 import { printableText } from "../base/mod.ts";
 import { StoreError } from "./store.ts";
 
-type Traits = {
-  readonly code?: string;
-  readonly isTransient?: boolean;
-  readonly isInDoubt?: boolean;
-};
+type Traits = Partial<Pick<S3Failure, "code" | "isTransient" | "isInDoubt">>;
 
 export class S3Failure extends StoreError {
   /** The error code of the store. Empty if it has not given one. */

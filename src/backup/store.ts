@@ -2,6 +2,8 @@
 
 /** The time for removing an unfinished file. It is short enough for a node that stops, and for the 10 seconds that Docker waits. */
 export const CLEANUP_MS = 3_000;
+/** Ends the name of a file in a directory until the file is accepted. */
+export const TEMP_SUFFIX = ".tmp";
 
 /** Every method rejects with {@link StoreError} only. */
 export interface BackupStore {

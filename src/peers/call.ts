@@ -6,18 +6,9 @@
  * which this folder does not decode.
  */
 
-import {
-  ByteWriter,
-  err,
-  type Hash,
-  hex,
-  limits,
-  ok,
-  type PublicKeyBytes,
-  type Result,
-} from "../base/mod.ts";
+import { err, hex, limits, ok, type PublicKeyBytes, type Result } from "../base/mod.ts";
 import type { Member } from "../raft/mod.ts";
-import { writeFrame } from "./frame.ts";
+import { encodeFrame } from "./frame.ts";
 import {
   checkGreeting,
   decodeAnswer,
@@ -69,7 +60,7 @@ export async function call(
   });
   const answer = !welcome.ok ? welcome : await stream.withDeadline(async () => {
     const body = typeof request === "function" ? request(welcome.value.levels.max) : request;
-    await stream.write(bodyFrame(ports.hash, body));
+    await stream.write(encodeFrame(ports.hash, BODY, body));
     return await receive(stream, welcome.value, dialed);
   }, limits.callTimeoutMs);
   dialed.connection.close();
@@ -104,7 +95,7 @@ export async function serveCall(
     stream.raiseLimit(limits.callBytesMax);
     const request = await receive(stream, greeting, incoming);
     if (!request.ok) return request;
-    await stream.write(bodyFrame(ports.hash, await answer(request.value)));
+    await stream.write(encodeFrame(ports.hash, BODY, await answer(request.value)));
     await stream.next(); // the caller closes first, so that the answer is not cut off
     return ok();
   }, limits.callTimeoutMs);
@@ -136,10 +127,4 @@ async function receive(
   if (kind !== BODY) return err("unexpected frame");
   const { host } = connection.remote;
   return ok({ id: from, directory: hex(directory), cluster: hex(cluster), key, host, body });
-}
-
-function bodyFrame(hash: Hash, bytes: Uint8Array): Uint8Array {
-  const writer = new ByteWriter();
-  writeFrame(writer, hash, BODY, (body) => body.raw(bytes));
-  return writer.finish();
 }

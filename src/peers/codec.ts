@@ -41,6 +41,8 @@ const RAFT_KINDS = {
   readReply: 18,
   timeoutNow: 19,
 } as const;
+const RAFT_KIND_LIST = Object.values(RAFT_KINDS);
+type RaftKind = typeof RAFT_KIND_LIST[number];
 
 const KINDS = {
   forward: 30,
@@ -131,76 +133,37 @@ function writeRaft(body: ByteWriter, message: Exclude<Message, { kind: "install"
   }
 }
 
-function readRaft(kind: number, reader: ByteReader, ends: LinkEnds): Message | null {
-  const { from, to } = ends;
-  const term = () => reader.u64();
+function readRaft(kind: RaftKind, reader: ByteReader, { from, to }: LinkEnds): Message {
+  const term = reader.u64();
   switch (kind) {
-    case RAFT_KINDS.voteRequest:
-      return {
-        kind: "voteRequest",
-        from,
-        to,
-        term: term(),
-        pre: reader.flag(),
-        transfer: reader.flag(),
-        last: readPosition(reader),
-      };
+    case RAFT_KINDS.voteRequest: {
+      const [pre, transfer] = [reader.flag(), reader.flag()];
+      return { kind: "voteRequest", from, to, term, pre, transfer, last: readPosition(reader) };
+    }
     case RAFT_KINDS.voteReply:
-      return {
-        kind: "voteReply",
-        from,
-        to,
-        term: term(),
-        pre: reader.flag(),
-        granted: reader.flag(),
-      };
-    case RAFT_KINDS.append:
-      return {
-        kind: "append",
-        from,
-        to,
-        term: term(),
-        previous: readPosition(reader),
-        commit: reader.u64(),
-        entries: readMany(reader, readEntry),
-      };
+      return { kind: "voteReply", from, to, term, pre: reader.flag(), granted: reader.flag() };
+    case RAFT_KINDS.append: {
+      const previous = readPosition(reader);
+      const commit = reader.u64();
+      const entries = readMany(reader, readEntry);
+      return { kind: "append", from, to, term, previous, commit, entries };
+    }
     case RAFT_KINDS.accepted:
-      return { kind: "accepted", from, to, term: term(), matched: reader.u64() };
-    case RAFT_KINDS.rejected:
-      return {
-        kind: "rejected",
-        from,
-        to,
-        term: term(),
-        previous: reader.u64(),
-        hint: readPosition(reader),
-      };
+      return { kind: "accepted", from, to, term, matched: reader.u64() };
+    case RAFT_KINDS.rejected: {
+      const previous = reader.u64();
+      return { kind: "rejected", from, to, term, previous, hint: readPosition(reader) };
+    }
     case RAFT_KINDS.heartbeat:
-      return {
-        kind: "heartbeat",
-        from,
-        to,
-        term: term(),
-        commit: reader.u64(),
-        round: reader.u64(),
-      };
+      return { kind: "heartbeat", from, to, term, commit: reader.u64(), round: reader.u64() };
     case RAFT_KINDS.heartbeatResponse:
-      return { kind: "heartbeatResponse", from, to, term: term(), round: reader.u64() };
+      return { kind: "heartbeatResponse", from, to, term, round: reader.u64() };
     case RAFT_KINDS.readRequest:
-      return { kind: "readRequest", from, to, term: term(), attempt: reader.u64() };
+      return { kind: "readRequest", from, to, term, attempt: reader.u64() };
     case RAFT_KINDS.readReply:
-      return {
-        kind: "readReply",
-        from,
-        to,
-        term: term(),
-        attempt: reader.u64(),
-        index: reader.u64(),
-      };
+      return { kind: "readReply", from, to, term, attempt: reader.u64(), index: reader.u64() };
     case RAFT_KINDS.timeoutNow:
-      return { kind: "timeoutNow", from, to, term: term() };
-    default:
-      return null;
+      return { kind: "timeoutNow", from, to, term };
   }
 }
 
@@ -246,8 +209,8 @@ function writeOther(body: ByteWriter, message: Exclude<PeerMessage, { kind: "raf
 }
 
 function readMessage(kind: number, reader: ByteReader, ends: LinkEnds): PeerMessage {
-  const message = readRaft(kind, reader, ends);
-  if (message !== null) return { kind: "raft", message };
+  const raftKind = RAFT_KIND_LIST.find((one) => one === kind);
+  if (raftKind !== undefined) return { kind: "raft", message: readRaft(raftKind, reader, ends) };
   switch (kind) {
     case KINDS.forward:
       return {

@@ -29,7 +29,7 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { type Frame, writeFrame } from "./frame.ts";
+import { encodeFrame, type Frame } from "./frame.ts";
 
 const MAGIC = utf8("KEVA");
 const ID_BYTES = 16;
@@ -57,16 +57,8 @@ export type SelfIdentity = {
   readonly levels: Levels;
 };
 
-export type Greeting = {
-  readonly levels: Levels;
-  readonly cluster: Uint8Array;
-  readonly from: NodeId;
-  readonly to: NodeId;
-  readonly directory: Uint8Array;
-  readonly boot: number;
-  /** Absent below level 3. */
-  readonly process?: number;
-};
+/** The identity that another node has sent. It has no `process` below level 3. */
+export type Greeting = Omit<SelfIdentity, "id"> & { readonly from: NodeId; readonly to: NodeId };
 
 export function encodeHello(hash: Hash, self: SelfIdentity, to: NodeId): Uint8Array {
   return encodeGreeting(hash, HELLO, self, to);
@@ -85,9 +77,7 @@ export function encodeWelcome(hash: Hash, self: SelfIdentity, to: NodeId): Uint8
 }
 
 export function encodeRefusal(hash: Hash, reason: string): Uint8Array {
-  const writer = new ByteWriter();
-  writeFrame(writer, hash, REFUSAL, (body) => body.text(reason));
-  return writer.finish();
+  return encodeFrame(hash, REFUSAL, new ByteWriter().text(reason).finish());
 }
 
 /** Decodes the first frame from a dialer. */
@@ -164,13 +154,10 @@ export function printableNodeId(id: NodeId): string {
 
 function encodeGreeting(hash: Hash, kind: number, self: SelfIdentity, to: NodeId): Uint8Array {
   assert(self.cluster.length === ID_BYTES && self.directory.length === ID_BYTES, "ids of 16 bytes");
-  const writer = new ByteWriter();
-  writeFrame(writer, hash, kind, (body) => {
-    body.raw(MAGIC).u16(self.levels.min).u16(self.levels.max).raw(self.cluster);
-    body.text(self.id).text(to).raw(self.directory).u64(self.boot);
-    if (self.levels.min >= PROCESS_LEVEL) body.u32(self.process ?? 0);
-  });
-  return writer.finish();
+  const body = new ByteWriter().raw(MAGIC).u16(self.levels.min).u16(self.levels.max);
+  body.raw(self.cluster).text(self.id).text(to).raw(self.directory).u64(self.boot);
+  if (self.levels.min >= PROCESS_LEVEL) body.u32(self.process ?? 0);
+  return encodeFrame(hash, kind, body.finish());
 }
 
 function readGreeting(reader: ByteReader): Greeting {

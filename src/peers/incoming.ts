@@ -251,12 +251,7 @@ export class IncomingLinks {
       identities.admit(greeting);
     if (reason !== null) {
       const fields = { peer: greeting.from, reason };
-      this.#logSometimes(
-        "error",
-        `identity ${greeting.from}`,
-        "identity refused",
-        fields,
-      );
+      this.#logSometimes("error", `identity ${greeting.from}`, "identity refused", fields);
     }
     return reason;
   }

@@ -279,8 +279,8 @@ export class Links {
 
   /** What a peer says that has seen another copy of this node's data directory run; else null. */
   get copyRefusal(): string | null {
-    for (const [peer, { refusal }] of this.#outgoing) {
-      if (refusal !== null && isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
+    for (const [peer, refusal] of this.refusals) {
+      if (isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
     }
     return null;
   }

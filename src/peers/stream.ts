@@ -73,7 +73,7 @@ export class FrameStream {
     try {
       const space = this.#reader.space().subarray(0, limits.turnBytesMax);
       const count = await this.#connection.read(space);
-      if (count === null) return err(CLOSED);
+      if (count === null) return err("closed by the other side");
       this.#reader.filled(count);
       this.#bytesRead += count;
       return ok(count);
@@ -109,8 +109,6 @@ export class FrameStream {
     return late ? err("the handshake took too long") : result;
   }
 }
-
-const CLOSED = "closed by the other side";
 
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -35,7 +35,7 @@ export type PeerConnection = {
 };
 
 export interface Transport {
-  listen(address: Address, arrivals: ListenHandlers): Promise<Listener>;
+  listen(address: Address, handlers: ListenHandlers): Promise<Listener>;
   /** Connects to `address`, where one of `peers` is expected. */
   dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<PeerConnection>;
   /** Why a peer with `key` cannot be `id`; null when it can. */
@@ -90,13 +90,9 @@ export class KeyedTransport implements Transport {
     return this.#authorised;
   }
 
-  async listen(address: Address, arrivals: ListenHandlers): Promise<Listener> {
-    const listener = await this.#endpoint.listen(address, {
-      trusted: this.#trusted(),
-      ...arrivals,
-    });
-    this.#listener = listener;
-    return listener;
+  async listen(address: Address, handlers: ListenHandlers): Promise<Listener> {
+    const options = { trusted: this.#trusted(), ...handlers };
+    return this.#listener = await this.#endpoint.listen(address, options);
   }
 
   /** Tries all keys of the peers, the last one first, because new keys are added at the end. */

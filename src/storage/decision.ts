@@ -310,7 +310,7 @@ export const END_TABLE: readonly DecisionRow<EndConditions, "accept" | "refuse">
 
 export type SnapshotConditions = {
   /** The snapshot that the log refers to. `none`: the log starts at its beginning, which needs no file. */
-  marked: "none" | "valid" | "missing" | "damaged";
+  referenced: "none" | "valid" | "missing" | "damaged";
   /** No entry between the snapshot reference and the oldest one is missing. */
   logReaches: boolean;
   /**
@@ -325,26 +325,26 @@ export const SNAPSHOT_TABLE: readonly DecisionRow<
 >[] = [
   {
     id: "N1",
-    when: { marked: ["none", "valid"], logReaches: [true] },
+    when: { referenced: ["none", "valid"], logReaches: [true] },
     action: "start",
     reason: "snapshot and log fit together",
   },
   {
     id: "N2",
-    when: { marked: ["missing", "damaged"], fallback: [true], logReaches: [true] },
+    when: { referenced: ["missing", "damaged"], fallback: [true], logReaches: [true] },
     action: "fallBack",
     reason: "the newest snapshot cannot be read; an older one and the log replace it",
   },
   {
     id: "N3",
-    when: { marked: ["missing"], fallback: [false], logReaches: [true] },
+    when: { referenced: ["missing"], fallback: [false], logReaches: [true] },
     action: "refuse",
     code: "missing",
     reason: "the snapshot is missing, and no older one with a complete log replaces it",
   },
   {
     id: "N4",
-    when: { marked: ["damaged"], fallback: [false], logReaches: [true] },
+    when: { referenced: ["damaged"], fallback: [false], logReaches: [true] },
     action: "refuse",
     code: "corrupt",
     reason: "the snapshot is damaged, and no older one with a complete log replaces it",

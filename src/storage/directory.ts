@@ -18,13 +18,7 @@ import type { Index, RecoveredLog } from "../raft/mod.ts";
 import { decide, DIRECTORY_TABLE, type DirectoryConditions } from "./decision.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import { frameBytes } from "./frame.ts";
-import {
-  clusterIdOf,
-  identityBytes,
-  identityPath,
-  readIdentity,
-  renewIdentity,
-} from "./identity.ts";
+import { clusterIdOf, identityBytes, identityPath, readIdentity } from "./identity.ts";
 import {
   emptyLog,
   initialise,
@@ -37,20 +31,20 @@ import {
 import { joinedFile } from "./joining.ts";
 import { RepairableFile } from "./repairable_file.ts";
 import { checkNotHalted, writeMarkerFile } from "./marker_files.ts";
-import {
-  type Decision,
-  type FoundLog,
-  type FoundState,
-  loadContent,
-  segmentSequences,
-} from "./recovery.ts";
+import { type FoundLog, loadContent, segmentSequences } from "./recovery.ts";
 import { makeReserve } from "./reserve.ts";
 import { DirectoryScrub } from "./scrub.ts";
-import { compareOwner, recordsSeed, segmentName, TEMP_SUFFIX, writeDurably } from "./segment.ts";
-import type { SnapshotFiles } from "./snapshots.ts";
+import {
+  compareOwner,
+  recordsSeed,
+  rewriteSmallFile,
+  segmentName,
+  TEMP_SUFFIX,
+  writeDurably,
+} from "./segment.ts";
 import { SyncedEndWriter } from "./synced_end.ts";
 import type { DataDirectory, Identity, OpenOptions } from "./types.ts";
-import { SegmentedWal, type WalOptions } from "./wal.ts";
+import { SegmentedWal, type WalOptions, type WalStart } from "./wal.ts";
 import { withDetail } from "./walk.ts";
 
 /** Locks, checks and recovers the data directory at `path`. Creates it if it does not exist. */
@@ -131,11 +125,11 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
     // The node would found a cluster of its own.
-    if (options.disk.exists(joiningPath(options.path))) {
-      return err(storageError("joining", options.path, "this node has not joined its cluster yet"));
+    if (disk.exists(joiningPath(path))) {
+      return err(storageError("joining", path, "this node has not joined its cluster yet"));
     }
     const { bootstrap } = options;
-    if (typeof bootstrap === "string") return err(storageError("missing", options.path, bootstrap));
+    if (typeof bootstrap === "string") return err(storageError("missing", path, bootstrap));
     if (["synced", "members"].some((name) => disk.exists(`${path}/${name}`))) {
       const reason = "it has been in use, but its identity and its log are gone";
       options.log.warn("data directory starts empty", { path, reason });
@@ -145,7 +139,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   }
   const mayRun = checkNotHalted(options);
   if (!mayRun.ok) return mayRun;
-  const before = readIdentity(options.disk, options.hash, identityPath(options.path));
+  const before = readIdentity(disk, options.hash, identityPath(path));
   if (!before.ok) return before;
   assert(before.value !== undefined, "an initialised directory has an identity");
   return await recover(options, before.value);
@@ -215,18 +209,64 @@ async function recover(
   options: LockedOptions,
   before: Identity,
 ): Promise<Result<Opened, StorageError>> {
+  const { disk, hash, clock, path, settings, events, onDisplaced } = options;
   const found = await loadContent(options, before);
   if (!found.ok) return found;
-  const { log, state } = found.value;
+  const { log, state, snapshots } = found.value;
   const identity = { ...before, boot: before.boot + 1 };
-  const settled = await tryDiskAsync(async () => {
+  // No closure here may use `log` or `state`, or all recovered entries would stay in memory.
+  const settled = await prepareWriting(options, log, identity);
+  if (!settled.ok) return settled;
+  for (const { row, path, offset, reason } of [...log.decisions, ...state.decisions]) {
+    options.log.warn("recovery decision", { row, path, offset, reason });
+  }
+  const directory = hex(identity.directory);
+  options.log.info("data directory open", { path, directory, boot: identity.boot });
+
+  snapshots.startFrom(state.snapshot);
+  const wal = new SegmentedWal(
+    { disk, hash, clock, path: `${path}/wal`, identity, settings, events, onDisplaced },
+    {
+      ...settled.value,
+      segments: log.segments,
+      end: log.end,
+      roomEnd: log.fileBytes,
+      shape: state.shape,
+      newSegment: log.cut !== undefined || state.fellBack,
+    },
+  );
+  const seed = recordsSeed(hash, identity.directory);
+  let recovered: RecoveredLog | null = state.recovered;
+  return ok({
+    identity,
+    get recovered() {
+      assert(recovered !== null, "the recovered state is not read after forgetRecovered()");
+      return recovered;
+    },
+    forgetRecovered() {
+      recovered = null;
+    },
+    wal,
+    snapshots,
+    scrub: new DirectoryScrub({ disk, hash, path, seed, wal, snapshots }),
+    async retire(index: Index) {
+      const through = await wal.retire(index);
+      return wal.status().state === "failed" ? ok() : await snapshots.retire(through);
+    },
+  });
+}
+
+/** Returns the last segment, open for writing. */
+function prepareWriting(
+  options: OpenOptions,
+  log: FoundLog,
+  identity: Identity,
+): Promise<Result<Pick<WalStart, "file" | "hasReserve">, StorageError>> {
+  return tryDiskAsync(async () => {
     await settle(options, log, identity);
     const hasReserve = await makeReserve(options.disk, `${options.path}/wal`);
     return { hasReserve, file: options.disk.open(log.lastFrame.path, "write") };
   });
-  if (!settled.ok) return settled;
-  report(options, identity, [...log.decisions, ...state.decisions]);
-  return ok(assemble(options, { ...found.value, ...settled.value, identity }));
 }
 
 /**
@@ -254,87 +294,7 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
     await disk.syncDirectory(folderPath);
   }
   for (const file of [joiningPath(path), restoringPath(path)]) disk.remove(file);
-  await renewIdentity(disk, hash, path, identity);
-}
-
-function report(
-  options: OpenOptions,
-  identity: Identity,
-  decisions: readonly Decision[],
-): void {
-  const { log, path } = options;
-  for (const { row, path, offset, reason } of decisions) {
-    log.warn("recovery decision", { row, path, offset, reason });
-  }
-  log.info("data directory open", {
-    path,
-    directory: hex(identity.directory),
-    boot: identity.boot,
-  });
-}
-
-function assemble(
-  options: LockedOptions,
-  parts: {
-    log: FoundLog;
-    state: FoundState;
-    identity: Identity;
-    snapshots: SnapshotFiles;
-    hasReserve: boolean;
-    file: DiskFile;
-  },
-): Opened {
-  const { disk, hash, clock, path, settings, events, onDisplaced } = options;
-  const { log, state, identity, snapshots, hasReserve, file } = parts;
-  snapshots.startFrom(state.snapshot);
-  const level = identity.formatVersion;
-  const wal = new SegmentedWal(
-    {
-      disk,
-      hash,
-      clock,
-      path: `${path}/wal`,
-      owner: identity,
-      level,
-      settings,
-      events,
-      onDisplaced,
-    },
-    {
-      segments: log.segments,
-      file,
-      end: log.end,
-      roomEnd: log.fileBytes,
-      shape: state.shape,
-      hasReserve,
-      newSegment: log.cut !== undefined || state.fellBack,
-    },
-  );
-  let recovered: RecoveredLog | null = state.recovered;
-  return {
-    identity,
-    get recovered() {
-      assert(recovered !== null, "the recovered state is not read after forgetRecovered()");
-      return recovered;
-    },
-    forgetRecovered() {
-      recovered = null;
-    },
-    wal,
-    snapshots,
-    scrub: new DirectoryScrub({
-      disk,
-      hash,
-      path,
-      seed: recordsSeed(hash, identity.directory),
-      wal,
-      snapshots,
-    }),
-    async retire(index: Index) {
-      const through = await wal.retire(index);
-      return wal.status().state === "failed" ? ok() : await snapshots.retire(through);
-    },
-  };
+  await rewriteSmallFile(disk, identityPath(path), identityBytes(hash, identity));
 }
 
 const HAPPENED = "was deleted, moved or replaced while the node ran";

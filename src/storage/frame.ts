@@ -16,7 +16,8 @@ import { assert, ByteWriter, concat, crc32Of, type Hash, LEVELS, limits } from "
 
 export const HEADER_BYTES = 32;
 const SECTOR_BYTES = 512;
-const ALIGNMENT = 8;
+/** Frames start at multiples of this many bytes. */
+export const ALIGNMENT = 8;
 /** "KEVA". */
 const MAGIC = 0x4156454b;
 /** The header has 16 bits for `zeros`, which must be able to count every sector. */

@@ -15,7 +15,7 @@ import {
 } from "../base/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FrameWriter, parseFrame } from "./frame.ts";
-import { ID_BYTES, readOwner, rewriteSmallFile, writeDurably, writeOwner } from "./segment.ts";
+import { ID_BYTES, readOwner, writeOwner } from "./segment.ts";
 import type { Identity } from "./types.ts";
 
 const SEED = 0;
@@ -36,26 +36,6 @@ export function clusterIdOf(
   if (epoch.every((byte) => byte === 0)) return cluster;
   const both = new ByteWriter().raw(cluster).raw(epoch).finish();
   return hash.sha256(both).slice(0, ID_BYTES);
-}
-
-/** Writes the identity of the data directory `directory`. Throws DiskError. */
-export async function writeIdentity(
-  disk: Disk,
-  hash: Hash,
-  directory: string,
-  identity: Identity,
-): Promise<void> {
-  await writeDurably(disk, identityPath(directory), identityBytes(hash, identity));
-}
-
-/** Replaces an existing identity by one of the same format version, also on a full device. */
-export async function renewIdentity(
-  disk: Disk,
-  hash: Hash,
-  directory: string,
-  identity: Identity,
-): Promise<void> {
-  await rewriteSmallFile(disk, identityPath(directory), identityBytes(hash, identity));
 }
 
 export function identityBytes(hash: Hash, identity: Identity): Uint8Array {

@@ -7,7 +7,7 @@ import { type Disk, DiskError, type DiskLock, err, LEVELS, type Result } from ".
 import { LOG_START, type Membership } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FrameWriter } from "./frame.ts";
-import { clusterIdOf, EPOCH_LEVEL, NO_EPOCH, writeIdentity } from "./identity.ts";
+import { clusterIdOf, EPOCH_LEVEL, identityBytes, identityPath, NO_EPOCH } from "./identity.ts";
 import type { Checkpoint } from "./log_shape.ts";
 import { MARKER_FILES } from "./marker_files.ts";
 import { createSegment, ID_BYTES, writeDurably } from "./segment.ts";
@@ -72,10 +72,8 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
   }
   const directory = joined?.id ?? random.bytes(ID_BYTES);
   const owner = { cluster: clusterIdOf(options), node, directory };
-  const level = Math.max(
-    options.level ?? LEVELS.min,
-    epoch === NO_EPOCH ? LEVELS.min : EPOCH_LEVEL,
-  );
+  const levelMin = epoch === NO_EPOCH ? LEVELS.min : EPOCH_LEVEL;
+  const level = Math.max(options.level ?? levelMin, levelMin);
   const frame = new FrameWriter(hash, level);
   const segment = await createSegment(disk, frame, {
     walPath: `${path}/wal`,
@@ -87,7 +85,8 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
   // Otherwise a loss of power could remove the folders' names although the identity is durable.
   await disk.syncDirectory(path);
   await syncAncestors(disk, path);
-  await writeIdentity(disk, hash, path, { ...owner, epoch, boot: 0, formatVersion: level });
+  const identity = { ...owner, epoch, boot: 0, formatVersion: level };
+  await writeDurably(disk, identityPath(path), identityBytes(hash, identity));
 }
 
 /** The beginning of a cluster without data. */

@@ -17,7 +17,7 @@ import {
   utf8,
 } from "../base/mod.ts";
 import type { Entry, HardState, Membership, Position, SnapshotRef } from "../raft/mod.ts";
-import { describeStorageError, type StorageError, tryDisk } from "./errors.ts";
+import { describeStorageError, tryDisk } from "./errors.ts";
 import type { Frame } from "./frame.ts";
 import { identityPath, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
@@ -237,7 +237,9 @@ export function inspectDirectory(options: InspectOptions): void {
   const snapshots = `${path}/snapshots`;
   // File names are untrusted and could contain control sequences for the terminal.
   const printSafely = (line: string): void => print(printableText(line));
-  for (const name of listed(options, snapshots)) {
+  const names = tryDisk(() => disk.list(snapshots));
+  if (!names.ok) return print(describeStorageError(names.error));
+  for (const name of names.value) {
     inspectSnapshot({ ...options, path: `${snapshots}/${name}`, print: printSafely });
   }
 }
@@ -255,11 +257,4 @@ function inspectSegments(options: InspectOptions, owner: Owner | undefined): voi
     const path = `${walPath}/${segmentName(named)}`;
     after = inspectOne({ ...options, path }, { named, owner, after, newerSegments, synced });
   }
-}
-
-function listed(options: InspectOptions, path: string): string[] {
-  const names: Result<string[], StorageError> = tryDisk(() => options.disk.list(path));
-  if (names.ok) return names.value;
-  options.print(describeStorageError(names.error));
-  return [];
 }

@@ -18,7 +18,7 @@ import {
   syncAncestors,
 } from "./initialise.ts";
 import { RepairableFile } from "./repairable_file.ts";
-import { hasData } from "./restore.ts";
+import { checkUnused } from "./restore.ts";
 import { ID_BYTES, writeDurably } from "./segment.ts";
 
 /** The file that says with which invitation the node has joined. */
@@ -138,9 +138,8 @@ async function findId(
   if (earlier.ok && earlier.value.length === ID_BYTES) {
     return ok({ id: earlier.value, state: "interrupted" });
   }
-  const used = tryDisk(() => hasData(options));
-  if (!used.ok) return used;
-  if (used.value) return err(storageError("used", path, "there is data already"));
+  const unused = checkUnused(options);
+  if (!unused.ok) return unused;
   return await tryDiskAsync(async () => {
     const id = random.bytes(ID_BYTES);
     await writeDurably(disk, file, id);

@@ -113,11 +113,8 @@ export class LogShape {
   }
 
   #truncate(from: Index): Result<void, string> {
-    if (from <= this.#snapshotRef.position.index) {
-      return err(
-        `truncation from ${from} reaches the snapshot at ${this.#snapshotRef.position.index}`,
-      );
-    }
+    const { index } = this.#snapshotRef.position;
+    if (from <= index) return err(`truncation from ${from} reaches the snapshot at ${index}`);
     if (from > this.#lastIndex + 1) {
       return err(`truncation from ${from} of a log that ends at ${this.#lastIndex}`);
     }

@@ -8,7 +8,7 @@ import type { SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { type SnapshotHead, snapshotName } from "./snapshot_file.ts";
-import { SnapshotFileReader, verifyInTurns } from "./snapshot_reader.ts";
+import { verifyReceived } from "./snapshot_reader.ts";
 import type { SnapshotReceiver } from "./types.ts";
 
 export type MemoryReceiverOptions = {
@@ -41,14 +41,10 @@ export class MemorySnapshotReceiver implements SnapshotReceiver {
   }
 
   async finish(): Promise<Result<SnapshotHead, StorageError>> {
-    const { context: { hash, cluster, clock }, ref: { position } } = this.#options;
-    const expected = { hash, cluster, position, closed: () => {} };
-    const reader = SnapshotFileReader.open(this.#file, expected);
-    if (!reader.ok) return reader;
-    const result = await verifyInTurns(reader.value, clock);
-    if (!result.ok) return result;
-    this.#options.verified(this.#file);
-    return ok(reader.value.head);
+    const { context, ref, verified } = this.#options;
+    const head = await verifyReceived(this.#file, context, ref.position);
+    if (head.ok) verified(this.#file);
+    return head;
   }
 
   suspend(): void {}

@@ -21,18 +21,16 @@ import {
   type SnapshotConditions,
   type Verdict,
 } from "./decision.ts";
-import { addSeekPoint, type SeekPoint } from "./entry_reader.ts";
+import { addSeekPoint, type SeekPoint, type Segment } from "./entry_reader.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
 import { FRAME_BYTES_MAX } from "./frame.ts";
 import { LogShape } from "./log_shape.ts";
 import { Replay } from "./replay.ts";
 import { type Owner, segmentName, segmentSequence } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
-import { verifySnapshot } from "./snapshot_reader.ts";
 import { SnapshotFiles } from "./snapshots.ts";
 import { readSyncedEnd, type SyncedEnd } from "./synced_end.ts";
 import type { LoadStep, RecoveryLoader, SnapshotStore } from "./types.ts";
-import type { Segment } from "./wal.ts";
 import { type ChainEnd, type SegmentWalk, walkSegment, withDetail } from "./walk.ts";
 
 /** Where a data directory is, and what is needed to read it. */
@@ -284,37 +282,37 @@ export function recoverState(
   { path: snapshotsPath, isValid = false }: { path: string; isValid?: boolean },
 ): Result<FoundState, StorageError> {
   const { snapshotRef } = replay.shape;
-  const marked: Marked = isValid ? { state: "valid" } : checkMarked(snapshotRef, snapshots);
+  const file: ReferencedFile = isValid ? { state: "valid" } : checkFile(snapshotRef, snapshots);
   const logReaches = replay.reaches(snapshotRef.position.index);
-  const unusable = marked.state === "missing" || marked.state === "damaged";
+  const unusable = file.state === "missing" || file.state === "damaged";
   const older = logReaches && unusable ? findFallback(replay, snapshotRef, snapshots) : undefined;
   const row = decide(SNAPSHOT_TABLE, {
-    marked: marked.state,
+    referenced: file.state,
     logReaches,
     fallback: older !== undefined,
   });
   const path = `${snapshotsPath}/${snapshotName(snapshotRef.position)}`;
   if (row.action === "refuse") {
-    const { error } = marked;
+    const { error } = file;
     // A snapshot that this process cannot read need not be damaged, and has another remedy.
     if (logReaches && error && ["denied", "version", "io"].includes(error.code)) return err(error);
     const reason = withDetail(row.reason, error?.reason);
     return err(storageError(row.code ?? "corrupt", path, reason, error?.offset));
   }
   if (row.action === "start" || older === undefined) {
-    const snapshot = marked.state === "none" ? undefined : snapshotRef;
+    const snapshot = file.state === "none" ? undefined : snapshotRef;
     return ok({ ...startAt(replay, snapshotRef), snapshot, fellBack: false, decisions: [] });
   }
   const { index, term } = older.position;
-  const detail = `${marked.error?.reason}; starting from ${index}@${term}`;
+  const detail = `${file.error?.reason}; starting from ${index}@${term}`;
   const decisions = [decisionOf(path, row, { detail })];
   const snapshot = index === 0 ? undefined : older;
   return ok({ ...startAt(replay, older), snapshot, fellBack: true, decisions });
 }
 
-type Marked = { state: SnapshotConditions["marked"]; error?: StorageError };
+type ReferencedFile = { state: SnapshotConditions["referenced"]; error?: StorageError };
 
-function checkMarked(snapshotRef: SnapshotRef, snapshots: SnapshotFiles): Marked {
+function checkFile(snapshotRef: SnapshotRef, snapshots: SnapshotFiles): ReferencedFile {
   if (snapshotRef.position.index === 0) return { state: "none" };
   const checked = checkSnapshot(snapshotRef.position, snapshots);
   if (checked.ok) return { state: "valid" };
@@ -327,9 +325,10 @@ export function checkSnapshot(
 ): Result<SnapshotRef, StorageError> {
   const reader = snapshots.open(position);
   if (!reader.ok) return reader;
-  const verified = verifySnapshot(reader.value);
+  let block = reader.value.next();
+  while (block.ok && block.value !== undefined) block = reader.value.next();
   reader.value.close();
-  return verified.ok ? ok(reader.value.ref) : verified;
+  return block.ok ? ok(reader.value.ref) : block;
 }
 
 /** The newest older snapshot that is valid and from which the log is complete up to the snapshot reference. */

@@ -11,6 +11,7 @@ import {
   type NewSegment,
   segmentName,
   type SegmentPlan,
+  writeAndClose,
   writeSegmentHead,
 } from "./segment.ts";
 
@@ -27,12 +28,7 @@ export async function makeReserve(disk: Disk, walPath: string): Promise<boolean>
   try {
     const isNew = !disk.exists(path);
     const file = disk.open(path, isNew ? "create" : "write");
-    try {
-      file.writeAt(0, new Uint8Array(limits.walReserveBytes));
-      await file.sync();
-    } finally {
-      file.close();
-    }
+    await writeAndClose(file, new Uint8Array(limits.walReserveBytes));
     if (isNew) await disk.syncDirectory(walPath);
     return true;
   } catch (error) {
@@ -50,13 +46,7 @@ export async function useReserve(
 ): Promise<NewSegment> {
   writeSegmentHead(frame.begin(), head);
   const sealed = frame.seal({ kind: "segment", sequence, previous, offset: 0, seed: HEAD_SEED });
-  const reserve = disk.open(reservePath(walPath), "write");
-  try {
-    reserve.writeAt(0, sealed.bytes);
-    await reserve.sync();
-  } finally {
-    reserve.close();
-  }
+  await writeAndClose(disk.open(reservePath(walPath), "write"), sealed.bytes);
   const path = `${walPath}/${segmentName(sequence)}`;
   disk.rename(reservePath(walPath), path);
   await disk.syncDirectory(walPath);

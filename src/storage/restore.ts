@@ -20,7 +20,6 @@ import { segmentSequences } from "./recovery.ts";
 import { segmentName, TEMP_SUFFIX } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { SnapshotFiles } from "./snapshots.ts";
-import type { SnapshotWriter } from "./types.ts";
 
 type Place = Pick<InitialiseOptions, "disk" | "path">;
 
@@ -99,9 +98,7 @@ export function checkRestorable(
 export function checkUnused(place: Place): Result<void, StorageError> {
   const used = tryDisk(() => hasData(place));
   if (!used.ok) return used;
-  return used.value
-    ? err(storageError("used", place.path, "there is data already"))
-    : ok(undefined);
+  return used.value ? err(storageError("used", place.path, "there is data already")) : ok();
 }
 
 /**
@@ -123,7 +120,7 @@ function removeData({ disk, path }: Place): void {
   }
 }
 
-export function hasData({ disk, path }: Place): boolean {
+function hasData({ disk, path }: Place): boolean {
   return disk.exists(identityPath(path)) || segmentSequences(disk, `${path}/wal`).length > 0 ||
     disk.list(`${path}/snapshots`).some((name) => !name.endsWith(TEMP_SUFFIX));
 }
@@ -197,22 +194,15 @@ async function writeSnapshot<E>(
   const writer = snapshots.create(ref, level);
   if (!writer.ok) return writer;
   try {
-    return await copy(snapshotData, writer.value);
+    while (true) {
+      const block = await snapshotData.next();
+      if (!block.ok) return block;
+      if (block.value === undefined) return await writer.value.finish(snapshotData.digest);
+      const appended = await writer.value.append(block.value);
+      if (!appended.ok) return appended;
+    }
   } finally {
     writer.value.abort();
-  }
-}
-
-async function copy<E>(
-  snapshotData: RestoredState<E>["snapshotData"],
-  writer: SnapshotWriter,
-): Promise<Result<void, StorageError | E>> {
-  while (true) {
-    const block = await snapshotData.next();
-    if (!block.ok) return block;
-    if (block.value === undefined) return await writer.finish(snapshotData.digest);
-    const appended = await writer.append(block.value);
-    if (!appended.ok) return appended;
   }
 }
 

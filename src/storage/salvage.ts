@@ -4,17 +4,7 @@
  * may depend on the lost one. Nothing is changed.
  */
 
-import {
-  bytesEqual,
-  type Disk,
-  type DiskFile,
-  EMPTY,
-  err,
-  type Hash,
-  LEVELS,
-  ok,
-  type Result,
-} from "../base/mod.ts";
+import { bytesEqual, type DiskFile, EMPTY, err, LEVELS, ok, type Result } from "../base/mod.ts";
 import {
   type Entry,
   type Index,
@@ -25,7 +15,15 @@ import {
   type SnapshotRef,
 } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
-import { allZero, type Frame, frameBytes, HEADER_BYTES, parseFrame, parseHeader } from "./frame.ts";
+import {
+  ALIGNMENT,
+  allZero,
+  type Frame,
+  frameBytes,
+  HEADER_BYTES,
+  parseFrame,
+  parseHeader,
+} from "./frame.ts";
 import { identityPath, NO_EPOCH, readIdentity } from "./identity.ts";
 import { type LogRecord, readRecords } from "./records.ts";
 import {
@@ -111,17 +109,10 @@ export function salvageDirectory(place: DirectoryContext): Result<SalvagedDirect
   }
   const { start: snapshot, entries, isEndLost } = log;
   const knownThrough = Math.max(log.end, positions[0]?.index ?? 0);
-  return ok({
-    identity,
-    recovered: { hard: { term: log.last.term, vote: null, commit: 0 }, snapshot, entries },
-    snapshots,
-    salvage: {
-      hasIdentity: stored !== undefined,
-      knownThrough,
-      isEndLost,
-      ...partial && { partial },
-    },
-  });
+  const hard = { term: log.last.term, vote: null, commit: 0 };
+  const hasIdentity = stored !== undefined;
+  const salvage = { hasIdentity, knownThrough, isEndLost, ...partial && { partial } };
+  return ok({ identity, recovered: { hard, snapshot, entries }, snapshots, salvage });
 }
 
 const NOTHING = "neither a snapshot nor the beginning of the log can be read";
@@ -271,14 +262,13 @@ class ValidLog {
 const READ_BYTES = 1024 * 1024;
 /** A device fails to read whole pages of this size. */
 const PAGE_BYTES = 4096;
-const ALIGNMENT = 8;
 
 /**
  * Finds the valid frames of a damaged file, and yields null in place of what cannot be read. No buffer
  * is reused. `seed` is for the frames after the first one, whose seed is 0.
  */
 function* validFrames(
-  { disk, hash }: { readonly disk: Disk; readonly hash: Hash },
+  { disk, hash }: DirectoryContext,
   path: string,
   seed = 0,
 ): Generator<Frame | null, void, undefined> {

@@ -5,6 +5,7 @@
 
 import { type Disk, type DiskFile, type Hash, limits } from "../base/mod.ts";
 import type { Position } from "../raft/mod.ts";
+import type { Segment } from "./entry_reader.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { RepairableFile } from "./repairable_file.ts";
 import { segmentSequences } from "./recovery.ts";
@@ -14,7 +15,7 @@ import { segmentName } from "./segment.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import type { SnapshotFiles } from "./snapshots.ts";
 import type { FileDamage, RepairContext, Scrub, ScrubPause } from "./types.ts";
-import type { Segment, SegmentedWal } from "./wal.ts";
+import type { SegmentedWal } from "./wal.ts";
 
 export type ScrubOptions = {
   readonly disk: Disk;
@@ -146,13 +147,8 @@ export class DirectoryScrub implements Scrub {
     const { snapshots, path } = this.#options;
     const name = `${path}/snapshots/${snapshotName(position)}`;
     const fault = await this.#read(name, pause, async (reader, file) => {
-      const chain = {
-        firstSequence: 1,
-        endOffset: file.size(),
-        seed: 0,
-        lastKind: "trailer",
-      } as const;
-      const inFrames = await reader.frames(chain);
+      const frames = { firstSequence: 1, endOffset: file.size(), seed: 0 };
+      const inFrames = await reader.frames({ ...frames, lastKind: "trailer" });
       if (inFrames !== undefined) return inFrames;
       const opened = snapshots.open(position); // This checks its cluster and its position.
       return opened.ok ? void opened.value.close() : opened.error;

@@ -152,12 +152,16 @@ export async function rewriteSmallFile(disk: Disk, path: string, bytes: Uint8Arr
     if (!(error instanceof DiskError && error.code === "full")) throw error;
     disk.remove(`${path}${TEMP_SUFFIX}`);
     if (!disk.exists(path)) throw error;
-    const file = disk.open(path, "write");
-    try {
-      file.writeAt(0, bytes);
-      await file.sync();
-    } finally {
-      file.close();
-    }
+    await writeAndClose(disk.open(path, "write"), bytes);
+  }
+}
+
+/** Writes `bytes` at the start of the file, syncs the file and closes it. */
+export async function writeAndClose(file: DiskFile, bytes: Uint8Array): Promise<void> {
+  try {
+    file.writeAt(0, bytes);
+    await file.sync();
+  } finally {
+    file.close();
   }
 }

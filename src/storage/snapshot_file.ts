@@ -5,7 +5,6 @@
  */
 
 import {
-  bytesEqual,
   decode,
   type DiskFile,
   err,
@@ -293,15 +292,4 @@ export function digestAtEnd(end: Uint8Array, hash: Hash): string | undefined {
   if (parsed.state !== "valid" || parsed.frame.header.kind !== "trailer") return undefined;
   const trailer = decodeTrailer(parsed.frame.payload);
   return trailer.ok ? trailer.value.digest : undefined;
-}
-
-/** How the head differs from the expected snapshot. Undefined: it does not. */
-export function headFault(
-  head: SnapshotHead,
-  { cluster, position }: { cluster?: Uint8Array; position?: Position },
-): "otherCluster" | "otherPosition" | undefined {
-  if (cluster !== undefined && !bytesEqual(head.cluster, cluster)) return "otherCluster";
-  if (position === undefined) return undefined;
-  const { index, term } = head.ref.position;
-  return index === position.index && term === position.term ? undefined : "otherPosition";
 }

@@ -2,15 +2,11 @@
  * Reads a snapshot: as blocks for the state machine, or as raw bytes for a peer.
  */
 
-import { type Clock, type DiskFile, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
+import { bytesEqual, type DiskFile, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Position, SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk } from "./errors.ts";
-import {
-  headFault,
-  SnapshotDecoder,
-  type SnapshotHead,
-  type SnapshotPart,
-} from "./snapshot_file.ts";
+import type { SnapshotContext } from "./snapshot_context.ts";
+import { SnapshotDecoder, type SnapshotHead, type SnapshotPart } from "./snapshot_file.ts";
 import type { SnapshotReader } from "./types.ts";
 
 export class SnapshotFileReader implements SnapshotReader {
@@ -40,7 +36,7 @@ export class SnapshotFileReader implements SnapshotReader {
    */
   static open(
     file: DiskFile,
-    expected: { hash: Hash; closed: () => void } & Partial<Expected>,
+    expected: { hash: Hash; closed: () => void } & Expected,
   ): Result<SnapshotFileReader, StorageError> {
     const decoder = new SnapshotDecoder(file, expected.hash);
     const size = tryDisk(() => file.size());
@@ -87,53 +83,45 @@ export class SnapshotFileReader implements SnapshotReader {
   }
 }
 
-type Expected = { readonly cluster: Uint8Array; readonly position: Position };
+type Expected = { readonly cluster?: Uint8Array; readonly position?: Position };
 
 function checkHead(
   part: Result<SnapshotPart | undefined, StorageError>,
   path: string,
-  expected: Partial<Expected>,
+  { cluster, position }: Expected,
 ): Result<SnapshotHead, StorageError> {
   if (!part.ok) return part;
   // The decoder accepts only a head as first part, but may return undefined.
   if (part.value?.kind !== "head") return err(storageError("corrupt", path, "it has no head", 0));
   const { head } = part.value;
-  switch (headFault(head, expected)) {
-    case "otherCluster":
-      return err(storageError("foreign", path, "the snapshot belongs to another cluster", 0));
-    case "otherPosition": {
-      const { index, term } = head.ref.position;
-      const reason = `it holds the snapshot at ${index}@${term}, not the one that its name says`;
-      return err(storageError("corrupt", path, reason, 0));
-    }
-    case undefined:
-      return ok(head);
+  if (cluster !== undefined && !bytesEqual(head.cluster, cluster)) {
+    return err(storageError("foreign", path, "the snapshot belongs to another cluster", 0));
   }
+  const { index, term } = head.ref.position;
+  if (position !== undefined && (index !== position.index || term !== position.term)) {
+    const reason = `it holds the snapshot at ${index}@${term}, not the one that its name says`;
+    return err(storageError("corrupt", path, reason, 0));
+  }
+  return ok(head);
 }
 
-/** Reads and verifies all blocks without blocking the event loop, then closes the reader. */
-export async function verifyInTurns(
-  reader: SnapshotReader,
-  clock: Clock,
-): Promise<Result<void, StorageError>> {
+/** Verifies all of a received snapshot without blocking the event loop, and closes the file. */
+export async function verifyReceived(
+  file: DiskFile,
+  { hash, cluster, clock }: SnapshotContext,
+  position: Position,
+): Promise<Result<SnapshotHead, StorageError>> {
+  const opened = SnapshotFileReader.open(file, { hash, cluster, position, closed: () => {} });
+  if (!opened.ok) return opened;
+  const reader = opened.value;
   let block = reader.next();
-  for (let bytes = 0; block.ok && block.value !== undefined;) {
+  for (let bytes = 0; block.ok && block.value !== undefined; block = reader.next()) {
     bytes += block.value.length;
     if (bytes > limits.turnBytesMax) {
       await clock.yield();
       bytes = 0;
     }
-    block = reader.next();
   }
   reader.close();
-  return block.ok ? ok() : block;
-}
-
-/** Reads and verifies all blocks in one turn. For recovery, before the node serves requests. */
-export function verifySnapshot(reader: SnapshotReader): Result<void, StorageError> {
-  for (;;) {
-    const block = reader.next();
-    if (!block.ok) return block;
-    if (block.value === undefined) return ok();
-  }
+  return block.ok ? ok(reader.head) : block;
 }

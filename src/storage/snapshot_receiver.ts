@@ -9,7 +9,7 @@ import type { SnapshotRef } from "../raft/mod.ts";
 import { type StorageError, storageError, tryDisk, tryDiskAsync } from "./errors.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { type SnapshotHead, snapshotName } from "./snapshot_file.ts";
-import { SnapshotFileReader, verifyInTurns } from "./snapshot_reader.ts";
+import { verifyReceived } from "./snapshot_reader.ts";
 import type { SnapshotReceiver } from "./types.ts";
 
 /** Bytes written since the last sync, at most. */
@@ -77,7 +77,9 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       return this.#mismatch(`${this.#offset} of ${this.#sizeBytes} bytes have arrived`);
     }
     const { disk, path, incomingPath } = this.#context;
-    const verified = await this.#verify();
+    const file = tryDisk(() => disk.open(this.#path, "read"));
+    const { position } = this.#ref;
+    const verified = file.ok ? await verifyReceived(file.value, this.#context, position) : file;
     if (!verified.ok) {
       this.suspend();
       tryDisk(() => disk.remove(this.#path)); // the next transfer starts from the beginning
@@ -87,7 +89,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
       await this.#rewriteResumed();
       await this.#open().sync();
       this.suspend();
-      disk.rename(this.#path, `${path}/${snapshotName(this.#ref.position)}`);
+      disk.rename(this.#path, `${path}/${snapshotName(position)}`);
       await disk.syncDirectory(path);
       await disk.syncDirectory(incomingPath);
     });
@@ -100,18 +102,6 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     const file = this.#file;
     this.#file = undefined;
     if (file !== undefined) tryDisk(() => file.close());
-  }
-
-  async #verify(): Promise<Result<SnapshotHead, StorageError>> {
-    const { disk, hash, clock, cluster } = this.#context;
-    const file = tryDisk(() => disk.open(this.#path, "read"));
-    if (!file.ok) return file;
-    const { position } = this.#ref;
-    const expected = { hash, cluster, position, closed: () => {} };
-    const reader = SnapshotFileReader.open(file.value, expected);
-    if (!reader.ok) return reader;
-    const verified = await verifyInTurns(reader.value, clock);
-    return verified.ok ? ok(reader.value.head) : verified;
   }
 
   /**

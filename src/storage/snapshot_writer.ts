@@ -50,10 +50,15 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#file = context.disk.open(this.#path + TEMP_SUFFIX, "create");
     const head = { cluster: context.cluster, ref, level };
     const { offset, pieces } = this.#encoder.encode({ kind: "head", head });
-    this.#file.writeAt(offset, concat(pieces));
-    if (!context.isOffline) return;
-    this.#syncHandle = context.disk.open(this.#file.path, "write");
-    this.#bulk = new BulkWriter(appendOnlyFile(this.#file, this.#syncHandle, lengthOf(pieces)));
+    try {
+      this.#file.writeAt(offset, concat(pieces));
+      if (!context.isOffline) return;
+      this.#syncHandle = context.disk.open(this.#file.path, "write");
+      this.#bulk = new BulkWriter(appendOnlyFile(this.#file, this.#syncHandle, lengthOf(pieces)));
+    } catch (error) {
+      this.abort(); // The caller gets no writer that it could abort.
+      throw error;
+    }
   }
 
   async append(...block: Uint8Array[]): Promise<Result<void, StorageError>> {

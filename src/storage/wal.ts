@@ -15,7 +15,7 @@ import {
   limits,
   type Result,
 } from "../base/mod.ts";
-import type { Entry, Index, LogWrite, Position, ReadPurpose, Term } from "../raft/mod.ts";
+import type { Entry, Index, LogWrite, ReadPurpose, Term } from "../raft/mod.ts";
 import { type Batch, WriteQueue } from "./batch.ts";
 import { addSeekPoint, EntryReader, type Segment } from "./entry_reader.ts";
 import { fromDiskError, type StorageError } from "./errors.ts";
@@ -25,25 +25,20 @@ import { makeReserve, reservePath, useReserve } from "./reserve.ts";
 import {
   createSegment,
   type NewSegment,
-  type Owner,
   recordsSeed,
   segmentName,
   type SegmentPlan,
 } from "./segment.ts";
 import type { SyncedEnd } from "./synced_end.ts";
-import type { StorageSettings, Wal, WalEvents, WalStatus } from "./types.ts";
+import type { Identity, StorageSettings, Wal, WalEvents, WalStatus } from "./types.ts";
 import type { ChainEnd } from "./walk.ts";
-
-export type { Segment };
 
 export type WalOptions = {
   readonly disk: Disk;
   readonly hash: Hash;
   readonly clock: Clock;
   readonly path: string;
-  readonly owner: Owner;
-  /** The format version of the next frames. */
-  readonly level: number;
+  readonly identity: Identity;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
   /** The open segment is no longer at its path. Returns the error for `onFailure`. */
@@ -90,7 +85,6 @@ export class SegmentedWal implements Wal {
   /** The state of the log after all durable records. */
   #shapeStored: LogShape;
   #end: ChainEnd;
-  #snapshotRefStored: Position;
   #state: WalStatus["state"] = "open";
   /** Commands are written only while there is a reserve, so that votes can always be stored. */
   #hasReserve: boolean;
@@ -117,8 +111,8 @@ export class SegmentedWal implements Wal {
   constructor(options: WalOptions, start: WalStart) {
     assert(start.segments.length > 0, "a log has a segment");
     this.#options = options;
-    this.#seed = recordsSeed(options.hash, options.owner.directory);
-    this.#frame = new FrameWriter(options.hash, options.level);
+    this.#seed = recordsSeed(options.hash, options.identity.directory);
+    this.#frame = new FrameWriter(options.hash, options.identity.formatVersion);
     this.#reader = new EntryReader({ ...options, seed: this.#seed, segments: start.segments });
     this.#segments = start.segments;
     this.#file = start.file;
@@ -127,7 +121,6 @@ export class SegmentedWal implements Wal {
     this.#shape = start.shape;
     this.#shapeStored = start.shape.copy();
     this.#hasReserve = start.hasReserve;
-    this.#snapshotRefStored = start.shape.snapshotRef.position;
     this.#rollDue = start.newSegment;
     this.#syncedAt = options.clock.now();
   }
@@ -194,7 +187,7 @@ export class SegmentedWal implements Wal {
         (sum, segment) => sum + segment.sizeBytes,
         this.#roomEnd - this.#current.sizeBytes,
       ),
-      snapshotRef: this.#snapshotRefStored,
+      snapshotRef: this.#shapeStored.snapshotRef.position,
     };
   }
 
@@ -258,7 +251,7 @@ export class SegmentedWal implements Wal {
    * (W5). Returns the lower of the two.
    */
   async retire(index: Index): Promise<Index> {
-    const through = Math.min(index, this.#snapshotRefStored.index);
+    const through = Math.min(index, this.#shapeStored.snapshotRef.position.index);
     this.#retiring = this.#retiring.then(() => this.#retireThrough(through));
     await this.#retiring;
     return through;
@@ -356,7 +349,7 @@ export class SegmentedWal implements Wal {
       offset,
       seed: this.#seed,
     });
-    return { ...sealed, batch, sequence, snapshotRef: this.#shape.snapshotRef.position };
+    return { ...sealed, batch, sequence };
   }
 
   async #write(sealed: Sealed): Promise<void> {
@@ -433,11 +426,10 @@ export class SegmentedWal implements Wal {
 
   /** The frame is durable. Updates the state and reports its writes. */
   #stored(sealed: Sealed): void {
-    const { lengthBytes, batch, sequence, check, snapshotRef } = sealed;
+    const { lengthBytes, batch, sequence, check } = sealed;
     invariant("W2", sequence === this.#end.sequence + 1, () => `frame ${sequence} out of turn`);
     this.#end = { sequence, check };
     this.#shapeStored = this.#shape.copy();
-    this.#snapshotRefStored = snapshotRef;
     const segment = this.#current;
     segment.sizeBytes += lengthBytes;
     segment.indexMax = Math.max(segment.indexMax, batch.indexMax);
@@ -498,9 +490,9 @@ export class SegmentedWal implements Wal {
   }
 
   get #nextSegment(): SegmentPlan {
-    const { path: walPath, owner } = this.#options;
+    const { path: walPath, identity } = this.#options;
     const { sequence, check: previous } = this.#end;
-    const head = { ...owner, ...this.#shape.checkpoint };
+    const head = { ...identity, ...this.#shape.checkpoint };
     return { walPath, sequence: sequence + 1, previous, head };
   }
 
@@ -528,7 +520,7 @@ export class SegmentedWal implements Wal {
       while (this.checkPlace() && this.#segments.length > 1) {
         const oldest = this.#segments[0] as Segment;
         if (this.#lastLiveIndex(oldest) > through) return;
-        disk.remove(this.#segmentPath(oldest));
+        disk.remove(`${path}/${segmentName(oldest.firstSequence)}`);
         this.#segments.shift();
         await disk.syncDirectory(path); // after each one: a crash must not leave a gap
         // Freeing many files at once would delay syncs. A full or closing log has no time to wait.
@@ -560,15 +552,6 @@ export class SegmentedWal implements Wal {
   get #current(): Segment {
     return this.#segments.at(-1) as Segment;
   }
-
-  #segmentPath(segment: Segment): string {
-    return `${this.#options.path}/${segmentName(segment.firstSequence)}`;
-  }
 }
 
-type Sealed = FramePieces & {
-  readonly batch: Batch;
-  readonly sequence: number;
-  /** The snapshot reference after this frame. */
-  readonly snapshotRef: Position;
-};
+type Sealed = FramePieces & { readonly batch: Batch; readonly sequence: number };

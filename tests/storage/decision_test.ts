@@ -32,7 +32,7 @@ const TABLES: [name: string, table: readonly AnyRow[], values: Values][] = [
     followed: BOTH,
   }],
   ["SNAPSHOT_TABLE", SNAPSHOT_TABLE as unknown as AnyRow[], {
-    marked: ["none", "valid", "missing", "damaged"],
+    referenced: ["none", "valid", "missing", "damaged"],
     logReaches: BOTH,
     fallback: BOTH,
   }],

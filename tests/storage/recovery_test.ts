@@ -346,7 +346,7 @@ Deno.test("openDataDirectory() keeps the entries before a snapshot that has no m
   await expectFullState(disk);
 });
 
-Deno.test("openDataDirectory() opens each segment and the marked snapshot once", async () => {
+Deno.test("openDataDirectory() opens each segment and the referenced snapshot once", async () => {
   const { disk, names } = await rolled();
   const read: string[] = [];
   const open = disk.open.bind(disk);

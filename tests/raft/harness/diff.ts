@@ -3,7 +3,7 @@
 const CONTEXT_LINES = 4;
 
 export function diffLines(expected: string, actual: string): string {
-  const marked = snapshotRef(expected.split("\n"), actual.split("\n"));
+  const marked = markDifferences(expected.split("\n"), actual.split("\n"));
   const near = marked.map((_, at) =>
     marked.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
       .some((line) => !line.startsWith(" "))
@@ -13,7 +13,7 @@ export function diffLines(expected: string, actual: string): string {
 }
 
 /** Missing lines begin with `-`, unexpected ones with `+`. */
-function snapshotRef(expected: readonly string[], actual: readonly string[]): string[] {
+function markDifferences(expected: readonly string[], actual: readonly string[]): string[] {
   const common = commonLengths(expected, actual);
   const marked: string[] = [];
   let [left, right] = [0, 0];
