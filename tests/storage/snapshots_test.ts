@@ -79,6 +79,16 @@ Deno.test("SnapshotStore: after a crash, a snapshot is complete or absent", asyn
   assert.deepEqual(half.list("data/snapshots"), []);
 });
 
+Deno.test("SnapshotStore.create() leaves no file behind if the disk is full", async () => {
+  const disk = new SimDisk();
+  const { snapshots } = await openOn(disk);
+  disk.faults.capacityBytes = disk.usedBytes + 1;
+  const error = failure(snapshots.create(REF, 1));
+  assert.equal(error.code, "full");
+  assert.match(error.reason, /^write failed/);
+  assert.deepEqual(disk.list("data/snapshots"), []);
+});
+
 Deno.test("SnapshotReader detects a cut at any byte and a flip of any bit", async () => {
   const { disk, directory } = await withSnapshot(someBlocks(3));
   const bytes = disk.read(PATH, 1e9);
