@@ -18,14 +18,14 @@ import {
 import type { StoredFile } from "./store.ts";
 
 export type RestorableBackup = BackupSource & {
-  /** The digest of its data, which is needed before the data is read. */
+  /** The digest of the backup's data, which is needed before that data is read. */
   readonly digest: string;
 };
 
 export type BackupEnd = {
-  /** The digest in the trailer, not yet compared with the data. Undefined without a valid trailer. */
+  /** The digest that the trailer claims, or undefined if the file has no valid trailer. */
   readonly digest: string | undefined;
-  /** A pipe can be read only once. */
+  /** Whether the file may be a pipe, which can be read only once. */
   readonly mayBePipe: boolean;
 };
 
@@ -45,9 +45,9 @@ export type CopyOptions = LoadOptions & {
   readonly revision: number;
 };
 
-/** The blocks of the new snapshot data. Each one is checked before it is returned. */
+/** Converts a backup into the snapshot blocks of a new cluster, and checks each block. */
 export class BackupCopy {
-  /** The number of items. Known at the end, like `digest` and `records`. */
+  /** The number of items. Like `digest` and `records`, it is set after the last block. */
   size = 0;
   digest = "";
   records: RecordSource | undefined;
@@ -61,7 +61,10 @@ export class BackupCopy {
     this.#snapshotData = new SnapshotDataCopy(options.hash, options.revision);
   }
 
-  /** The next block, valid until the next call. Undefined if all data is that of the backup. */
+  /**
+   * Returns the next block, which is valid until the next call. Returns undefined at the end, after
+   * the data was compared with the backup's digest.
+   */
   async next(): Promise<Result<Uint8Array | undefined, BackupFault>> {
     const { backup: { path }, pause } = this.#options;
     const read = await this.#reader.next();

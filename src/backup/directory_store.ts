@@ -20,19 +20,19 @@ import {
 } from "./store.ts";
 
 const READ_BYTES = 1024 * 1024;
-/** The program that writes into a pipe may take its time. */
+/** The time limit for reading a pipe is long, because the program that writes to it may be slow. */
 const PIPE_TIMEOUT_MS = 24 * 3_600_000;
 const INTERRUPTED_TIMEOUT_MS = CLEANUP_MS - 500;
 
 export class DirectoryStore implements BackupStore {
   readonly location: string;
   readonly #files: OutsideFiles;
-  /** Used for reading. It waits longer if the source may be a pipe. */
+  /** The file access for reading. Its time limit is longer if the source may be a pipe. */
   readonly #sources: OutsideFiles;
-  /** With a slash at its end; empty for the current directory. */
+  /** The path of the directory with a final slash, or empty for the current directory. */
   readonly #prefix: string;
 
-  /** `directory` may be empty for the current one. */
+  /** An empty `directory` means the current directory. */
   constructor(ports: OutsidePorts, directory: string, { mayReadPipes = false } = {}) {
     this.location = directory || ".";
     this.#files = new OutsideFiles(ports);
@@ -40,7 +40,7 @@ export class DirectoryStore implements BackupStore {
     this.#prefix = directory === "" ? "" : directory.replace(/\/*$/, "/");
   }
 
-  /** Creates a file and removes it, because permissions do not say everything. */
+  /** Creates a file and removes it, because permissions alone do not prove that writing works. */
   async check(): Promise<void> {
     await this.list();
     const path = `${this.#prefix}keva-check${TEMP_SUFFIX}`;
@@ -71,7 +71,7 @@ export class DirectoryStore implements BackupStore {
           "killed; in that case remove the file",
       );
     });
-    /** Where the new file is, or may be after a call that hangs. */
+    /** The path at which the new file exists, or may appear when a hanging call ends. */
     let written: string | undefined;
     const discard = async (): Promise<void> => {
       const left = written;
@@ -97,7 +97,7 @@ export class DirectoryStore implements BackupStore {
           await this.#checkAbsent(path);
           await this.#files.rename(temporary, path);
           written = path;
-          // After a power failure, the file would only have its temporary name.
+          // Without this sync, a power failure could bring back the temporary name.
           await this.#files.syncDirectory(this.location);
         }),
     };
@@ -112,12 +112,12 @@ export class DirectoryStore implements BackupStore {
     return guard(`cannot remove ${path}`, () => this.#files.remove(path));
   }
 
-  /** Calls that do not hang may still end, so that an unfinished file can be removed. */
+  /** Only shortens the time limit, so that an unfinished file can still be removed. */
   interrupt(): void {
     for (const files of [this.#files, this.#sources]) files.hurry(INTERRUPTED_TIMEOUT_MS);
   }
 
-  /** If the directory hangs, this fails, and the file is removed when it answers again. */
+  /** Removes the file. If the directory hangs, this fails, and is repeated after the hang. */
   async #discard(path: string): Promise<void> {
     try {
       await this.#files.remove(path);
@@ -136,7 +136,7 @@ export class DirectoryStore implements BackupStore {
 function storedFile(files: OutsideFiles, path: string): StoredFile {
   const what = `cannot read ${path}`;
   let opening: Promise<BackgroundFile> | undefined;
-  // Once, because a pipe cannot be opened again.
+  // The file is opened only once, because a pipe cannot be opened again.
   const open = () => guard(what, () => opening ??= files.open(path, "read"));
   return {
     async end(lengthBytes): Promise<Uint8Array> {
@@ -167,7 +167,7 @@ async function* chunksOf(
       if (chunk.length < READ_BYTES) return;
     }
   } finally {
-    // The caller does not wait for that, because the next chunk of a pipe may never come.
+    // The caller does not wait for the close, because the next chunk of a pipe may never come.
     next.catch(() => {}).then(() => file.close()).catch(() => {});
   }
 }

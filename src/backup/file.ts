@@ -21,20 +21,20 @@ export type CheckedBackup = Contents & {
 
 export type LoadOptions = {
   readonly hash: Hash;
-  /** Called after each block, so that other work goes on. What it throws ends the work. */
+  /** Called after each block, so that other work goes on. It can throw to cancel the reading. */
   readonly pause: (blockBytes: number) => Promise<void>;
 };
 
-/** `reason` is one clause that names the file. */
+/** Why a backup could not be read or written. `reason` is one clause that names the file. */
 export type BackupFault = {
   readonly reason: string;
-  /** Whether the backup can never be restored. Otherwise it could not be read or written now. */
+  /** True if the backup can never be restored, false if another attempt may succeed. */
   readonly isDamaged: boolean;
-  /** What could not be removed after the failure. `reason` ends with it. Absent: nothing. */
+  /** Names what could not be removed after the failure. `reason` ends with this text. */
   readonly left?: string;
 };
 
-/** An error says why the backup cannot be restored. */
+/** Loads a backup into memory, or says why it cannot be restored. */
 export async function loadBackup(
   source: BackupSource,
   options: LoadOptions,
@@ -49,8 +49,8 @@ export async function loadBackup(
 }
 
 /**
- * Makes the checks of {@link loadBackup} without the memory for the items, which a node may not have
- * twice.
+ * Checks a backup like {@link loadBackup}, but keeps no items, because a node may lack the memory
+ * for a second copy of its data.
  */
 export async function checkBackup(
   source: BackupSource,
@@ -67,7 +67,7 @@ export async function checkBackup(
   }, options.hash);
 }
 
-/** An error that is a text says why the file is damaged. */
+/** Opens a backup, calls `read`, and closes it. A string error of `read` describes damage. */
 export async function readBackup<T>(
   source: BackupSource,
   read: (reader: BackupReader) => Promise<Result<T, StorageError | string | BackupFault>>,

@@ -5,9 +5,9 @@ import { type Item, type Lease, type SnapshotDataHead, SnapshotDataWriter } from
 import { SnapshotStream } from "../storage/mod.ts";
 
 export type ForeignData = SnapshotDataHead & {
-  /** Identifies the store. */
+  /** A text that identifies the other store. The backup's cluster id is derived from it. */
   readonly source: string;
-  /** An error that this throws ends the work. */
+  /** The data of the store. An error that is thrown here cancels the backup. */
   readonly parts: AsyncIterable<ForeignPart>;
 };
 
@@ -19,7 +19,7 @@ export type ForeignPart = {
 
 const ID_BYTES = 16;
 
-/** The bytes of the file. Each chunk is valid until the next one. */
+/** Yields the bytes of the backup file. Each chunk is valid until the next one is requested. */
 export async function* encodeForeignBackup(
   hash: Hash,
   data: ForeignData,

@@ -1,6 +1,7 @@
 /**
- * Makes the scheduled backups of one cluster in their place, and deletes old ones. Other clusters may
- * use the same place, also with the same name, so only files of this cluster's origin are touched.
+ * Stores the scheduled backups of one cluster, and deletes old ones. Other clusters, even of the
+ * same name, may use the same directory or bucket. So only files with this cluster's origin (its
+ * unique id) are touched.
  */
 
 import { err, type Hash, type Log, ok, type Result } from "../base/mod.ts";
@@ -29,26 +30,26 @@ export type KeeperOptions = {
   readonly hash: Hash;
   readonly log: Log;
   readonly cluster: string;
-  /** The identity of the cluster, in hexadecimal. The names of its backups have its first digits. */
+  /** The unique id of the cluster, in hex. The names of backups contain its first digits. */
   readonly origin: () => string;
-  /** The id that version 0.1.0 puts into those names instead. All clusters of one name have the same. */
+  /** The id that version 0.1.0 puts into the names of backups. Clusters of one name share it. */
   readonly sharedId: string;
-  /** The origin that a backup contains. Backups of level 1 have none. */
+  /** Reads the cluster's unique id from a backup. Backups of level 1 have none. */
   readonly originIn: (backup: CheckedBackup) => string | undefined;
   readonly pause: LoadOptions["pause"];
 };
 
 export type StoredBackup = Pick<BackupName, "atMs" | "revision"> & {
-  /** With its place. */
+  /** The path of the file, including its directory or bucket. */
   readonly path: string;
 };
 
-/** No backup takes so long that its unfinished file has this age. */
+/** An unfinished file of this age was left by a killed process, because no backup takes so long. */
 const ABANDONED_MS = 24 * 3_600_000;
 
 export class BackupKeeper {
   readonly #options: KeeperOptions;
-  /** Whether files with the shared id are of this cluster, so that each is read only once for that. */
+  /** Caches whether each file with `sharedId` in its name belongs to this cluster. */
   readonly #isOwnByContent = new Map<string, boolean>();
   #hasReportedOthers = false;
 
@@ -66,7 +67,7 @@ export class BackupKeeper {
     const { store } = this.#options.plan;
     const names = await listFiles(store);
     if (!names.ok) return names;
-    // The revision comes before the time, so the order of the names is that of the backups.
+    // A name has the revision before the time, so sorting names sorts the backups by age.
     for (const file of names.value.filter((one) => this.hasOwnName(one)).sort().reverse()) {
       const valid = await this.#isValid(file);
       if (!valid.ok) return valid;
@@ -76,7 +77,7 @@ export class BackupKeeper {
     return ok(undefined);
   }
 
-  /** Resolves when the backup was read back. */
+  /** Stores a new backup, and resolves after it has been read back and compared. */
   async save(
     { revision, atMs, chunks }: {
       readonly revision: number;
@@ -111,7 +112,10 @@ export class BackupKeeper {
     });
   }
 
-  /** Files with the shared id are read only when they are old enough to be deleted. */
+  /**
+   * Selects this cluster's backups. A file with `sharedId` in its name must be read to find its
+   * owner, which is done only when it is old enough to be deleted.
+   */
   async #ownAmong(names: readonly string[], nowMs: number): Promise<Result<string[], string>> {
     const { plan: { keep }, origin, sharedId } = this.#options;
     const known = this.#isOwnByContent;
@@ -152,7 +156,7 @@ export class BackupKeeper {
     return ok(read.value !== undefined && (read.value.origin ?? own) === own);
   }
 
-  /** Undefined if the backup is damaged. */
+  /** Checks a backup and returns the origin in it, or undefined if the backup is damaged. */
   async #read(
     name: string,
   ): Promise<Result<{ readonly origin: string | undefined } | undefined, string>> {
@@ -171,7 +175,7 @@ export class BackupKeeper {
     return name?.cluster === clusterInName(this.#options.cluster) && id.startsWith(name.id);
   }
 
-  /** Whether it is the unfinished file of a process that was killed. */
+  /** Whether `name` is the unfinished file of a process that was killed. */
   #isAbandoned(name: string, nowMs: number): boolean {
     const file = name.slice(0, -TEMP_SUFFIX.length);
     if (!name.endsWith(TEMP_SUFFIX) || !this.hasOwnName(file)) return false;

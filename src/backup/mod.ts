@@ -1,10 +1,10 @@
 /**
- * Layer 2: backups outside of the data directories.
+ * Layer 2: backups, which are snapshot files outside of a data directory, for a new cluster.
  *
  * Duty: write, read back, list and delete backups in a directory or in a bucket of an S3-compatible
  * store.
- * Invariants: a backup counts only after it was read back and checked; no file is replaced, and none
- * is deleted that Keva did not write.
+ * Invariants: a backup counts only after it was read back and checked; no file is replaced, and
+ * none is deleted that Keva did not write.
  * May import: base, kv, storage.
  */
 

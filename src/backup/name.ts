@@ -9,7 +9,7 @@ export type BackupName = {
   /** The first 8 hexadecimal digits of the cluster's origin. */
   readonly id: string;
   readonly revision: number;
-  /** Since 1970, in whole seconds. */
+  /** The time of the backup in milliseconds since 1970. A name stores only whole seconds. */
   readonly atMs: number;
 };
 
@@ -25,26 +25,26 @@ export function backupName({ cluster, id, revision, atMs }: BackupName): string 
   }${BACKUP_SUFFIX}`;
 }
 
-/** Null if Keva does not name backups like this. */
+/** Returns null if `name` is not the name of a backup of Keva. */
 export function parseBackupName(name: string): BackupName | null {
   const [, cluster, id, revision, time] = NAME.exec(name) ?? [];
   if (cluster === undefined || id === undefined || time === undefined) return null;
   const atMs = timeOf(time);
-  // A name that is not written back as it was is not from here, for example with a 31st of June.
+  // Formatting the time again reveals impossible dates, such as the 31st of June.
   return compactUtcTime(atMs) === time ? { cluster, id, revision: Number(revision), atMs } : null;
 }
 
-/** Cluster names may have characters that file names cannot have. */
+/** Replaces the characters of a cluster name that a file name cannot have. */
 export function clusterInName(cluster: string): string {
   return cluster.replace(/[^\w.-]/g, "_");
 }
 
-/** Created once, because that takes much longer than using it. */
+/** The formatter is created once, because creating it takes much longer than using it. */
 let timeFormat: Intl.DateTimeFormat | undefined;
 
-/** In UTC, as in `20260131T201753Z`. */
+/** Formats a time in UTC, as in `20260131T201753Z`. */
 export function compactUtcTime(atMs: number): string {
-  // Swedish writes it as in `2026-01-31 20:17:53`.
+  // The Swedish locale gives the ISO order, as in `2026-01-31 20:17:53`.
   const style = { dateStyle: "short", timeStyle: "medium", timeZone: "UTC" } as const;
   timeFormat ??= new Intl.DateTimeFormat("sv", style);
   const text = timeFormat.format(atMs);
@@ -57,7 +57,7 @@ function timeOf(text: string): number {
   return days * DAY_MS + ((at(9, 11) * 60 + at(11, 13)) * 60 + at(13, 15)) * 1000;
 }
 
-/** From 1970 to this day. Years begin in March here, so that a leap day is the last day. */
+/** Counts the days from 1970 to a date. Years begin in March here, so a leap day comes last. */
 function daysUntil(year: number, month: number, day: number): number {
   const isEarly = month <= 2;
   const years = isEarly ? year - 1 : year;

@@ -1,4 +1,4 @@
-/** Opens the place that a setting or an argument names. */
+/** Opens the directory or bucket for backups that a setting or an argument names. */
 
 import {
   type BackupLocation,
@@ -16,7 +16,7 @@ export type OpenOptions = {
   readonly ports: { readonly clock: Clock; readonly disk: Disk; readonly hash: Hash };
   readonly settings: S3Settings;
   readonly outside: S3Environment;
-  /** For commands: a file that is read may be a pipe, so there is no time limit for that. */
+  /** Set by commands, whose input may be a pipe. Reading then has no short time limit. */
   readonly mayReadPipes?: boolean;
 };
 
@@ -31,7 +31,7 @@ export function openStore(
   return new S3Store({ bucket, prefix, clock, hash, access: () => s3Access(sources) });
 }
 
-/** The place and the name of one file. */
+/** Splits the location of a file into its directory or bucket prefix, and its name. */
 export function splitLocation(
   location: BackupLocation,
 ): { readonly place: BackupLocation; readonly name: string } {

@@ -9,7 +9,7 @@
 import { ok, type Result } from "../base/mod.ts";
 import { type BackupName, compactUtcTime, parseBackupName } from "./name.ts";
 
-/** In milliseconds; 0: none of this kind is kept. */
+/** How long all backups, daily backups and monthly backups are kept. 0 keeps none of that kind. */
 export type RetentionPeriods = {
   readonly allMs: number;
   readonly daysMs: number;
@@ -21,13 +21,13 @@ export type RetentionOptions = {
   readonly nowMs: number;
   /** How much of the time since `atMs` may come from wrong clocks, and does not count. */
   readonly doubtfulSince?: ((atMs: number) => number) | undefined;
-  /** Whether the backup can be restored. An error: it could not be read now. */
+  /** Whether the backup can be restored. An error means that it cannot be read now. */
   readonly isValid: (name: string) => Promise<Result<boolean, string>>;
 };
 
 type Backup = BackupName & { readonly file: string };
 
-/** Which of `files`, the backups of one cluster, to delete. */
+/** Selects the files to delete among `files`, which are the backups of one cluster. */
 export async function expiredBackups(
   files: readonly string[],
   { isValid, ...rest }: RetentionOptions,
@@ -46,7 +46,7 @@ export async function expiredBackups(
     if (period === RECENT) continue;
     const kept = period === OVER ? ok(undefined) : await firstValid(group, options);
     if (!kept.ok) return kept;
-    // Of a day without a backup that can be restored, nothing is deleted.
+    // If no backup of a day or month can be restored, none of them is deleted.
     if (period !== OVER && kept.value === undefined) continue;
     expired.push(...group.filter((one) => one !== kept.value).map(({ file }) => file));
   }
@@ -61,7 +61,7 @@ export async function expiredBackups(
 const RECENT = "recent";
 const OVER = "over";
 
-/** Backups of one period are represented by the first of them. */
+/** The day or month of which only the first backup is kept, or `RECENT`, or `OVER`. */
 function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOptions): string {
   const ageMs = nowMs - atMs - (doubtfulSince?.(atMs) ?? 0);
   if (ageMs <= keep.allMs) return RECENT;
@@ -70,7 +70,10 @@ function periodOf({ atMs }: Backup, { keep, nowMs, doubtfulSince }: RetentionOpt
   return ageMs <= keep.monthsMs ? time.slice(0, "YYYYMM".length) : OVER;
 }
 
-/** A single backup has no other that depends on it, so it is not read. */
+/**
+ * The first backup that can be restored. A single backup is not read, because no other one is
+ * deleted in its favour.
+ */
 async function firstValid(
   backups: readonly Backup[],
   { isValid }: RetentionOptions,

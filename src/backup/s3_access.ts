@@ -1,6 +1,7 @@
 /**
- * How to reach an S3-compatible store. Each value comes from the settings, else from the variables
- * that programs for Amazon's store use, else from a profile in their files. All are checked alike.
+ * How to reach an S3-compatible store. Each value comes from Keva's settings, else from the usual
+ * `AWS_` environment variables, else from a profile in `~/.aws`. Values from all three sources get
+ * the same checks.
  */
 
 import {
@@ -23,19 +24,19 @@ export type S3Settings = {
   readonly endpoint?: string | undefined;
   readonly region?: string | undefined;
   readonly addressing?: Addressing | undefined;
-  /** A file in the form of `~/.aws/credentials`. */
+  /** The path of a file in the format of `~/.aws/credentials`. */
   readonly credentials?: string | undefined;
 };
 
 export type WebFetch = (url: string, init: RequestInit) => Promise<Response>;
 
-/** What is needed to reach stores of others. */
+/** What the process provides for reaching an S3 store: HTTP, environment variables and home. */
 export type S3Environment = {
-  /** `fetch`, with the public certificate authorities. */
+  /** A `fetch` that trusts the public certificate authorities. */
   readonly web: WebFetch;
-  /** `fetch`, with only the authorities in this PEM text. Absent: `web` is used in any case. */
+  /** Makes a `fetch` that trusts only the authorities in a PEM text. If absent, `web` is used. */
   readonly webTrusting?: (authorities: string) => Result<WebFetch, string>;
-  /** The variables that begin with `AWS_`. */
+  /** The environment variables that begin with `AWS_`. */
   readonly variables: Readonly<Record<string, string>>;
   /** The directory that contains `.aws`. */
   readonly home?: string | undefined;
@@ -60,18 +61,18 @@ export type S3Access = BucketUrlOptions & {
   readonly web: WebFetch;
 };
 
-/** A value, and what to call its origin in an error. */
+/** A configured value, and the name of its setting or variable for error messages. */
 type Given = { readonly text: string; readonly name: string };
 type Profile = { readonly path: string; readonly name: string; readonly values: ProfileValues };
 
 const REGION_DEFAULT = "us-east-1";
-/** Enough for the certificates of all public authorities. */
+/** The size limit for files, which is enough for the certificates of all public authorities. */
 const FILE_BYTES_MAX = 1024 * 1024;
 const KEY_NAMES = ["aws_access_key_id", "aws_secret_access_key"];
 /** Ways to get credentials that need other programs or services. */
 const UNSUPPORTED = ["role_arn", "sso_session", "sso_start_url", "credential_process"];
 
-/** Reads the files again for each call, because some credentials last only hours. */
+/** Finds address and credentials. Each call rereads the files, because credentials expire. */
 export async function s3Access(sources: AccessSources): Promise<S3Access> {
   const { settings, outside: { variables } } = sources;
   const isConsulted = isProfileMeant(sources);
@@ -122,7 +123,7 @@ function endpointOf(given: Given | undefined): string | undefined {
 
 function regionOf(given: Given | undefined, endpoint: string | undefined): string {
   if (given === undefined) return REGION_DEFAULT;
-  // Without an endpoint it is part of the host, which gets the data.
+  // Without an endpoint, the region becomes part of the host name, so it is checked strictly.
   const form = endpoint === undefined ? /^[a-z0-9-]{1,63}$/i : /^[\x21-\x7e]{1,64}$/;
   if (!form.test(given.text)) throw mustBe(given, "the name of a region, as in eu-central-1");
   return endpoint === undefined ? given.text.toLowerCase() : given.text;
@@ -146,8 +147,8 @@ async function webOf(sources: AccessSources, bundle: Given | undefined): Promise
 }
 
 /**
- * If endpoint and credentials are given, the default profile is probably about another store, and its
- * region would be wrong for this one.
+ * Whether values should be taken from a profile. If endpoint and credentials are given, the default
+ * profile is probably about another store, and its region would be wrong for this one.
  */
 function isProfileMeant({ settings, outside: { variables } }: AccessSources): boolean {
   const has = (...names: string[]) => names.some((name) => variables[name] !== undefined);
@@ -166,7 +167,10 @@ async function configOf(sources: AccessSources): Promise<Profile | undefined> {
   return { path, name, values: configProfile(text, name) };
 }
 
-/** `profile` is that in the file of credentials, if one was read. It may have other values too. */
+/**
+ * Finds the credentials. If they were looked for in a file, its profile is returned too, because it
+ * may have other values.
+ */
 async function credentialsOf(
   sources: AccessSources,
   config: Profile | undefined,
@@ -235,7 +239,7 @@ function credentialsIn(
   const [accessKeyId, secret] = KEY_NAMES.map(valueOf);
   if (accessKeyId === undefined || secret === undefined) return undefined;
   const token = valueOf("aws_session_token");
-  // Both are sent in headers.
+  // The key id and the token are sent in HTTP headers.
   if (/[^\x20-\x7e]/.test(accessKeyId + (token ?? ""))) {
     refuse(`the key id or the session token has characters other than ASCII: check ${source}`);
   }
@@ -255,16 +259,16 @@ function inHome({ outside: { home } }: AccessSources, name: string): string | un
   return home === undefined ? undefined : `${home}/.aws/${name}`;
 }
 
-/** No shell has replaced `~` in the files of systemd and Docker, or in a profile. */
+/** Expands `~`, because paths from systemd, Docker or a profile have not passed through a shell. */
 function expanded({ outside: { home } }: AccessSources, path: string): string {
   return home !== undefined && path.startsWith("~/") ? home + path.slice(1) : path;
 }
 
 type File = {
   readonly path: string;
-  /** The subject of an error. */
+  /** What error messages call the file. */
   readonly what: string;
-  /** An optional file counts as empty if it is missing, or hidden as by `ProtectHome` of systemd. */
+  /** An optional file counts as empty if it is missing, or hidden by systemd's `ProtectHome`. */
   readonly isOptional?: boolean;
 };
 

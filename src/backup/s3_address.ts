@@ -3,13 +3,13 @@
 import type { Addressing } from "../base/mod.ts";
 
 export type BucketUrlOptions = {
-  /** Absent: Amazon's store in the region. */
+  /** The URL of the store. The default is Amazon S3 in the region. */
   readonly endpoint?: string | undefined;
   readonly region: string;
   readonly addressing: Addressing;
 };
 
-/** Amazon's partitions that have a domain of their own, by the beginning of their regions. */
+/** The prefixes of Amazon's regions that have a domain other than amazonaws.com. */
 const DOMAINS: readonly (readonly [regions: string, domain: string])[] = [
   ["cn-", "amazonaws.com.cn"],
   ["eusc-", "amazonaws.eu"],
@@ -21,7 +21,7 @@ const DOMAINS: readonly (readonly [regions: string, domain: string])[] = [
 const HOST_LABELS = /^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/;
 const IP_ADDRESS = /^[\d.]+$|^\[/;
 
-/** The URL has no slash at its end. The bucket is in the path wherever it cannot be part of the host. */
+/** The URL without a final slash. The bucket is in the path if it cannot be in the host name. */
 export function bucketUrl(
   bucket: string,
   { endpoint, region, addressing }: BucketUrlOptions,

@@ -1,6 +1,4 @@
-/**
- * Signed requests to an S3-compatible store. What may succeed later is sent again after a pause.
- */
+/** Signed requests to an S3-compatible store. Temporary failures are retried after a pause. */
 
 import { AwsV4Signer } from "aws4fetch";
 import {
@@ -26,22 +24,22 @@ export type S3ClientOptions = {
   readonly access: () => Promise<S3Access>;
   readonly clock: Clock;
   readonly hash: Hash;
-  /** Ends requests. Its reason is a {@link StoreError}. */
+  /** Aborts all requests. The reason of the signal must be a {@link StoreError}. */
   readonly signal: AbortSignal;
 };
 
 export type S3Request = {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** Empty for the bucket itself. */
+  /** The key of the object, or empty for a request about the bucket itself. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
-  /** Codes of the store that are an answer and no failure, as `NoSuchKey`. */
+  /** The S3 error codes that the caller handles itself, such as `NoSuchKey`. */
   readonly expected?: readonly string[];
-  /** The longest possible answer. Absent: that of a list. */
+  /** The size limit for the response. The default is enough for a list of files. */
   readonly bytesMax?: number;
-  /** The signal ends a request for cleaning up only after {@link CLEANUP_MS}. */
+  /** If true, the request may go on for {@link CLEANUP_MS} after the client was aborted. */
   readonly isForCleanup?: boolean;
   /** Called after each failed attempt that the store may carry out nevertheless. */
   readonly onDoubt?: () => void;
@@ -50,21 +48,21 @@ export type S3Request = {
 export type S3Response = {
   readonly headers: Headers;
   readonly body: Uint8Array;
-  /** One of `expected`; empty after a success. */
+  /** The S3 error code, which is one of `expected`, or empty after a success. */
   readonly code: string;
 };
 
-/** For a whole request with its answer, of which one has at most some MiB. */
+/** The time limit for a request and its response, which together have a few MiB at most. */
 const TIMEOUT_MS = 60_000;
 /** The pauses between attempts. Stores that are overloaded ask for longer and longer ones. */
 const PAUSES_MS = [500, 1_000, 2_000, 5_000, 10_000];
-/** Enough for a list of 1,000 files. */
+/** The default size limit for a response, which is enough for a list of 1,000 files. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 const ERROR_BYTES_MAX = 64 * 1024;
-/** The status of a part of a file. */
+/** The HTTP status of a response with a range of a file. */
 const PARTIAL = 206;
 
-/** A client serves one task, such as an upload. Its address stays, even if a profile is changed meanwhile. */
+/** A client for one task, such as an upload. It keeps its address even if a profile changes. */
 export class S3Client {
   /** The address of the store, for messages. */
   readonly host: string;
@@ -73,7 +71,7 @@ export class S3Client {
   /** The URL of the bucket, without a slash at its end. */
   readonly #base: string;
   #credentials: Credentials;
-  /** When the time for cleaning up ends. Known after the signal. */
+  /** The deadline for requests that clean up. It is set when the client is aborted. */
   #deadlineAt: number | undefined;
 
   private constructor(options: S3ClientOptions, access: S3Access) {
@@ -84,7 +82,7 @@ export class S3Client {
     this.host = new URL(this.#base).host;
   }
 
-  /** Rejects with {@link StoreError} if something is missing or wrong. Does not ask the store. */
+  /** Reads the configuration, and rejects with {@link StoreError} if that is wrong. */
   static async open(options: S3ClientOptions): Promise<S3Client> {
     return new S3Client(options, await unlessAborted(options.access(), options.signal));
   }
@@ -132,7 +130,7 @@ export class S3Client {
     await unlessAborted(promise, signal).finally(() => timer.cancel());
   }
 
-  /** Returns whether the credentials have changed. An upload may take longer than they are valid. */
+  /** Reads the credentials again, since they may expire during an upload. True if they changed. */
   async #renewCredentials(signal: AbortSignal): Promise<boolean> {
     const before = this.#credentials;
     const { credentials: now } = await unlessAborted(this.#options.access(), signal);
@@ -198,7 +196,8 @@ export class S3Client {
   }
 
   #judged(request: S3Request, { status, headers }: Response, body: Uint8Array): S3Response {
-    // An answer that takes long begins with 200, and may be an error nevertheless.
+    // A store that needs long for a request sends the status 200 early, and may then report an
+    // error.
     const mayBeError = status !== PARTIAL && body.length <= ERROR_BYTES_MAX;
     const error = mayBeError ? parseDocument(body, "Error") : null;
     if (status < 300 && error === null) return { headers, body, code: "" };

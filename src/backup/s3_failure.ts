@@ -26,7 +26,7 @@ export class S3Failure extends StoreError {
 }
 
 const RETRIED_STATUS = [408, 429, 500, 502, 503, 504];
-/** `BadDigest`: the content was damaged on its way. */
+/** The S3 error codes that are retried. `BadDigest` means damage in transit. */
 const RETRIED_CODES = [
   "BadDigest",
   "InternalError",

@@ -1,14 +1,14 @@
 /** Profiles in the files `~/.aws/credentials` and `~/.aws/config`. */
 
-/** The values by their names in lower case. A nested value is called like `s3.addressing_style`. */
+/** A profile's values by lower-case name. A nested value has a name like `s3.addressing_style`. */
 export type ProfileValues = ReadonlyMap<string, string>;
 
-/** Lines before the first heading belong to every profile. */
+/** Reads a profile of a credentials file. Lines above the first heading apply to all profiles. */
 export function credentialsProfile(text: string, profile: string): ProfileValues {
   return sectionOf(text, ["", profile]);
 }
 
-/** Includes what the profile's `[services NAME]` says about S3. */
+/** Reads a profile of a config file, including the `[services NAME]` section that it refers to. */
 export function configProfile(text: string, profile: string): ProfileValues {
   const own = sectionOf(text, [`profile ${profile}`, ...profile === "default" ? [profile] : []]);
   const services = own.get("services");
@@ -19,7 +19,7 @@ export function configProfile(text: string, profile: string): ProfileValues {
 function sectionOf(text: string, headings: readonly string[]): ProfileValues {
   const values = new Map<string, string>();
   let heading = "";
-  /** A name without a value. The lines that are indented further belong to it. */
+  /** The last name that had no value. Lines that are indented further are nested in it. */
   let parent: { readonly name: string; readonly indent: number } | undefined;
   for (const line of text.split("\n")) {
     const title = /^\s*\[([^\]]+)\]/.exec(line)?.[1];

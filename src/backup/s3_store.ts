@@ -1,6 +1,6 @@
 /**
- * Backups in a bucket. They are uploaded and read in parts, so that their size does not matter. A file
- * exists only when all its parts have arrived.
+ * Backups in a bucket. They are uploaded and read in parts, so that their size does not matter. A
+ * file exists only when all its parts have arrived.
  */
 
 import { EMPTY, printableText } from "../base/mod.ts";
@@ -18,14 +18,14 @@ import {
 const READ_BYTES = 2 * 1024 * 1024;
 
 export type S3StoreOptions = Omit<S3ClientOptions, "signal"> & {
-  /** Empty for the whole bucket. */
+  /** The common prefix of the backups' keys, or empty for the whole bucket. */
   readonly prefix: string;
 };
 
 export class S3Store implements BackupStore {
   readonly location: string;
   readonly #place: S3StoreOptions;
-  /** With a slash at its end, or empty. */
+  /** The prefix of all keys with a final slash, or empty. */
   readonly #prefix: string;
   readonly #interruption = new AbortController();
 
@@ -47,7 +47,7 @@ export class S3Store implements BackupStore {
   async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile> {
     const client = await this.#client();
     const [key, path] = [this.#prefix + name, `${this.location}/${name}`];
-    // The store would replace it.
+    // An upload would silently replace an existing file.
     if ((await namesAt(client, key)).includes(name)) {
       throw new StoreError(`${path} exists already, and a backup replaces no file`);
     }
@@ -119,7 +119,7 @@ export class S3Store implements BackupStore {
   }
 }
 
-/** What follows the last slash in the keys that begin with `start`. */
+/** Lists the file names (the part after the last slash) of all keys that begin with `start`. */
 async function namesAt(client: S3Client, start: string): Promise<string[]> {
   const keys = new Set<string>();
   const asked = new Set<string>();
@@ -129,7 +129,8 @@ async function namesAt(client: S3Client, start: string): Promise<string[]> {
       throw new StoreError(`${client.host} does not continue its list of files`);
     }
     asked.add(position);
-    // XML cannot contain all characters that the names of others' files may have.
+    // Keys are requested URL-encoded, because XML cannot contain every character that they may
+    // have.
     const query = { "list-type": "2", delimiter: "/", "encoding-type": "url", prefix: start };
     const { body } = await client.send({ method: "GET", key: "", query: { ...query, ...from } });
     const page = pageOf(body);

@@ -11,7 +11,7 @@ import { StoreError } from "./store.ts";
 
 /** The smallest part that stores accept. Up to three copies of a part are in memory. */
 const PART_BYTES = 5 * 1024 * 1024;
-/** More parts are refused by the store. */
+/** The largest number of parts that stores accept for one file. */
 const PARTS_MAX = 10_000;
 
 export class Upload {
@@ -25,7 +25,7 @@ export class Upload {
   /** The store may have begun an upload whose id has not arrived. */
   #isBeginInDoubt = false;
   #isStored = false;
-  /** A request that makes the file has failed, but may take effect, also later. */
+  /** The request that creates the file has failed, but the store may still carry it out. */
   #isFileInDoubt = false;
   /** The version id of the file, in a bucket that keeps versions. */
   #version: string | null = null;
@@ -48,7 +48,7 @@ export class Upload {
     }
   }
 
-  /** Rejects with a {@link StoreError} that names what is left. */
+  /** Undoes the upload, or rejects with a {@link StoreError} that names what is left. */
   async discard(): Promise<void> {
     const left = [...await this.#abort(), ...await this.#delete()];
     if (left.length > 0) throw new StoreError(left.join("; "));
@@ -59,7 +59,8 @@ export class Upload {
       method: "POST",
       key: this.#key,
       query: { uploads: "" },
-      // Without the id in its answer, the upload could not be aborted.
+      // The response is awaited even after an interruption, because aborting the upload needs its
+      // id.
       isForCleanup: true,
       onDoubt: () => this.#isBeginInDoubt = true,
     });
@@ -87,7 +88,8 @@ export class Upload {
       method: "POST",
       query: { uploadId },
       body: new TextEncoder().encode(xml),
-      // The answer to an earlier attempt was lost. Reading the file shows whether it is complete.
+      // This code means that an earlier attempt succeeded but its response was lost. Reading the
+      // file back shows whether it is complete.
       expected: ["NoSuchUpload"],
     });
     if (code !== "" || parseDocument(body, "CompleteMultipartUploadResult")) this.#id = undefined;
@@ -102,7 +104,7 @@ export class Upload {
     return response;
   }
 
-  /** The store would keep the parts, and charge for them. Returns what is left. */
+  /** Aborts a multipart upload, whose parts the store would charge for. Returns what is left. */
   async #abort(): Promise<string[]> {
     const left = this.#isBeginInDoubt ? [`an empty upload of ${this.#path} may be left`] : [];
     if (this.#id === undefined) return left;
@@ -131,7 +133,7 @@ export class Upload {
       : [];
   }
 
-  /** `failure` continues a sentence that begins with what was to be removed. */
+  /** Sends a DELETE. `failure` is the end of a sentence, as in "is left (…)". */
   async #remove(
     query: Readonly<Record<string, string>>,
   ): Promise<{ readonly failure?: string; readonly isHidden?: boolean }> {
@@ -158,8 +160,8 @@ export class Upload {
 type Part = { readonly bytes: Uint8Array<ArrayBuffer>; readonly isLast: boolean };
 
 /**
- * Combines or splits `chunks`. There is always a last part, which is empty only if it is alone. A part
- * is valid until the next one is asked for.
+ * Regroups `chunks` into parts of `PART_BYTES`. The last part is empty only if the file is empty. A
+ * part is valid until the next one is asked for.
  */
 async function* inParts(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Part, void, void> {
   const buffer = new Uint8Array(PART_BYTES);

@@ -2,7 +2,7 @@
 
 import { parseXml, XmlElement } from "@rgrove/parse-xml";
 
-/** Null unless `body` is a complete document whose outermost element is called `name`. */
+/** Returns the root element, or null unless `body` is a complete document with the root `name`. */
 export function parseDocument(body: Uint8Array, name: string): XmlElement | null {
   try {
     // Stores send spaces first, to keep the connection open while they work.
@@ -27,7 +27,7 @@ export function escapeXml(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 
-/** With or without the prefix of a namespace. */
+/** Whether the element has the wanted name, with or without a namespace prefix. */
 function isCalled({ name }: XmlElement, wanted: string): boolean {
   return name === wanted || name.endsWith(`:${wanted}`);
 }

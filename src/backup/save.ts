@@ -1,6 +1,6 @@
 /**
- * Stores new backups. All checks of a starting node are made while the data arrives. A backup counts
- * only after it was read back from where it is stored, with the same bytes.
+ * Stores new backups. All checks of a starting node are made while the data arrives. A backup
+ * counts only after it was read back from where it is stored, with the same bytes.
  */
 
 import { type Hash, printableText, type Result } from "../base/mod.ts";
@@ -16,13 +16,14 @@ import { type BackupStore, discardAfterError, StoreError } from "./store.ts";
 
 export type NewBackup = {
   readonly name: string;
-  /** What these throw ends the work too. */
+  /** The content of the file. An error that is thrown here cancels the backup. */
   readonly chunks: AsyncIterable<Uint8Array>;
 };
 
 /**
- * Calls `pause` with the bytes that were read back. After a failure, nothing is left of the backup
- * unless the fault says so. What `chunks` or `pause` throw is thrown only if nothing is left.
+ * Writes a backup, checks it and reads it back, calling `pause` after each piece. After a failure,
+ * the file is removed, or the returned fault says that it is left. An exception from `chunks` or
+ * `pause` is rethrown only if nothing is left.
  */
 export async function saveBackup(
   store: BackupStore,
@@ -33,7 +34,7 @@ export async function saveBackup(
     const path = pathInStore(store, name);
     const copy = new ChunkCopy();
     const checking = checkBackup({ path, chunks: copy }, { hash, pause: () => pause(0) });
-    checking.catch(() => {}); // reported when it is waited for
+    checking.catch(() => {}); // a failure is reported at the `await` below
     const written = new Sum(hash);
     const file = await store.write(name, written.of(copy.filledBy(chunks)));
     try {
@@ -57,7 +58,7 @@ function otherBytes(path: string): StoreError {
   );
 }
 
-/** The length and the checksum of all bytes that pass. */
+/** Computes the length and the checksum of a stream of chunks while it is read. */
 class Sum {
   readonly #hash: Hash;
   #length = 0;
@@ -80,13 +81,13 @@ class Sum {
   }
 }
 
-/** Lets a second reader read the same chunks. Each chunk goes to both readers before the next one. */
+/** Lets two readers share one stream. Each chunk goes to both before the next one is read. */
 class ChunkCopy implements AsyncIterable<Uint8Array> {
   #next = Promise.withResolvers<Uint8Array | null>();
   #used = Promise.withResolvers<void>();
   #isClosed = false;
 
-  /** For the other reader. It gets each chunk when the reader of this copy asks for the next one. */
+  /** Passes `chunks` on to the first reader, each one after the second reader is done with it. */
   async *filledBy(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
     try {
       for await (const chunk of chunks) {

@@ -1,6 +1,6 @@
 /**
- * Keeps what comes from a pipe on a disk, so that it can be read a second time without the memory
- * for it. The file has no name, so not even a killed process leaves it behind.
+ * Stores the data from a pipe in a temporary file, so that it can be read twice without being held
+ * in memory. The file is unlinked at once, so not even a killed process leaves it behind.
  */
 
 import { type Disk, DiskError, type DiskFile, printableText, type Random } from "../base/mod.ts";
@@ -10,14 +10,14 @@ const READ_BYTES = 256 * 1024;
 
 type Ports = { readonly disk: Disk; readonly random: Random };
 
-/** Its chunks reject with {@link StoreError}. */
+/** A failure of the disk is thrown as a {@link StoreError}. */
 export class Spool implements AsyncIterable<Uint8Array> {
   readonly #ports: Ports;
   readonly #directory: string;
   #file: DiskFile | undefined;
   #sizeBytes = 0;
 
-  /** `directory` is made when it is needed. */
+  /** `directory` is created when the first chunk is stored. */
   constructor(ports: Ports, directory: string) {
     this.#ports = ports;
     this.#directory = directory;

@@ -1,41 +1,44 @@
 /** Where backups are stored: a directory, or a bucket of an S3-compatible store. */
 
-/** The time for removing an unfinished file. It is short enough for a node that stops, and for the 10 seconds that Docker waits. */
+/**
+ * The time for removing an unfinished file. It is short enough for a node that stops, and for the
+ * 10 seconds that Docker waits.
+ */
 export const CLEANUP_MS = 3_000;
 /** Ends the name of a file in a directory until the file is accepted. */
 export const TEMP_SUFFIX = ".tmp";
 
 /** Every method rejects with {@link StoreError} only. */
 export interface BackupStore {
-  /** As the user named it, for messages. */
+  /** The directory or bucket as the user named it, for messages. */
   readonly location: string;
   /** Rejects if it is certain that nothing can be stored. Sends no request to another machine. */
   check(): Promise<void>;
-  /** The names of all files in this place, without those below it. */
+  /** The names of all files in this location, without those in subfolders. */
   list(): Promise<string[]>;
   /**
-   * Stores a new file, which counts only after `accept`. It must not exist. After a failure nothing
-   * is left of it, unless the error is a {@link LeftoverError}.
+   * Stores a new file, which counts only after `accept`. The file must not exist yet. After a
+   * failure nothing is left of it, unless the error is a {@link LeftoverError}.
    */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<UnverifiedFile>;
   read(name: string): StoredFile;
-  /** No error when the file is missing. */
+  /** Removes a file. A missing file is not an error. */
   remove(name: string): Promise<void>;
   /**
-   * Makes calls that wait for the store fail soon. What was written of a new file is still removed, for
-   * up to {@link CLEANUP_MS}. Absent: calls end only between two chunks.
+   * Makes calls that wait for the store fail soon. What was written of a new file is still removed,
+   * for up to {@link CLEANUP_MS}. Without this method, calls end only between two chunks.
    */
   interrupt?(): void;
 }
 
 /**
- * The content of a file, which can be read once, and rejects like a method of its store. Each part is
- * valid until the next one is read.
+ * The content of a file, which can be read once. Reading fails with a {@link StoreError}. Each
+ * chunk is valid until the next one is read.
  */
 export interface StoredFile extends AsyncIterable<Uint8Array> {
   /**
-   * Reads the last bytes before the content. Empty if the file is a pipe, or shorter than that. The
-   * content must be read afterwards.
+   * Reads the last bytes of the file. The result is empty for a pipe or a shorter file. Call this
+   * first, and read the content afterwards, which closes the file.
    */
   end(lengthBytes: number): Promise<Uint8Array>;
 }
@@ -43,13 +46,13 @@ export interface StoredFile extends AsyncIterable<Uint8Array> {
 /** A file that is stored, but was not read back yet. */
 export interface UnverifiedFile {
   read(): AsyncIterable<Uint8Array>;
-  /** Keeps the file under its name. */
+  /** Gives the file its final name, after which it counts as a backup. */
   accept(): Promise<void>;
-  /** Removes the file, also after `accept` has failed. The message of an error names what is left. */
+  /** Removes the file, even after `accept` has failed. An error names what is left. */
   discard(): Promise<void>;
 }
 
-/** What went wrong and what to do, as a clause that names the place. */
+/** A failure of a store. Its message says where, what went wrong, and what to do. */
 export class StoreError extends Error {
   override readonly name: string = "StoreError";
 }

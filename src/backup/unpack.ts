@@ -1,4 +1,4 @@
-/** Backups as people keep them: gzip is decompressed, and other formats are named. */
+/** Decompresses backups in gzip. Other compression formats get an error that names them. */
 
 import { concat, DecodeError, latin1Text, printableText } from "../base/mod.ts";
 import type { BackupSource } from "../storage/mod.ts";
@@ -6,7 +6,7 @@ import { StoreError } from "./store.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 
-/** Throws what `chunks` throws, or {@link DecodeError} if the data is damaged. */
+/** Decompresses gzip. It passes on errors of `chunks`; damage is a {@link DecodeError}. */
 export type Gunzip = (chunks: Chunks) => Chunks;
 
 type Format = {
@@ -33,12 +33,12 @@ const FORMATS: readonly Format[] = [
   { start: /^377abcaf271c/, is: "a 7z archive", command: "7z e -so" },
   { start: /^.{514}7573746172/, is: "a tar archive", command: "tar -xOf" },
 ];
-/** Enough for the header of tar. */
+/** How many bytes are read to detect the format. Tar needs the most. */
 const START_BYTES = 262;
-/** A value may look like any of the formats, so this is checked first. */
+/** A backup is recognised first, because a value in it may look like one of the other formats. */
 const BACKUP_START = "KEVA";
 
-/** Its chunks reject with {@link StoreError} if the file is in a format that Keva cannot read. */
+/** Decompresses the source if needed. Reading an unsupported format throws {@link StoreError}. */
 export function unpackBackup({ path, chunks }: BackupSource, gunzip: Gunzip): BackupSource {
   const name = printableText(path);
   const choose = (start: Uint8Array, all: Chunks): Chunks => {
@@ -81,7 +81,7 @@ function rejectOtherFormats(
   );
 }
 
-/** The chunks that `choose` returns. It gets the first bytes, and all chunks including those. */
+/** Reads the first bytes, calls `choose` with them and the whole stream, and yields its result. */
 async function* byStart(
   chunks: Chunks,
   choose: (start: Uint8Array, all: Chunks) => Chunks,
@@ -96,7 +96,7 @@ async function* byStart(
     }
     yield* choose(first.subarray(0, START_BYTES), joined(first, iterator));
   } finally {
-    // Not waited for: gzip reads ahead, and the next chunk of a pipe may never come.
+    // This is not awaited, because gzip reads ahead, and the next chunk of a pipe may never come.
     iterator.return?.().catch(() => {});
   }
 }

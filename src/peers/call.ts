@@ -1,6 +1,7 @@
 /**
  * A call: one request and one answer on a connection of their own, between nodes that have no link.
  * With calls, a new node asks to join, and members that have lost each other exchange addresses.
+ * The log cannot carry these requests, because it arrives over links.
  *
  * It begins like a link, with a greeting and a welcome. Then each side sends one frame of kind 9,
  * which this folder does not decode.
@@ -26,19 +27,19 @@ import type { PeerConnection } from "./transport.ts";
 
 const BODY = 9;
 
-/** What the other side of a call has sent. Only its key is proven. */
+/** What the other side of a call has sent. Only `key` is authenticated. */
 export type ReceivedCall = Member & {
-  /** The id of its cluster, in hexadecimal. */
+  /** The id of the sender's cluster, in hexadecimal. */
   readonly cluster: string;
   readonly key: PublicKeyBytes | null;
   readonly host: string;
   readonly body: Uint8Array;
 };
 
-/** `isRefused`: the other node is of another cluster or level. */
+/** Why a call failed. `isRefused` is true if the other node is of another cluster or level. */
 export type CallError = { readonly reason: string; readonly isRefused: boolean };
 
-/** A request may depend on the highest level that the other node supports. */
+/** The body of a request, or a function that makes it for the other node's highest level. */
 export type CallRequest = Uint8Array | ((levelMax: number) => Uint8Array);
 
 type Side = { readonly ports: Pick<LinkPorts, "clock" | "hash">; readonly self: SelfIdentity };
@@ -84,10 +85,10 @@ export async function serveCall(
   answer: (request: ReceivedCall) => Promise<Uint8Array>,
 ): Promise<void> {
   const { stream, greeting } = incoming;
-  // A caller does not know which node is at a seed.
+  // The name of the receiver is not checked, because a caller may know only an address.
   const isOld = isPredecessor?.(hex(greeting.cluster)) === true;
   const fits = isOld ? ok() : checkGreeting({ ...greeting, to: self.id }, self);
-  // The old cluster may have a lower level.
+  // The cluster from which this one was restored may have a lower level, so its levels are echoed.
   const shown = isOld ? { ...self, levels: greeting.levels } : self;
   await stream.withDeadline(async () => {
     if (!fits.ok) return await stream.write(encodeRefusal(ports.hash, fits.error));

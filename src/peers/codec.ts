@@ -67,7 +67,7 @@ export function encodeMessage(writer: ByteWriter, hash: Hash, message: PeerMessa
   writeFrame(writer, hash, RAFT_KINDS[inner.kind], (body) => writeRaft(body, inner));
 }
 
-/** Byte strings in the result are views of the frame's body. */
+/** Decodes a message. Its byte strings are views of the frame's body, not copies. */
 export function decodeMessage(frame: Frame, ends: LinkEnds): Result<PeerMessage, string> {
   return decode(frame.body, (reader) => readMessage(frame.kind, reader, ends));
 }
@@ -268,9 +268,7 @@ function writeMany(body: ByteWriter, many: readonly Uint8Array[]): void {
   for (const one of many) body.bytes(one);
 }
 
-/**
- * Every item takes at least four bytes, so an impossible count is refused before anything is read.
- */
+/** Reads a list. Every item takes at least four bytes, so a false count is refused at once. */
 function readMany<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const count = reader.u32();
   if (count * 4 > reader.remaining) throw new DecodeError(`${count} items claimed`);

@@ -31,17 +31,17 @@ const FRAME_HEADER_BYTES = 9;
 export const PING = 4;
 export const PONG = 5;
 /**
- * The body of the pongs that the receiver sends more often while it reads a frame piece by piece.
- * Older versions take them for ordinary pongs.
+ * The body of the extra pongs with which a receiver reports that a long frame is still arriving.
+ * Older versions treat them as ordinary pongs.
  */
 export const PROGRESS_BODY = Uint8Array.of(1);
 /**
- * A frame without a body: the last one that its sender sends on this connection. It continues on a
- * new connection, on which it sent a renewal greeting.
+ * A frame without a body: the last one that its sender sends on this connection. The sender
+ * continues on a new connection, on which it has sent a renewal greeting.
  */
 export const MOVED = 6;
 const LENGTH_BYTES = 4;
-/** The initial buffer of a stream. It grows for larger frames, and is not reused for longer ones. */
+/** The initial size of a stream's buffer, and the size from which a grown buffer is not reused. */
 const BUFFER_BYTES = 64 * 1024;
 const BUFFER_KEPT_BYTES_MAX = 1024 * 1024;
 /** The least free space for a read, unless the frame limit is smaller. */
@@ -88,7 +88,7 @@ export class FrameReader {
     this.#frameBytesMax = frameBytesMax;
   }
 
-  /** The incomplete frame is so long that reading it takes a while. */
+  /** Whether the frame that is arriving is so long that reading it could delay other work. */
   get inLongFrame(): boolean {
     return this.#expectedBytes > BUFFER_KEPT_BYTES_MAX;
   }
@@ -135,8 +135,8 @@ export class FrameReader {
   }
 
   /**
-   * Decoded entries are views of the frame, so it needs memory of its own. A long frame keeps the
-   * buffer, because copying it would block the node for up to 50 ms.
+   * Gives a frame memory of its own, because decoded entries are views of it. A long frame takes
+   * over the buffer, because copying it would block the node for up to 50 ms.
    */
   #own(body: Uint8Array): Uint8Array {
     if (body.length < BUFFER_KEPT_BYTES_MAX) {
@@ -153,8 +153,8 @@ export class FrameReader {
   }
 
   /**
-   * Grows to twice the pending bytes, so that the total cost of copying stays linear. When much of a
-   * frame has arrived, the rest of it gets its memory at once.
+   * Grows the buffer to twice the pending bytes, so that the total cost of copying stays linear.
+   * When much of a frame has arrived, the rest of it gets its memory at once.
    */
   #makeRoom(): void {
     const pending = this.#buffer.subarray(this.#start, this.#end);
@@ -168,7 +168,7 @@ export class FrameReader {
   }
 }
 
-/** A frame that is no message. */
+/** Encodes a single frame whose body is already encoded, or empty. */
 export function encodeFrame(hash: Hash, kind: number, body: Uint8Array = EMPTY): Uint8Array {
   const writer = new ByteWriter(FRAME_HEADER_BYTES + body.length);
   writeFrame(writer, hash, kind, () => writer.raw(body));

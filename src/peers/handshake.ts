@@ -45,15 +45,18 @@ const PROCESS_LEVEL = 3;
 /** The identity of this node in its greetings. */
 export type SelfIdentity = {
   readonly id: NodeId;
-  /** 16 bytes. */
+  /** The id of the cluster, 16 bytes long. */
   readonly cluster: Uint8Array;
-  /** 16 bytes: the id of the data directory. */
+  /** The id of the data directory, 16 bytes long. */
   readonly directory: Uint8Array;
   /** How often a node was started on this data directory. */
   readonly boot: number;
-  /** A random id of this process, never 0. Copies of a data directory count the same starts, but differ in this. */
+  /**
+   * A random id of this process, never 0. It tells apart two copies of a data directory whose boot
+   * counters are equal.
+   */
   readonly process?: number;
-  /** The level of the cluster, which may rise, and the highest that this node supports. */
+  /** `min` is the current level (format version) of the cluster; `max` is this node's highest. */
   readonly levels: Levels;
 };
 
@@ -105,9 +108,7 @@ export function isRenewal(frame: Frame): boolean {
   return frame.kind === RENEWAL;
 }
 
-/**
- * Whether the peer refused the link. The error of `decodeAnswer` then contains the peer's reason.
- */
+/** Whether the peer refused the link. `decodeAnswer` then returns its reason as the error. */
 export function isRefusal(frame: Frame): boolean {
   return frame.kind === REFUSAL;
 }

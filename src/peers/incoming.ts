@@ -46,7 +46,7 @@ export type IncomingOptions = PredecessorOptions & {
   readonly identities: PeerIdentities;
   readonly transport: Transport;
   readonly isPeer: (id: NodeId) => boolean;
-  /** Why a later start of a peer cannot take the place of the one that is connected, or null. */
+  /** Returns why a restarted peer is refused because its earlier process still runs, or null. */
   readonly checkRival: (greeting: Greeting) => Promise<string | null>;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
@@ -70,13 +70,13 @@ type Link = {
   moved: boolean;
   /** Resolves when all messages from this connection are delivered. */
   readonly ended: PromiseWithResolvers<void>;
-  /** See {@link IncomingLinks.reportProgress}. It is set when the handshake is over. */
+  /** Set after the handshake; see {@link IncomingLinks.reportProgress}. */
   reportProgress?: () => boolean;
   /** How often progress was reported. */
   reports: number;
 };
 
-/** A finished handshake. `renewal`: the peer moves an existing link to this connection. */
+/** A finished handshake. In a `renewal`, the peer moves an existing link to this connection. */
 type Greeted = { readonly greeting: Greeting; readonly purpose: "link" | "renewal" | "call" };
 
 const REPLACED: StreamEnd = { malformed: false, reason: "replaced" };
@@ -116,8 +116,8 @@ export class IncomingLinks {
   }
 
   /**
-   * The peers from which a frame is arriving, and of which more has arrived since the last call. Each
-   * of them is told so.
+   * Returns the peers whose unfinished frame has grown since the last call, and sends each of them
+   * a pong that reports this progress.
    */
   reportProgress(): NodeId[] {
     return [...this.#leaving, ...this.#live].filter(([, link]) => link.reportProgress?.())
@@ -166,7 +166,7 @@ export class IncomingLinks {
     const stream = new FrameStream(connection, ports, limits.handshakeBytesMax);
     const greeted = await stream.withDeadline(() => this.#greet(stream, key));
     if (greeted.ok && greeted.value.purpose === "call") {
-      // It counts as an unfinished handshake until it ends, which limits the number of calls.
+      // A call counts as an unfinished handshake until it ends, which limits the number of calls.
       const call = { connection, key, stream, greeting: greeted.value.greeting };
       await serveCall(this.#options, call, this.#options.onCall);
       this.#halfOpen.delete(connection);
@@ -201,7 +201,10 @@ export class IncomingLinks {
     this.#options.onDown(peer);
   }
 
-  /** Returns the old connection, whose messages must be delivered first, if the link has moved. */
+  /**
+   * Makes `link` the peer's live link. If the peer has moved its link here, the old connection is
+   * returned, because its messages must be delivered first.
+   */
   #goLive(greeting: Greeting, link: Link, renewal: boolean): Link | undefined {
     const { ports, onUp, onDown } = this.#options;
     const peer = greeting.from;

@@ -30,26 +30,26 @@ import { errorMessage } from "./stream.ts";
 import type { KeysByNode, PeerConnection, Transport } from "./transport.ts";
 import type { PeerMessage } from "./types.ts";
 
-/** The addresses at which each peer may be, the most likely one first. */
+/** The possible addresses of each peer, the most likely one first. */
 export type PeerAddresses = ReadonlyMap<NodeId, readonly Address[]>;
 
 export type LinksOptions = PredecessorOptions & {
   readonly ports: LinkPorts;
   readonly transport: Transport;
   readonly self: SelfIdentity;
-  /** Where peers reach this node. */
+  /** The address on which this node listens for peers. */
   readonly listen: Address;
   readonly peers: PeerAddresses;
-  /** Called in every handshake. */
+  /** Checks in every handshake that the peer, with its data directory, is a member. */
   readonly checkMember: MemberCheck;
-  /** Whether `peer` is a member of a running cluster that has never taken part in it. */
+  /** Whether `peer` is listed as a member, but has never taken part in the running cluster. */
   readonly isUnbound?: (peer: NodeId) => boolean;
-  /** Where the last start of each peer is stored. Absent: only in memory. */
+  /** Stores the last start of each peer. By default the starts are kept only in memory. */
   readonly starts?: PeerStartStore;
   readonly onMessage: (from: NodeId, message: PeerMessage) => void;
-  /** Returns the answer. Never rejects. */
+  /** Answers a call from another node. It must not reject. */
   readonly onCall: (request: ReceivedCall) => Promise<Uint8Array>;
-  /** Asks `peer` something over the links, and resolves to whether it has answered in time. */
+  /** Sends `peer` a request over the links, and resolves to whether it has answered in time. */
   readonly answers: (peer: NodeId) => Promise<boolean>;
   /** The link to `peer` is up, so messages can be sent. */
   readonly onUp: (peer: NodeId) => void;
@@ -61,7 +61,7 @@ export type LinksOptions = PredecessorOptions & {
 };
 
 export type LinkKeys = {
-  /** Undefined on links without keys. */
+  /** The authorised keys of all nodes. Undefined in a cluster without keys. */
   readonly authorised: KeysByNode | undefined;
   readonly peers: readonly {
     readonly id: NodeId;
@@ -124,9 +124,9 @@ export class Links {
   }
 
   /**
-   * A copy of a running node's data directory looks like its next start, but lacks what the node has
-   * acknowledged since. The lock of a directory admits one process, so an answer of the connected one
-   * to a question that is asked now proves that there are two directories.
+   * Refuses a peer that runs on a copy of a running node's data directory. The copy looks like the
+   * node's next start, but lacks what the node has acknowledged since. A directory's lock admits
+   * only one process. So if the connected process still answers, there must be two directories.
    */
   async #checkRival(greeting: Greeting): Promise<string | null> {
     const { ports: { clock }, answers } = this.#options;
@@ -193,7 +193,7 @@ export class Links {
     return answer.ok ? answer : err(answer.error.reason);
   }
 
-  /** Whether the other side of a call has proven its name, as far as this cluster asks for that. */
+  /** Whether the other side of a call has a key for its name. Always true without keys. */
   isAuthorised({ id, key }: ReceivedCall): boolean {
     return this.#options.transport.checkKey(id, key) === null;
   }
@@ -209,21 +209,22 @@ export class Links {
     return this.#listener.address;
   }
 
-  /**
-   * Queues `message`. False when it is certainly not sent: unknown peer, link down or queue full.
-   */
+  /** Queues `message`. Returns false for an unknown peer, a link that is down or a full queue. */
   send(to: NodeId, message: PeerMessage): boolean {
     return this.#outgoing.get(to)?.send(message) ?? false;
   }
 
   /**
-   * The peers to which, and from which, long messages have made progress since the last call. Other
-   * messages wait behind these. The peers learn of their progress by this call, so make it often.
+   * Returns the peers to which, and from which, a long message has made progress since the last
+   * call. Heartbeats wait behind such a message, so its progress counts as a heartbeat on both
+   * sides. A second connection for heartbeats would share the slow network, and would not show that
+   * entries arrive. This call also reports the progress to the senders, so make it often.
    */
   takeProgress(): { readonly to: NodeId[]; readonly from: NodeId[] } {
     const links = [...this.#outgoing];
-    // A slow transfer fills the queues of the network, which then delay its reports too. With only one
-    // such peer, the leader would step down in that gap, so the transfer still counts as progress.
+    // A slow transfer fills the queues of the network, which then delay its reports too. With only
+    // one such peer, the leader would step down in that gap, so the transfer still counts as
+    // progress.
     const isAlone = links.filter(([, link]) => link.isSlow).length === 1;
     const to = links.filter(([, link]) => link.takeProgress() || (isAlone && link.isSlow))
       .map(([peer]) => peer);
@@ -248,7 +249,7 @@ export class Links {
     return this.isUp(peer) ? this.#identities.levelOf(peer) ?? null : null;
   }
 
-  /** Why the link to `peer` is down; null while it is up, and before the first attempt has ended. */
+  /** Why the link to `peer` is down. Null while it is up, or no attempt has ended yet. */
   problemOf(peer: NodeId): string | null {
     return this.#outgoing.get(peer)?.problem ?? null;
   }
@@ -277,7 +278,7 @@ export class Links {
     return refusals;
   }
 
-  /** What a peer says that has seen another copy of this node's data directory run; else null. */
+  /** The refusal by a peer that has seen a copy of this node's data directory run, or null. */
   get copyRefusal(): string | null {
     for (const [peer, refusal] of this.refusals) {
       if (isCopyRefusal(refusal)) return `${peer} has ${refusal}`;
@@ -285,10 +286,7 @@ export class Links {
     return null;
   }
 
-  /**
-   * The membership or the level of the cluster has changed. Closes the links of peers that are
-   * refused now.
-   */
+  /** Closes the links of peers that are refused since the membership or the level changed. */
   review(): void {
     const { levels } = this.#options.self;
     for (const [peer, link] of this.#outgoing) {

@@ -12,17 +12,17 @@ const SILENT_INTERVALS_MAX = Math.ceil(limits.linkSilenceMsMax / limits.linkPing
 
 export type LivenessOptions = {
   readonly clock: Clock;
-  /** Grows with every byte that arrives. */
+  /** Returns the total number of bytes that have arrived on the connection. */
   readonly bytesRead: () => number;
-  /** Called once per interval. `heard`: bytes have arrived since the last one. */
+  /** Called once per interval. `heard` says whether bytes arrived during it. */
   readonly beat: (heard: boolean) => void;
   /** Called when nothing has arrived for `limits.linkSilenceMsMax`. */
   readonly onLost: () => void;
 };
 
 /**
- * Closes the old connection of a link that has moved, unless long messages still make progress on it.
- * `progress` counts the signs of that.
+ * Closes the old connection of a link that has moved, unless long messages still make progress on
+ * it. `progress` returns a count that grows while they do.
  */
 export function closeWhenIdle(clock: Clock, connection: Connection, progress: () => number): void {
   const before = progress();

@@ -1,5 +1,6 @@
 /**
- * Layer 2: links between nodes.
+ * Layer 2: links between nodes. A link is a connection that carries messages in one direction, and
+ * the peer is the node at its other end.
  *
  * Duty: encode and decode the messages between nodes, and keep one link per peer and direction over
  * the Network port. Links have bounded queues and reconnect by themselves.

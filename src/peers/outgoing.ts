@@ -56,16 +56,16 @@ export type OutgoingOptions = {
   readonly onDown: () => void;
 };
 
-/** A transfer is slow if its progress is reported for so long. */
+/** A transfer counts as slow once the peer has kept reporting its progress for this long. */
 const SLOW_TRANSFER_MS = 500;
 
 export class OutgoingLink {
   readonly #options: OutgoingOptions;
-  /** Has the connection while the link is up. */
+  /** The messages to send. The queue also holds the connection while the link is up. */
   readonly #queue: SendQueue;
   /** All open connections, including unfinished and moved ones. */
   readonly #connections = new Set<Connection>();
-  /** Only one renewal at a time; another one may follow it. */
+  /** Only one renewal runs at a time. `#renewAgain` says that another must follow it. */
   #isRenewing = false;
   #renewAgain = false;
   /** The connection to which the link has moved, until the old one has ended. */
@@ -79,7 +79,7 @@ export class OutgoingLink {
   #reasonLogged = "";
   #refusal: string | null = null;
   #problem: string | null = null;
-  /** How often the peer has reported progress, and how many of these reports were taken. */
+  /** How often the peer has reported progress, and that count at the last `takeProgress`. */
   #reports = 0;
   #reportsTaken = 0;
   /** When the latest series of reports without a long gap began and ended. */
@@ -250,7 +250,7 @@ export class OutgoingLink {
     return reason;
   }
 
-  /** Tries all addresses of the peer. The error is that of the first. */
+  /** Tries all addresses of the peer. If all fail, the error of the first is returned. */
   async #open(encode: typeof encodeHello): Promise<Result<OpenConnection, string>> {
     const rank = (one: Address) => this.#reachedAt && isSameAddress(one, this.#reachedAt) ? 0 : 1;
     let first: { readonly error: string; readonly refusal: string | null } | undefined;
@@ -375,8 +375,8 @@ export class OutgoingLink {
     this.#movedTo = to;
     const { ports, peer } = this.#options;
     ports.log.info("link renewed", { peer });
-    // The peer closes the old connection when it has read everything. This is for one that does
-    // not.
+    // The peer normally closes the old connection when it has read everything. This timer covers a
+    // peer that does not.
     closeWhenIdle(ports.clock, from.connection, () => this.#reports);
   }
 

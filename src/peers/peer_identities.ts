@@ -4,17 +4,15 @@
  * on, so it is refused.
  *
  * Invariant P2: while this process runs, a peer keeps its data directory, and its boot counter
- * rises with each of its processes. After a restart the membership in the log, which `checkMember` checks,
- * and the stored starts give the same protection.
+ * rises with each of its processes. After a restart the membership in the log, which `checkMember`
+ * checks, and the stored starts give the same protection.
  */
 
 import { bytesEqual, hex } from "../base/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { Greeting } from "./handshake.ts";
 
-/**
- * Why `id` with the data directory `directory` (in hex) is not a member; null when it may be one.
- */
+/** Returns why the node `id` with this data directory (in hex) is not a member, or else null. */
 export type MemberCheck = (id: NodeId, directory: string) => string | null;
 
 export type PeerStart = Pick<Greeting, "directory" | "boot" | "process">;
@@ -44,7 +42,7 @@ export function isCopyRefusal(reason: string): boolean {
 
 type Options = {
   readonly starts?: PeerStartStore | undefined;
-  /** Whether nothing relies on the data directory with which `peer` was seen. */
+  /** Whether `peer` may change its data directory, because nothing relies on the old one. */
   readonly mayChange?: (peer: NodeId) => boolean;
 };
 
@@ -104,7 +102,7 @@ export class PeerIdentities {
     return this.#checkMember(from, hex(directory)) === null;
   }
 
-  /** For a removed peer. A new member may take its name. */
+  /** Forgets a removed peer, so that a new member can take its name. */
   forget(peer: NodeId): void {
     this.#seen.delete(peer);
   }

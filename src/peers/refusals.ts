@@ -7,7 +7,7 @@ export type RefusedConnection = {
   readonly host: string;
   readonly reason: string;
   readonly count: number;
-  /** The time since the latest of them. */
+  /** The time since this host was last refused for this reason. */
   readonly lastMsAgo: number;
 };
 
@@ -16,7 +16,7 @@ const KINDS_MAX = 64;
 type Kind = { readonly host: string; readonly reason: string; count: number; lastAt: number };
 
 export class RecentRefusals {
-  /** In the order of their latest refusal, oldest first. */
+  /** One record for each host and reason, the least recently refused first. */
   readonly #kinds = new Map<string, Kind>();
 
   add(host: string, reason: string, nowMs: number): void {
@@ -28,7 +28,7 @@ export class RecentRefusals {
     for (const oldest of this.#kinds.keys()) return void this.#kinds.delete(oldest);
   }
 
-  /** Newest first. */
+  /** The recent refusals, newest first. */
   latest(nowMs: number): RefusedConnection[] {
     return [...this.#kinds.values()].reverse().map(({ lastAt, ...kind }) => ({
       ...kind,

@@ -20,8 +20,8 @@ export type OpenConnection = PeerConnection & {
 };
 
 /**
- * About the most bytes of one write, so that messages wait in our bounded queue, not in the socket.
- * Longer values are not copied.
+ * The approximate size limit of one write, so that messages wait in our bounded queue and not in
+ * the socket. Values above this size are written without being copied.
  */
 const WRITE_BYTES = 1024 * 1024;
 
@@ -38,7 +38,7 @@ export class SendQueue {
   #isFlushing = false;
   #dropped = 0;
 
-  /** `onMoved` is called after `moveTo`. Without `isMoved`, neither connection is used any more. */
+  /** `onMoved` reports the result of `moveTo`, and closes both connections after a failure. */
   constructor(
     hash: Hash,
     onMoved: (from: OpenConnection, to: OpenConnection, isMoved: boolean) => void,
@@ -78,7 +78,7 @@ export class SendQueue {
     this.#queue.drain();
   }
 
-  /** False when the message is certainly not sent. */
+  /** Queues a message. Returns false if it will certainly not be sent. */
   push(message: PeerMessage): boolean {
     if (this.#connection === null) return false;
     const fits = messageBytes(message) <= limits.peerFrameBytesMax;
@@ -108,7 +108,7 @@ export class SendQueue {
     return next;
   }
 
-  /** At the end of the current callback, so that messages which it still queues share the write. */
+  /** Writes after the current callback, so that all messages that it queues share one write. */
   #flushSoon(): void {
     if (this.#isFlushing) return;
     this.#isFlushing = true;
@@ -137,7 +137,7 @@ export class SendQueue {
     }
     for (const piece of writer.pieces()) {
       const written = await stream.write(piece);
-      if (!written.ok) return connection.close(); // whoever reads from it notices and ends the link
+      if (!written.ok) return connection.close(); // its reader then ends the link
     }
   }
 

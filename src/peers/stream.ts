@@ -1,6 +1,4 @@
-/**
- * Reads and writes frames on one connection. Used by both the dialing and the accepting side.
- */
+/** Reads and writes frames on one connection. Used by both the dialing and the accepting side. */
 
 import {
   type Clock,
@@ -13,9 +11,7 @@ import {
 } from "../base/mod.ts";
 import { type Frame, FrameReader } from "./frame.ts";
 
-/**
- * Why a stream ended. `malformed`: because of an invalid frame, which a correct peer never sends.
- */
+/** Why a stream ended. `malformed` means an invalid frame, which a correct peer never sends. */
 export type StreamEnd = { readonly malformed: boolean; readonly reason: string };
 
 /** Reads frames until the connection ends; never rejects. */
@@ -24,7 +20,7 @@ export class FrameStream {
   readonly #clock: Clock;
   readonly #reader: FrameReader;
   #bytesRead = 0;
-  /** Bytes of a long frame that were read since others were served. */
+  /** The bytes of a long frame that were read since this stream last yielded to the event loop. */
   #bytesOfTurn = 0;
 
   constructor(
@@ -68,7 +64,7 @@ export class FrameStream {
     }
   }
 
-  /** Returns the number of bytes read. */
+  /** Reads once from the connection, and returns the number of bytes read. */
   async #fill(): Promise<Result<number, string>> {
     try {
       const space = this.#reader.space().subarray(0, limits.turnBytesMax);

@@ -38,9 +38,9 @@ export interface Transport {
   listen(address: Address, handlers: ListenHandlers): Promise<Listener>;
   /** Connects to `address`, where one of `peers` is expected. */
   dial(peers: readonly NodeId[], address: Address, timeoutMs: number): Promise<PeerConnection>;
-  /** Why a peer with `key` cannot be `id`; null when it can. */
+  /** Returns why `key` is not authorised for the node `id`, or null if it is. */
   checkKey(id: NodeId, key: PublicKeyBytes | null): string | null;
-  /** Undefined without keys. */
+  /** The authorised keys of all nodes. Undefined in a cluster without keys. */
   readonly authorised: KeysByNode | undefined;
   /** Replaces the authorised keys. Holders of the keys in `guests` may only make calls. */
   authorise(authorised: KeysByNode, guests: readonly PublicKeyBytes[]): void;
@@ -125,9 +125,7 @@ export class KeyedTransport implements Transport {
     this.#listener?.trust(this.#trusted());
   }
 
-  /**
-   * The keys of other nodes and guests. `refuse` checks the owner when a greeting has named it.
-   */
+  /** The keys that may connect. `checkKey` checks the owner once a greeting has named it. */
   #trusted(): PublicKeyBytes[] {
     const others = [...this.#authorised].filter(([id]) => id !== this.#self);
     return [...others.flatMap(([, keys]) => keys), ...this.#guests];

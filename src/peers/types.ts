@@ -8,14 +8,14 @@ import type { History, Index, Message, NodeId, Position, SnapshotRef, Term } fro
 /** Commands that a follower received from clients and forwards to the leader. */
 export type Forward = {
   readonly kind: "forward";
-  /** Chosen by the sender and repeated in the reply. */
+  /** An id that the sender chooses and the reply repeats. */
   readonly id: number;
   /** How much longer the sender waits for the reply. */
   readonly deadlineMs: number;
   readonly commands: readonly Uint8Array[];
 };
 
-/** One reply per command of the Forward with this `id`, in the same order. Not decoded here. */
+/** One encoded reply per command of the {@link Forward} with this `id`, in the same order. */
 export type ForwardReply = {
   readonly kind: "forwardReply";
   readonly id: number;
@@ -31,7 +31,7 @@ export type SnapshotChunk = {
   readonly sizeBytes: number;
   readonly offset: number;
   readonly bytes: Uint8Array;
-  /** Distinguishes transfers by the same sender. */
+  /** A number that tells this transfer from others by the same sender. */
   readonly attempt: number;
 };
 
@@ -48,17 +48,17 @@ export type SnapshotAck = {
 };
 
 export type StatusRequest = { readonly kind: "statusRequest"; readonly id: number };
-/** `status` is JSON text. */
+/** The answer to a {@link StatusRequest}. `status` is JSON text. */
 export type StatusReply = {
   readonly kind: "statusReply";
   readonly id: number;
   readonly status: Uint8Array;
 };
 
-/** The digest of the sender's state after the entry at `index`. Only for nodes of level 2. */
+/** The digest of the sender's state after the entry at `index`. It needs level 2 or higher. */
 export type StateDigest = { readonly index: Index; readonly digest: string };
 
-/** Asks the leader for a snapshot of at least this index. Only for nodes of level 2. */
+/** Asks the leader for a snapshot of at least this index. It needs level 2 or higher. */
 export type StateRequest = { readonly kind: "stateRequest"; readonly index: Index };
 
 export type PeerMessage =
@@ -71,7 +71,7 @@ export type PeerMessage =
   | StatusReply
   | { readonly kind: "digest" } & StateDigest
   | StateRequest
-  /** This is sent only to nodes of level 4. */
+  /** A `history` message is sent only to nodes that support level 4. */
   | { readonly kind: "history"; readonly history: History };
 
 /** The sender and the receiver of the messages on a link. */

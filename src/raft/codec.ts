@@ -27,7 +27,7 @@ import type {
 } from "./types.ts";
 
 const ENTRY_KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
-/** This value stands where the levels before 4 have the number of voters. */
+/** Marks a snapshot reference with term starts. Levels before 4 have the number of voters here. */
 const HAS_TERM_STARTS = 0xffff;
 
 export function writePosition(writer: ByteWriter, position: Position): void {
@@ -42,7 +42,7 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
   writer.u64(entry.index).u64(entry.term).u8(ENTRY_KINDS.indexOf(entry.kind)).bytes(entry.payload);
 }
 
-/** The payload is a view of the input. Copy it to keep it without the rest of the input. */
+/** Reads an entry. Its payload is a view of the input, so copy it if it is kept for long. */
 export function readEntry(reader: ByteReader): Entry {
   const { index, term } = readPosition(reader);
   const kind = ENTRY_KINDS[reader.tag([0, 1, 2], "entry kind")] as EntryKind;

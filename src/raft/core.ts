@@ -35,13 +35,13 @@ import type {
   TermStart,
 } from "./types.ts";
 
-/** The log on disk, from which entries come for a follower or a state machine that is far behind. */
+/** The log on disk, from which entries are read for a follower or state machine that lags far. */
 export type StoredLog = {
   /** Beyond this size, entries that are applied and stable are evicted from memory. */
   readonly keptBytes: number;
   /**
-   * The entries from `from` on that have these terms, or the first of them, or why they cannot be read.
-   * Then a follower needs a snapshot that covers `from`.
+   * Reads entries from the index `from` on, which must have the given terms. It may return fewer
+   * than were asked for. If they cannot be read, a follower needs a snapshot that covers `from`.
    */
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], string>;
 };
@@ -49,19 +49,19 @@ export type StoredLog = {
 export type RaftOptions = {
   readonly id: NodeId;
   /**
-   * The id of this node's data directory, in hex. Absent: members are identified by name only, and
-   * a majority is always enough.
+   * The id of this node's data directory, in hex. Without it, members are identified by name only,
+   * and a majority is always enough.
    */
   readonly directory?: string;
   /**
-   * This node has joined a founded cluster. The start of the log may have an unbound voter of the
-   * same name, which was another node.
+   * Whether this node joined an existing cluster. The start of the log may then list a voter with
+   * the same name and no data directory, which was another node.
    */
   readonly hasJoined?: boolean;
   readonly random: Random;
-  /** The payload of the no-op with which this node begins a term. Absent: it is empty. */
+  /** Makes the payload of the no-op with which this node begins a term. The default is empty. */
   readonly termId?: () => Uint8Array;
-  /** Absent: all entries after the snapshot stay in memory. */
+  /** Access to the log on disk. Without it, all entries after the snapshot stay in memory. */
   readonly stored?: StoredLog;
   /**
    * A follower starts an election when it has not heard from a leader for this many ticks, plus a
@@ -93,7 +93,7 @@ export type Campaign = {
 export type Leadership = {
   readonly progress: Map<NodeId, Progress>;
   ticksSinceHeartbeat: number;
-  /** Leadership is being handed to `to`; no proposals meanwhile. */
+  /** Set while leadership is being handed to the node `to`. Proposals are refused meanwhile. */
   transfer: { readonly to: NodeId; ordered: boolean; ticks: number } | null;
 };
 
@@ -106,25 +106,25 @@ export class Core {
   #term: Term;
   #vote: NodeId | null;
   #commit: Index;
-  /** The commit index in the last hard state that was taken. */
+  /** The commit index in the last hard state that was handed to storage. */
   #commitTaken: Index;
-  /** What this node last answered to entries: the matched index, and the term of that leader. */
+  /** This node's latest acknowledgement of entries: the matched index, and the leader's term. */
   acknowledged: { readonly matched: Index; readonly term: Term } | null = null;
   /** The highest index that the leader of `term` has said this node has. */
   expected: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
   #hardDirty = false;
-  /** The commit index that is worth a sync of its own. */
+  /** When the commit index reaches this value, it is stored even if that costs an extra sync. */
   commitToStore: Index = 0;
   applied: Index;
   snapshot: SnapshotRef;
-  /** Replaced at each change (R14). */
+  /** The first entry of each term, with its id (R14). Each change makes a new list. */
   termStarts: readonly TermStart[];
-  /** A majority is enough during the bootstrap too (R12). */
+  /** Whether a majority, instead of all voters, may decide during the bootstrap (R12). */
   mayBootstrapWithMajority = false;
 
   role: Role = "follower";
   leader: NodeId | null = null;
-  /** Set only while this node is a candidate, and only while it leads. */
+  /** `campaign` is set only on a candidate, and `leadership` only on a leader. */
   campaign: Campaign | null = null;
   leadership: Leadership | null = null;
 
@@ -132,9 +132,7 @@ export class Core {
   ticksElapsed = 0;
   /** When `ticksElapsed` reaches this, an election starts. */
   ticksTimeout = 0;
-  /**
-   * Ticks since this node last heard from a leader. Until the timeout, it refuses other candidates.
-   */
+  /** Ticks since a leader was last heard. Until the timeout, other candidates are refused. */
   ticksQuiet: number;
 
   /** Messages that can be sent immediately. */
@@ -145,18 +143,15 @@ export class Core {
   snapshotToStore: SnapshotRef | null = null;
   /** A snapshot that the state machine must load. */
   restore: SnapshotRef | null = null;
-  /** Storage has no space for commands. */
+  /** Whether the disk is too full to store commands. */
   isFull = false;
   /** Why this node has stopped for good. From then on it ignores all input. */
   halted: string | null = null;
-  /** It has stopped because its log cannot be trusted, which a restart does not change. */
+  /** Set if the node has stopped because its log cannot be trusted, even after a restart. */
   damage: LogDamage | null = null;
-  /** Messages ignored because they were stale, misdirected or malformed. */
+  /** The number of messages ignored because they were stale, misdirected or malformed. */
   ignored = 0;
-  /**
-   * Counters since the start: elections of this node without pre-votes, and its read rounds as
-   * leader.
-   */
+  /** How many elections (without pre-votes) and read confirmation rounds this process has begun. */
   elections = 0;
   readRounds = 0;
 
@@ -218,7 +213,7 @@ export class Core {
     return isVoter(membership, id, directory) && !(hasJoined && isVoter(membership, id, ""));
   }
 
-  /** How many voters must agree on a decision: a majority, or all of them during bootstrap (R12). */
+  /** How many voters must agree on a decision: a majority, or all during bootstrap (R12). */
   get quorum(): number {
     const { voters } = this.membership;
     const all = this.options.directory !== undefined && isBootstrapping(this.membership) &&
@@ -239,7 +234,7 @@ export class Core {
     return memberIds(this.membership).filter((id) => id !== this.id);
   }
 
-  /** No follower of this node lacks an entry up to here. */
+  /** The index up to which all followers have the log. Infinity if this node has no followers. */
   get matchedByAll(): Index {
     let lowest = Infinity;
     for (const { matched } of this.leadership?.progress.values() ?? []) {
@@ -248,9 +243,7 @@ export class Core {
     return lowest;
   }
 
-  /**
-   * Whether an entry of this term is committed. Before that, a new leader's commit may be outdated.
-   */
+  /** Whether an entry of this term is committed. Until then, `commit` may be outdated. */
   get committedInOwnTerm(): boolean {
     return this.log.term(this.#commit) === this.#term;
   }
@@ -284,7 +277,7 @@ export class Core {
     this.#vote = candidate;
   }
 
-  /** A message of the current term's leader has arrived. */
+  /** Records that a message from the leader of the current term has arrived. */
   heardLeader(leader: NodeId): void {
     if (this.role !== "follower" || this.leader !== leader) this.becomeFollower(this.#term, leader);
     // `leaderLost` may have shortened the timeout, but the leader is alive.
@@ -312,8 +305,8 @@ export class Core {
   }
 
   /**
-   * Forgets entries that are neither committed nor handed to storage, as a restart would. On a full disk
-   * they would be in the way of the entry with which the next leader begins its term.
+   * Forgets entries that are neither committed nor handed to storage, as a restart would. On a full
+   * disk they would be in the way of the entry with which the next leader begins its term.
    */
   dropUnwritten(): void {
     const index = Math.max(this.#commit, this.log.written) + 1;
@@ -354,16 +347,19 @@ export class Core {
     if (kept.length < this.termStarts.length) this.termStarts = kept;
   }
 
-  /** Halts, and returns false, if the entry that this node has committed at `index` has another term. */
+  /**
+   * Compares a position of the leader with the committed entry at its index. If their terms differ,
+   * the node halts and false is returned.
+   */
   confirmCommitted({ index, term }: Position, leader: NodeId): boolean {
     if (index > this.#commit) return true;
     const own = this.log.term(index);
-    // Of an entry that a snapshot has replaced, only an upper bound of the term is known.
+    // If a snapshot has replaced the entry, only an upper bound of its term is known.
     if (own === undefined ? term <= this.log.base.term : term === own) return true;
     return this.haltForked(`the leader ${leader} has ${index}@${term}`);
   }
 
-  /** `finding` is what contradicts the committed entries of this node. */
+  /** Halts because the committed entries of this node contradict what `finding` describes. */
   haltForked(finding: string): false {
     const commit = `${this.#commit}@${this.log.term(this.#commit)}`;
     this.haltDamaged(
@@ -382,7 +378,7 @@ export class Core {
 
   get hardDirty(): boolean {
     const isCommitDue = Math.min(this.#commit, this.log.stable) > this.#commitTaken;
-    // The commit index is rarely worth a sync of its own, and never space on a full disk.
+    // A new commit index normally waits for a write of entries, and is not stored on a full disk.
     return this.#hardDirty || (isCommitDue && this.log.hasUnwritten && !this.isFull) ||
       (this.#isCommitWanted && !this.isFull);
   }
@@ -404,7 +400,7 @@ export class Core {
     return { term: this.#term, vote: this.#vote, commit };
   }
 
-  /** The hard state that was taken is not stored. */
+  /** Records that storage has refused the last hard state, so that it is written again. */
   hardRefused(): void {
     this.#hardDirty = true;
   }

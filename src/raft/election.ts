@@ -16,7 +16,10 @@ export function tickElection(core: Core): void {
   campaign(core, { pre: true, transfer: false });
 }
 
-/** With a slow disk, starting another election would only make the candidate wait again. */
+/**
+ * Whether a candidate still waits for its own vote to be durable. With a slow disk, starting
+ * another election would only make it wait again.
+ */
 function isVoteBeingStored({ campaign, id }: Core): boolean {
   return campaign !== null && !campaign.pre && !campaign.granted.has(id);
 }
@@ -27,7 +30,7 @@ function isVoteBeingStored({ campaign, id }: Core): boolean {
  */
 function campaign(core: Core, kind: { pre: boolean; transfer: boolean }): void {
   core.resetElectionTimer();
-  core.leader = null; // also a learner must not go on naming a leader that it does not hear
+  core.leader = null; // a learner too must stop naming a leader that it no longer hears
   if (!core.mayCampaign) return;
   const ticks = core.campaign?.ticks ?? 0;
   core.becomeFollower(core.term, null);
@@ -62,7 +65,7 @@ function retryTicks({ options: { electionTicks, random } }: Core): number {
   return 1 + Math.floor(electionTicks / 3) + random.below(1 + Math.floor(electionTicks / 2));
 }
 
-/** This node's vote for itself is durable. */
+/** Counts this node's vote for itself, now that the vote is durable. */
 export function onVoteStored(core: Core): void {
   if (core.campaign === null || core.campaign.pre || core.vote !== core.id) return;
   core.ticksElapsed = 0; // the vote requests are sent only now
@@ -88,8 +91,9 @@ export function onVoteRequest(core: Core, request: VoteRequest): void {
 }
 
 /**
- * Two nodes whose pre-votes cross would both go on to vote for themselves, and with a long round trip
- * that is the usual case. So one of them withdraws: the one with the older log, or else the later name.
+ * Whether this node should give up its pre-vote in favour of the sender. Two nodes whose pre-votes
+ * cross would both vote for themselves, which is the usual case with a long round trip. So the node
+ * with the older log withdraws, or with equal logs the one whose name sorts later.
  */
 function isBetterRival({ campaign, id, log }: Core, { from, last }: VoteRequest): boolean {
   if (campaign?.pre !== true) return false;

@@ -13,17 +13,15 @@ import type { Entry, EntryKind, EvictedEntries, Index, Term } from "./types.ts";
 const BLOCK_BYTES = 64 * 1024;
 const EVICTED_BLOCK_ENTRIES = 1024;
 
-/**
- * An entry is stored as one byte, the position of its kind in this list, followed by the payload.
- */
+/** An entry is stored as one byte, the index of its kind in this list, and then its payload. */
 const KINDS: readonly EntryKind[] = ["noop", "command", "membership"];
 
-/** An entry that is larger than a block has a block of its own. */
+/** Consecutive entries in one buffer. An entry larger than a block has a block of its own. */
 type Block = {
   readonly first: Index;
   /** A long entry, whose payload was not copied. It is the only one in its block. */
   long: Entry | undefined;
-  /** Empty once the block is evicted. */
+  /** The kinds and payloads of the entries. Empty once the block is evicted from memory. */
   bytes: Uint8Array;
   /** The end offset of each entry. */
   readonly ends: number[];
@@ -54,17 +52,17 @@ export class Entries {
     }
   }
 
-  /** The memory for payloads. */
+  /** The memory that the payloads take. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** Of the entries before this one, only term and length are known. */
+  /** The first index whose payload is in memory. Earlier entries have only term and length. */
   get firstInMemory(): Index {
     return this.#blocks[this.#evicted]?.first ?? this.#next;
   }
 
-  /** `index` must exist, here and below. */
+  /** Returns the entry at `index`. In this method and the next two, the entry must exist. */
   at(index: Index): Entry {
     assert(index >= this.firstInMemory, "the entry is in memory");
     const block = this.#blockOf(index);
@@ -137,8 +135,8 @@ export class Entries {
   }
 
   /**
-   * Frees the oldest payloads while more than `keptBytes` are in memory, but none after `index`, and not
-   * the last block.
+   * Frees the oldest payloads while more than `keptBytes` are in memory. Entries after `index` and
+   * the last block always stay.
    */
   evict(index: Index, keptBytes: number): void {
     while (this.#sizeBytes > keptBytes) {

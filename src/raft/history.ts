@@ -2,19 +2,22 @@
  * Tells whether two logs belong to the same history.
  *
  * Raft assumes that no node forgets anything. If data directories are restored from older copies, a
- * majority forgets, and writes other entries at the same indexes, perhaps even in the same terms. So
- * each leader begins its term with a no-op that contains a unique id. Two logs that have this entry
- * are equal up to it, and stay equal until one of them has the start of another term.
+ * majority forgets, and writes other entries at the same indexes, perhaps even in the same terms.
+ * So each leader begins its term with a no-op that contains a unique id. Two logs that have this
+ * entry are equal up to it, and stay equal until one of them has the start of another term.
+ * Snapshots keep the latest ids, and a node sends them to each peer before its other messages. Two
+ * such lists show where the logs diverge, and whether Raft can have produced that. Contradictions
+ * that terms alone reveal make `Core` halt by itself.
  *
- * Invariant R14: a list of term starts has all those of its log, or at least the latest
- * `TERM_STARTS_MAX` of them.
+ * Invariant R14: a list of term starts is complete for its log, or has at least the latest
+ * `TERM_STARTS_MAX` term starts.
  */
 
 import { hex } from "../base/mod.ts";
 import { majority } from "./quorum.ts";
 import type { Entry, History, Index, Member, SnapshotRef, Term, TermStart } from "./types.ts";
 
-/** The first level with ids of terms. */
+/** The first level (format version) at which terms have ids. */
 export const HISTORY_LEVEL = 4;
 
 /** How many term starts a snapshot or a message has. It is part of the format: see `knownFrom`. */
@@ -33,11 +36,11 @@ export function latestTermStarts(starts: readonly TermStart[], index = Infinity)
   return starts.filter((start) => start.index <= index).slice(-TERM_STARTS_MAX);
 }
 
-/** Where two logs part. */
+/** The point at which two logs diverge. */
 export type Fork = {
-  /** From here on, they have no entry in common. Infinity: one is the beginning of the other. */
+  /** The logs share no entry from this index on. Infinity if one log is a prefix of the other. */
   readonly index: Index;
-  /** The term starts that only one of them has. */
+  /** The term starts that only one of the two logs has. */
   readonly ours: readonly TermStart[];
   readonly theirs: readonly TermStart[];
 };
@@ -54,8 +57,9 @@ export function findFork(ours: readonly TermStart[], theirs: readonly TermStart[
 }
 
 /**
- * Whether a snapshot cannot lie in the history that has led to `known`. Clusters of one name share
- * their id, so only term starts or the data directories of the voters tell them apart.
+ * Whether the snapshot `ref` belongs to another history than the one that led to `known`. Clusters
+ * of one name share their id, so only term starts or the data directories of the voters tell them
+ * apart.
  */
 export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean {
   if (ref.position.index > known.position.index) return false;
@@ -69,12 +73,12 @@ export function isOfOtherHistory(ref: SnapshotRef, known: SnapshotRef): boolean 
     !its.some((directory) => ours.includes(directory));
 }
 
-/** A full list may have lost its oldest elements. */
+/** The index from which the list is complete. A full list may have lost its oldest elements. */
 function knownFrom(starts: readonly TermStart[]): Index {
   return starts.length < TERM_STARTS_MAX ? 0 : (starts[0] as TermStart).index;
 }
 
-/** What one side of a fork has reached. */
+/** The commit index and the term of one of two nodes whose logs diverge. */
 export type ForkSide = { readonly commit: Index; readonly term: Term };
 
 /**
@@ -96,13 +100,13 @@ export function isContradiction(
 }
 
 /**
- * Of two histories with different voters, the one that is a restored copy: it lacks the later changes
- * of members. Undefined if both have changed their members since the fork. Clocks and the lengths of
- * the logs say nothing about this, because a copy may have run first, or longer.
+ * Returns which of two histories with different voters is a restored copy: the one that lacks the
+ * later changes of members. Undefined if both have changed their members since the fork. Clocks and
+ * log lengths do not help here, because a copy may have run first, or longer.
  */
 export function findRestoredCopy(fork: Fork, one: History, other: History): History | undefined {
   if (Math.min(one.membersChangedAt, other.membersChangedAt) >= fork.index) return undefined;
-  // Without a node that joins or leaves, only spares can have become voters.
+  // If no node has joined or left, the voters can differ only because learners were promoted.
   const lead = one.membersChangedAt - other.membersChangedAt ||
     one.voters.length - other.voters.length;
   return lead === 0 ? undefined : lead < 0 ? one : other;

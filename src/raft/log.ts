@@ -14,10 +14,10 @@ import { invariant } from "../base/mod.ts";
 import { Entries } from "./entries.ts";
 import type { Entry, EvictedEntries, Index, Position, Term, WriteId } from "./types.ts";
 
-/** An unfinished write. A truncation lowers `last`. */
+/** A write that is not durable yet. `last` is its last index, which a truncation lowers. */
 type Pending = { readonly id: WriteId; readonly truncateFrom: Index | undefined; last: Index };
 
-/** About what an entry takes in messages and in memory in addition to its payload. */
+/** The approximate size of an entry without its payload, in messages and in memory. */
 const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {
@@ -31,9 +31,7 @@ export class Log {
   #written: Index;
   #stable: Index;
   #pending: Pending[] = [];
-  /**
-   * The lowest index that was truncated since the last `takeUnwritten`, if storage already had it.
-   */
+  /** The index from which the next write must truncate the log on disk, if it must. */
   #truncatedFrom: Index | undefined;
 
   /** The entries come from disk, so they are stable; see `RecoveredLog`. */
@@ -66,7 +64,7 @@ export class Log {
     return this.#stable;
   }
 
-  /** The memory for payloads. */
+  /** The memory that the payloads take. */
   get sizeBytes(): number {
     return this.#entries.sizeBytes;
   }
@@ -81,7 +79,7 @@ export class Log {
     this.#entries.evict(Math.min(committed, this.#stable), keptBytes);
   }
 
-  /** Like `entryBytes`, also for an evicted entry. */
+  /** The size of the entry at `index` as `entryBytes` counts it, even if the entry is evicted. */
   bytesAt(index: Index): number {
     return this.#entries.payloadBytes(index) + ENTRY_OVERHEAD_BYTES;
   }
@@ -108,7 +106,8 @@ export class Log {
   }
 
   /**
-   * The entries `from` to `to`, inclusive, up to both limits. One larger entry is returned anyway.
+   * The entries `from` to `to`, inclusive, up to both limits. The first entry is returned even if
+   * it is larger than `bytesMax`.
    */
   slice(from: Index, to: Index, countMax: number, bytesMax: number): Entry[] {
     const entries: Entry[] = [];
@@ -176,7 +175,8 @@ export class Log {
 
   /**
    * Replaces the whole log by a durable snapshot at `position`, which contradicts the entries here.
-   * `previous` is the previous snapshot. Storage has only entries after it, so it truncates from there.
+   * `previous` is the previous snapshot. Storage has only entries after it, so it truncates from
+   * there.
    */
   reset(position: Position, previous: Index): void {
     if (this.#written > previous) this.#truncatedFrom = previous + 1;
@@ -186,7 +186,7 @@ export class Log {
     for (const write of this.#pending) write.last = 0;
   }
 
-  /** Storage was given all entries up to this one. */
+  /** The index up to which entries were handed to storage. They need not be durable yet. */
   get written(): Index {
     return this.#written;
   }
@@ -201,7 +201,7 @@ export class Log {
     return entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
   }
 
-  /** The last entry before the first unwritten command. */
+  /** The index just before the first command that storage has not been given, or the last index. */
   get lastBeforeCommand(): Index {
     let index = this.#written;
     while (index < this.#last.index && this.entry(index + 1).kind !== "command") index++;
@@ -230,7 +230,7 @@ export class Log {
     return this.#pending.length > 0;
   }
 
-  /** Write `id` and all earlier ones are durable. */
+  /** Records that the write `id` and all earlier ones are durable. */
   stored(id: WriteId): void {
     while (this.#pending.length > 0 && (this.#pending[0] as Pending).id <= id) {
       const write = this.#pending.shift() as Pending;
@@ -240,8 +240,8 @@ export class Log {
   }
 
   /**
-   * No write under way will be stored. Parts of the first may be: what follows the stable part is cut off
-   * on disk before it is written again.
+   * Records that storage has refused all pending writes. Parts of the first may be on disk, so the
+   * next write begins by truncating everything after the durable entries.
    */
   refused(): void {
     const cuts = this.#pending.map(({ truncateFrom }) => truncateFrom ?? Infinity);

@@ -4,13 +4,17 @@
  *
  * Invariants:
  * - R4 the indexes in the stack increase, and its first element is the membership of the snapshot.
+ *   In a new cluster, that is position 0 with the configured voters.
  * - R5 consecutive memberships differ by at most one voter, so that their majorities intersect
  *   (§4.1). Binding a voter to its data directory does not count as a difference.
- * - R12 a cluster is bootstrapping until voters are bound to their data directories. During this time
- *   all voters must agree on every decision. A majority could include a node whose disk was
+ * - R12 a cluster is bootstrapping until voters are bound to their data directories. During this
+ *   time all voters must agree on every decision. A majority could include a node whose disk was
  *   emptied, which looks like a new one, and could elect a leader that lacks acknowledged writes.
- *   All voters together always include one that has them. A cluster never bootstraps again. If its
- *   operator accepts that risk, a majority bootstraps it, and the other voters are bound when they come.
+ *   Two emptied disks of three could even found a second cluster over the first. All voters
+ *   together always include one that has those writes. After the binding, every majority has a
+ *   member that refuses an emptied disk. A cluster never bootstraps again. With `cluster.bootstrap
+ *   = "majority"` the operator accepts the risk: a majority is enough, late voters are bound when
+ *   they follow, and `history.ts` keeps two clusters apart.
  */
 
 import { invariant } from "../base/mod.ts";
@@ -29,7 +33,7 @@ export class Memberships {
     return (this.#levels.at(-1) as Level).membership;
   }
 
-  /** Where the current membership was appended. */
+  /** The log index at which the current membership was appended. */
   get index(): Index {
     return (this.#levels.at(-1) as Level).index;
   }
@@ -52,17 +56,17 @@ export class Memberships {
     this.#levels.push({ index, membership });
   }
 
-  /** The entries from `index` on were truncated. */
+  /** Drops the memberships of the entries from `index` on, which were truncated. */
   truncate(index: Index): void {
     this.#levels = this.#levels.filter((level, depth) => depth === 0 || level.index < index);
   }
 
-  /** A snapshot replaced the log. */
+  /** Starts anew with the membership of a snapshot that has replaced the log. */
   reset(index: Index, membership: Membership): void {
     this.#levels = [{ index, membership }];
   }
 
-  /** A snapshot covers everything up to `index`. */
+  /** Drops the memberships before the one in force at `index`, which a snapshot covers. */
   compact(index: Index): void {
     const bottom = this.#levels.findLastIndex((level) => level.index <= index);
     this.#levels.splice(0, Math.max(bottom, 0));

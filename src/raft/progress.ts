@@ -3,7 +3,7 @@
  *
  * - `probe`: the leader looks for the last entry that both logs share, with one AppendEntries at a
  *   time.
- * - `replicate`: it is known. Entries are sent without waiting for acknowledgements.
+ * - `replicate`: that entry is known. Entries are sent without waiting for acknowledgements.
  * - `snapshot`: the leader no longer has the entries that the follower needs. No entries are sent
  *   until the snapshot has arrived.
  *
@@ -24,11 +24,11 @@ export class Progress {
   #probeSent = false;
   #matchedAtHeartbeat: Index = 0;
 
-  /** Ticks since its last message. A new follower counts as just heard. */
+  /** Ticks since the follower's last message. A new follower counts as just heard. */
   ticksSilent = 0;
-  /** The highest read round that it has confirmed. */
+  /** The highest read round that the follower has confirmed. */
   round = 0;
-  /** The highest commit index that was sent to it. */
+  /** The highest commit index that was sent to the follower. */
   commitSent: Index = 0;
 
   constructor(next: Index) {
@@ -47,17 +47,17 @@ export class Progress {
     return this.#mode;
   }
 
-  /** Whether a message from it has arrived within the last `ticks`. */
+  /** Whether a message from the follower has arrived within the last `ticks`. */
   isHeard(ticks: number): boolean {
     return this.ticksSilent < ticks;
   }
 
-  /** Whether entries were sent to it that it has not acknowledged yet. */
+  /** Whether the follower was sent entries that it has not acknowledged yet. */
   get isPipelining(): boolean {
     return this.#inFlight.length > 0;
   }
 
-  /** Whether it can be sent more. */
+  /** Whether more entries may be sent to the follower now. */
   get ready(): boolean {
     if (this.#mode === "snapshot") return false;
     if (this.#mode === "probe") return !this.#probeSent;
@@ -65,9 +65,9 @@ export class Progress {
       this.#inFlightBytes < limits.inflightAppendBytesMax;
   }
 
-  /** An AppendEntries with `count` entries from `next` on was sent. */
+  /** Records that an AppendEntries with `count` entries from `next` on was sent. */
   sent(count: number, bytes: number): void {
-    if (count === 0) return; // it may get no answer
+    if (count === 0) return; // an empty append may get no answer
     if (this.#mode === "probe") {
       this.#probeSent = true;
     } else {
@@ -77,7 +77,7 @@ export class Progress {
     }
   }
 
-  /** A probe without entries was sent. If it gets no answer, the next heartbeat allows another. */
+  /** Records that an empty probe was sent. The next heartbeat allows another probe. */
   probed(): void {
     this.#probeSent = true;
   }
@@ -93,7 +93,7 @@ export class Progress {
     this.#check();
   }
 
-  /** Returns false when the rejection is outdated. */
+  /** Goes back to probing after a rejected append. Returns false if the rejection is outdated. */
   rejected(previous: Index, agreement: Index): boolean {
     const stale = this.#mode === "snapshot" || previous <= this.#matched ||
       (this.#mode === "probe" && previous !== this.#next - 1);
@@ -103,12 +103,12 @@ export class Progress {
     return true;
   }
 
-  /** The next probe follows `index`, or what is known to be the same. */
+  /** Makes the next probe begin after `index`, or after `matched` if that is higher. */
   probeAfter(index: Index): void {
     this.#enter("probe", Math.max(this.#matched, index) + 1);
   }
 
-  /** A snapshot at `index` is being sent. */
+  /** Records that the follower is being sent a snapshot at `index`. */
   installing(index: Index): void {
     this.#enter("snapshot", index + 1);
   }

@@ -3,7 +3,7 @@
  *
  * The caller passes in messages, ticks and completed writes, and then collects all results with one
  * call of `take()`. So all inputs of a loop turn share one write, one message per follower, and one
- * read round.
+ * read round, and no timer is needed to batch them.
  */
 
 import { assert, err, ok, type Result, unreachable } from "../base/mod.ts";
@@ -64,25 +64,25 @@ import type {
 import { isWellFormed } from "./well_formed.ts";
 
 /**
- * The part of `keptBytes` for entries that no follower lacks. If they stayed longer, only a full
- * garbage collection would free them.
+ * The share of `keptBytes` that entries may take which all followers have. If these entries stayed
+ * in memory longer, only a full garbage collection would free them.
  */
 const UNNEEDED_SHARE = 1 / 16;
 /**
- * The multiple of `keptBytes` for committed entries that are not applied yet. While a node loads a
- * snapshot, it may receive a log that is as large as the data.
+ * Committed entries that are not applied yet may take this multiple of `keptBytes` in memory. While
+ * a node loads a snapshot, it may receive a log that is as large as the data.
  */
 const UNAPPLIED_MULTIPLE = 4;
 
 /** The results of all inputs since the last `take()`. */
 export type Ready = {
-  /** Can be sent immediately. */
+  /** Messages that can be sent immediately. */
   readonly send: readonly Message[];
-  /** Must be made durable. Storage must complete writes in order. */
+  /** The changes to the log that must be made durable. Storage must complete writes in order. */
   readonly write: LogWrite | null;
   /** The state machine must load this snapshot before it applies more entries. */
   readonly restore: SnapshotRef | null;
-  /** Entries up to here are committed. */
+  /** The index up to which entries are committed. */
   readonly commit: Index;
   readonly confirmedReads: readonly ConfirmedReads[];
   /** Why this node must stop, or null. If set, the rest of this object must not be used. */
@@ -128,7 +128,7 @@ export class Raft {
 
   // --- Inputs -----------------------------------------------------------------------------------
 
-  /** A message from a peer. Outdated or invalid messages are counted and ignored. */
+  /** Handles a message from a peer. Outdated or invalid messages are counted and ignored. */
   step(message: Message): void {
     const core = this.#core;
     if (core.halted !== null) return;
@@ -148,7 +148,7 @@ export class Raft {
     core.check();
   }
 
-  /** One unit of time has passed, in which the options are given. */
+  /** Advances time by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
     const core = this.#core;
     if (core.halted !== null) return;
@@ -160,9 +160,7 @@ export class Raft {
     core.check();
   }
 
-  /**
-   * Appends commands and returns the position of the first. Until they commit, they may be lost.
-   */
+  /** Appends commands, which may be lost until they commit. Returns the first one's position. */
   propose(commands: readonly Uint8Array[]): Result<Position, ProposeError> {
     assert(commands.length > 0, "a proposal has commands");
     const core = this.#core;
@@ -171,7 +169,7 @@ export class Raft {
     return ok(appendAsLeader(core, "command", commands));
   }
 
-  /** As leader: appends the id of a term that has begun without one, before the level allowed it. */
+  /** On a leader, gives the term an id if it began without one, before the cluster had level 4. */
   identifyTerm(id: Uint8Array): void {
     const core = this.#core;
     const hasId = core.termStarts.at(-1)?.term === core.term;
@@ -203,15 +201,12 @@ export class Raft {
     return ok(position);
   }
 
-  /**
-   * Joins the next batch of reads. The read can be served when `Ready.confirmedReads` has its
-   * ticket.
-   */
+  /** Begins a read, which can be served when `Ready.confirmedReads` has the returned ticket. */
   read(): ReadTicket {
     return joinBatch(this.#core);
   }
 
-  /** The write `id` and all earlier ones are durable. */
+  /** Reports that the write `id` and all earlier ones are durable. */
   stored(id: WriteId): void {
     const core = this.#core;
     if (core.halted !== null) return;
@@ -225,9 +220,9 @@ export class Raft {
   }
 
   /**
-   * Storage has no space. It stores none of the unfinished writes, and their messages are not sent.
-   * Until there is space, it is given only small things: votes, snapshot references, and entries before the next
-   * command.
+   * Reports that the disk is full. None of the unfinished writes is stored, and their messages are
+   * not sent. Until there is space, storage gets only small records: votes, snapshot references,
+   * and the entries before the next command.
    */
   refused(): void {
     const core = this.#core;
@@ -243,12 +238,12 @@ export class Raft {
     core.check();
   }
 
-  /** Storage has space again. */
+  /** Reports that the disk has space again. */
   resumed(): void {
     this.#core.isFull = false;
   }
 
-  /** The state machine has applied all entries up to `index`. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   applied(index: Index): void {
     const core = this.#core;
     assert(index >= core.applied && index <= core.commit, "applies committed entries in order");
@@ -270,27 +265,27 @@ export class Raft {
   }
 
   /**
-   * As leader: sends `peer` what is committed behind `index`, as much as one message takes. It is for a
-   * follower that can store nothing, and changes nothing in what is known of its log.
+   * On a leader, sends `peer` one message of committed entries after `index`. This is for a
+   * follower with a full disk, so its recorded progress does not change.
    */
   sendCommitted(peer: NodeId, index: Index): void {
     const core = this.#core;
     if (core.leadership?.progress.has(peer)) sendCommitted(core, peer, index);
   }
 
-  /** As leader: `peer`, which can store nothing, says that its log ends at `index`. */
+  /** Tells a leader that the log of `peer`, whose disk is full, ends at `index`. */
   endsAt(peer: NodeId, index: Index): void {
     onLogEnd(this.#core, peer, index);
   }
 
-  /** Messages to `peer` were lost, or its snapshot did not arrive. */
+  /** Reports that messages to `peer` were lost, or its snapshot did not arrive. */
   lost(peer: NodeId): void {
     this.#core.leadership?.progress.get(peer)?.lost();
   }
 
   /**
-   * A long message to `peer`, or from it, is making progress. Heartbeats and their answers wait behind
-   * it, so this counts in their place. It confirms no read.
+   * Reports that a long message to or from `peer` is making progress. Heartbeats and their answers
+   * wait behind that message, so its progress counts as a heartbeat. It confirms no read.
    */
   transferring(peer: NodeId, direction: "to" | "from"): void {
     const core = this.#core;
@@ -314,14 +309,14 @@ export class Raft {
     onLinkLost(this.#core, peer);
   }
 
-  /** Starts to hand leadership to another voter outside of `unfit`. False when there is none. */
+  /** Starts to hand leadership to a voter that is not in `unfit`. False if there is none. */
   transfer(unfit: ReadonlySet<NodeId> = new Set()): boolean {
     return transfer(this.#core, unfit);
   }
 
   /**
-   * For a leader whose term cannot begin because other nodes have no space for its entries: lets
-   * another node stand for election.
+   * Lets another node stand for election. A leader calls this if it cannot commit in its term
+   * because the other nodes have no space for its entries.
    */
   giveWay(): void {
     giveWay(this.#core);
@@ -353,8 +348,8 @@ export class Raft {
   }
 
   /**
-   * The committed entries `from` to `to`, up to the limits, to be applied before the next call. If they
-   * cannot be read from disk, there are none, and the node halts.
+   * Returns the committed entries `from` to `to`, within the limits. They must be applied before
+   * the next call. If they cannot be read from disk, the result is empty and the node halts.
    */
   entries(from: Index, to: Index, bounds: { countMax: number; bytesMax: number }): Entry[] {
     const core = this.#core;
@@ -384,7 +379,7 @@ export class Raft {
     return this.#core.termStarts;
   }
 
-  /** The memory for entries. */
+  /** The memory that the entries of the log take. */
   get logBytes(): number {
     return this.#core.log.sizeBytes;
   }
@@ -406,17 +401,17 @@ export class Raft {
     return isBootstrapping(this.committedMembership);
   }
 
-  /** Set if it has halted because its log cannot be trusted. The node must then never vote again. */
+  /** Set if the node has halted because its log cannot be trusted. It must never vote again. */
   get damage(): LogDamage | null {
     return this.#core.damage;
   }
 
-  /** Whether a write is not durable yet. */
+  /** Whether any write to the log is not durable yet. */
   get isStoring(): boolean {
     return this.#writes.length > 0;
   }
 
-  /** What storage was not given, or has refused. */
+  /** The size of the entries that storage has not been given yet, or has refused. */
   get unwrittenBytes(): number {
     return this.#core.log.unwrittenBytes;
   }
@@ -460,9 +455,7 @@ export class Raft {
     };
   }
 
-  /**
-   * On the leader, the index up to which each follower's durable log equals this one. Else empty.
-   */
+  /** How far each follower's durable log equals the leader's. Empty on other nodes. */
   get matched(): Map<NodeId, Index> {
     const matched = new Map<NodeId, Index>();
     for (const [id, progress] of this.#core.leadership?.progress ?? []) {

@@ -14,7 +14,7 @@ export type ConfirmedReads = { readonly through: ReadTicket; readonly index: Ind
 
 /** A batch whose request was sent. */
 export type ReadInFlight = {
-  /** Unique, so that a late answer to an earlier request is recognised. */
+  /** A unique number of the request, so that a late answer to an earlier one is recognised. */
   readonly attempt: number;
   readonly through: ReadTicket;
   ticks: number;
@@ -36,9 +36,9 @@ export type ReadState = {
   attempt: number;
   /** The request must be sent again, because the leader or the term has changed, or by timeout. */
   restart: boolean;
-  /** How long the last request took, or was waited for in vain. */
+  /** How many ticks the last request took until it was answered or timed out. */
   lastTicks: number;
-  /** On the leader: attempts that are not part of a round yet, by node. */
+  /** On the leader: the number of each node's request that is not part of a round yet. */
   arrived: Map<NodeId, number>;
   /** On the leader: requests that wait for the confirmation of their round. */
   asked: Map<NodeId, WaitingReadRequest>;

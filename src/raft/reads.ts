@@ -1,5 +1,6 @@
 /**
- * Linearizable reads without a log entry: ReadIndex (§6.4), in batches, on any node.
+ * Linearizable reads without a log entry: ReadIndex (§6.4), in batches, on any node. They use
+ * neither leases nor clocks.
  *
  * A node sends one request to the leader for a whole batch of reads. Reads that begin later join
  * the next batch. The leader must have committed an entry in its own term. It notes its commit
@@ -21,13 +22,16 @@ import { sendCommitIndex, sendHeartbeat } from "./replication.ts";
 import type { ReadTicket } from "./read_state.ts";
 import type { HeartbeatResponse, NodeId, ReadReply, ReadRequest } from "./types.ts";
 
-/** Joins the next batch. */
+/** Adds a read to the next batch, and returns the ticket of that batch. */
 export function joinBatch(core: Core): ReadTicket {
   core.reads.joined = true;
   return core.reads.ticket;
 }
 
-/** A repetition discards the answer that is on its way, so slow links get up to four timeouts. */
+/**
+ * Repeats a request that has timed out. That discards the answer that may be on its way, so the
+ * timeout grows on slow links, up to four election timeouts.
+ */
 export function tickReads({ reads, options: { electionTicks } }: Core): void {
   if (reads.flight === null || reads.restart) return;
   const timeoutTicks = Math.min(Math.max(electionTicks, 2 * reads.lastTicks), 4 * electionTicks);
@@ -107,7 +111,7 @@ function confirm(core: Core, leadership: Leadership): void {
   }
 }
 
-/** The latest round that a majority has confirmed, if `asker` counts as one that has. */
+/** The latest round that a majority has confirmed, counting `asker` as having confirmed it. */
 function confirmedFor(core: Core, leadership: Leadership, asker: NodeId): number {
   const { reads, id: self } = core;
   const rounds = core.membership.voters.map(({ id }) =>

@@ -80,10 +80,12 @@ export function trackMembers(core: Core, before: Membership): void {
 
 /**
  * Sends each follower the entries that it lacks. Called once per turn, so that entries are batched.
+ * New entries, retries and catching up all use this code.
  *
  * Entries are not held back to make larger batches: neither until the leader has synced them, nor
- * until earlier entries are committed, nor until the last append is answered. Measurements showed no
- * more writes per second, and on a network with latency each write would take another round trip.
+ * until earlier entries are committed, nor until the last append is answered. Measurements showed
+ * no more writes per second, and on a network with latency each write would take another round
+ * trip.
  *
  * A new commit index is not sent in a message of its own while entries are unacknowledged, because
  * the next entries will soon carry it. Under load this saves a fifth of all messages.
@@ -105,9 +107,9 @@ export function sendCommitIndex(core: Core, to: NodeId, progress: Progress): voi
   }
 }
 
-/** Returns false when it has sent none, as when a snapshot is needed instead. */
+/** Sends the follower its next entries, or starts a snapshot. Returns whether it sent entries. */
 function sendEntries(core: Core, to: NodeId, progress: Progress): boolean {
-  // Otherwise each heartbeat would read from the disk for a follower that is down.
+  // A silent follower gets no entries from disk, or each heartbeat would cause a useless read.
   if (core.log.isEvicted(progress.next) && !progress.isHeard(core.options.electionTicks)) {
     return false;
   }
@@ -130,7 +132,10 @@ function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
 }
 
-/** As many as a message takes; see `StoredLog.read`. `to` is not below the commit index. */
+/**
+ * The entries from `from` on that fit into one message, or null if they cannot be read from disk.
+ * `to` must not be below the commit index.
+ */
 function entriesToSend({ log, options }: Core, from: Index, to: Index): readonly Entry[] | null {
   const { appendEntriesMax, appendBytesMax } = limits;
   if (options.stored === undefined || !log.isEvicted(from)) {
@@ -163,7 +168,7 @@ function sendAppend(
   progress.sent(entries.length, bytesOf(entries));
 }
 
-/** Sends the committed entries behind `index`, as many as a message takes, if they are still here. */
+/** Sends one message of committed entries after `index`, if the log still has them. */
 export function sendCommitted(core: Core, to: NodeId, index: Index): void {
   const { id: from, term, commit, log } = core;
   const termBefore = log.term(index);
@@ -175,8 +180,8 @@ export function sendCommitted(core: Core, to: NodeId, index: Index): void {
 }
 
 /**
- * `from`, whose disk is full, says that its log ends at `index`. It answers nothing that comes behind
- * that, so the next probe goes there, or a snapshot when the entries that follow are gone.
+ * Handles a follower with a full disk whose log ends at `index`. It does not answer appends after
+ * that index, so the next probe goes there. If the following entries are gone, it gets a snapshot.
  */
 export function onLogEnd(core: Core, from: NodeId, index: Index): void {
   const progress = core.leadership?.progress.get(from);
@@ -323,8 +328,8 @@ export function onAppend(core: Core, message: Append): void {
   const matched = previous.index + entries.length;
   const { commit, term, acknowledged } = core;
   core.commitTo(Math.min(message.commit, matched));
-  // A message that only brings a new commit index needs no answer. If the leader has missed the last
-  // one, it repeats the message, which then brings nothing new and is answered.
+  // A message that only brings a new commit index needs no answer. If the leader has missed the
+  // last answer, it repeats the message, which then brings nothing new and is answered.
   const isKnown = entries.length === 0 && acknowledged?.term === term &&
     acknowledged.matched === matched;
   if (isKnown && core.commit > commit) return;
@@ -342,7 +347,7 @@ function acceptEntry(core: Core, entry: Entry): void {
 export function onHeartbeat(core: Core, message: Heartbeat): void {
   core.heardLeader(message.from);
   const { id: from, term, log, acknowledged } = core;
-  // The leader sends at most what this node has acknowledged in this term.
+  // The commit index in a heartbeat is at most what this node has acknowledged in this term.
   core.expected = { index: message.commit, term };
   if (message.commit > log.last.index) {
     return haltAfterLoss(core, message.from, `its log ends at ${log.last.index}`);

@@ -1,6 +1,4 @@
-/**
- * Leadership transfer (§3.10), used on shutdown and when this node's disk is too slow.
- */
+/** Leadership transfer (§3.10), used on shutdown and when this node's disk is too slow. */
 
 import type { Core } from "./core.ts";
 import { isVoter } from "./membership.ts";
@@ -38,9 +36,10 @@ export function advanceTransfer(core: Core, from: NodeId): void {
 }
 
 /**
- * Tells another voter to stand for election, although it lacks entries. For a leader whose uncommitted
- * entries no majority has space for. The successor's log is as long as what a majority has, so that its
- * term can begin. Nobody is asked when too few voters are left who would elect it.
+ * Tells another voter to stand for election although it lacks entries. A leader does this if no
+ * majority has space for its uncommitted entries. The successor's log is exactly as long as what a
+ * majority has stored, so that it can commit in its term. Nobody is asked if too few voters would
+ * elect it.
  */
 export function giveWay(core: Core): void {
   const { leadership, options: { electionTicks, random } } = core;

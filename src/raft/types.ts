@@ -1,14 +1,12 @@
-/**
- * The data types of Raft, which `storage` and `peers` use too.
- */
+/** The data types of Raft, which `storage` and `peers` use too. */
 
 /** The identity of a node in `keva.toml`. */
 export type NodeId = string;
 
-/** Counts elections; 0 before the first. */
+/** Raft's counter of elections. It is 0 before the first. */
 export type Term = number;
 
-/** Counts log entries from 1; 0 is the position before the first. */
+/** The number of a log entry, from 1 on. Index 0 is the position before the first entry. */
 export type Index = number;
 
 /** Identifies a log entry. Two logs that both have it are equal up to it (Raft paper, §5.3). */
@@ -39,9 +37,9 @@ export type Entry = {
 export type Member = { readonly id: NodeId; readonly directory: string };
 
 export type Membership = {
-  /** They elect leaders, and a majority of them commits entries. */
+  /** The members that elect leaders, and of which a majority commits entries. */
   readonly voters: readonly Member[];
-  /** They receive the log, but do not count in elections and commits. */
+  /** The members that receive the log, but do not count in elections and commits. */
   readonly learners: readonly Member[];
 };
 
@@ -59,24 +57,24 @@ export type TermStart = Position & { readonly id: string };
 export type SnapshotRef = {
   readonly position: Position;
   readonly membership: Membership;
-  /** The latest term starts up to that entry, oldest first. Absent: there are none. */
+  /** The latest term starts up to that entry, oldest first. Absent if there are none. */
   readonly termStarts?: readonly TermStart[];
 };
 
 /** What a node tells others about its log, so that they can compare it with theirs. */
 export type History = {
   readonly from: Member;
-  /** The identity of its cluster; empty while that is being founded. */
+  /** The unique id of the sender's cluster; empty while the cluster is being founded. */
   readonly origin: string;
   readonly term: Term;
   readonly commit: Index;
   readonly termStarts: readonly TermStart[];
   readonly voters: readonly Member[];
-  /** The entry with which a member has last joined or left; 0 if none has. */
+  /** The index of the entry with which a member last joined or left; 0 if none has. */
   readonly membersChangedAt: Index;
 };
 
-/** Increases with each write. */
+/** Identifies a write to the log. Each write has a higher id than the one before. */
 export type WriteId = number;
 
 /**
@@ -100,13 +98,16 @@ export type LogWrite = {
 };
 
 /**
- * The state that storage read at the start. `entries` follow `snapshot`, whose position is ORIGIN
- * on a new node.
+ * The state that storage read at the start. `entries` follow `snapshot`, whose position is
+ * `LOG_START` on a new node.
  */
 export type RecoveredLog = {
   readonly hard: HardState;
   readonly snapshot: SnapshotRef;
-  /** Of the evicted entries, this has only memberships and those that the node has asked for. */
+  /**
+   * The entries in memory. Evicted ones are left out, except for memberships and those that the
+   * node has asked for.
+   */
   readonly entries: readonly Entry[];
   readonly evicted?: EvictedEntries;
 };
@@ -133,7 +134,7 @@ type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly term: Ter
 export type VoteRequest = Envelope & {
   readonly kind: "voteRequest";
   readonly pre: boolean;
-  /** The leader hands over, so voters must not refuse because of the current leader (§3.10). */
+  /** The leader has asked for this election, so voters must not refuse it for its sake (§3.10). */
   readonly transfer: boolean;
   readonly last: Position;
 };

@@ -1,6 +1,4 @@
-/**
- * Checks that the fields of a message are consistent. The codecs have only checked its encoding.
- */
+/** Checks that the fields of a message are consistent. The codecs check only its encoding. */
 
 import type { Append, Index, Message, NodeId } from "./types.ts";
 

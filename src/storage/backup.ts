@@ -1,6 +1,6 @@
 /**
- * Reads a snapshot file outside of a data directory, whichever cluster it comes from. It arrives in
- * pieces, because it may be stored on another machine.
+ * Reads a snapshot file outside of a data directory, whichever cluster it comes from. The file
+ * arrives in chunks, because it may be stored on another machine.
  */
 
 import { assert, err, type Hash, latin1Text, ok, type Result } from "../base/mod.ts";
@@ -14,14 +14,14 @@ import {
 } from "./snapshot_file.ts";
 
 export type BackupSource = {
-  /** For errors. */
+  /** The name of the file in error messages. */
   readonly path: string;
   readonly chunks: AsyncIterable<Uint8Array>;
 };
 
 const MAGIC = "KEVA";
 
-/** Its methods reject only if `chunks` does. */
+/** Reads and verifies a backup block by block. It rejects only if reading `chunks` does. */
 export class BackupReader {
   readonly #received: Received;
   readonly #decoder: SnapshotDecoder;
@@ -35,7 +35,7 @@ export class BackupReader {
     this.#hash = hash;
   }
 
-  /** Reads the head. */
+  /** Reads the first frame, and refuses a file that is not a backup. */
   static async open(
     source: BackupSource,
     hash: Hash,
@@ -76,12 +76,12 @@ export class BackupReader {
     return end.ok ? ok(undefined) : end;
   }
 
-  /** From the trailer. Undefined until `next` has returned undefined. */
+  /** The digest from the trailer. Undefined until `next` has returned undefined. */
   get digest(): string | undefined {
     return this.#digest;
   }
 
-  /** Needed only if the end was not reached. */
+  /** Stops reading. This call is needed only if the file was not read to its end. */
   async close(): Promise<void> {
     await this.#received.close();
   }
@@ -97,14 +97,14 @@ export class BackupReader {
   }
 }
 
-/** The part of the file that has arrived and is not decoded yet, for a decoder that reads files. */
+/** Buffers the bytes that have arrived and are not decoded yet, and presents them as a file. */
 class Received implements ReadableFile {
   readonly path: string;
   readonly #chunks: AsyncIterator<Uint8Array>;
-  /** What is left of earlier chunks, at the beginning of a buffer that is reused. */
+  /** A reused buffer that begins with the undecoded bytes of earlier chunks. */
   #rest: Uint8Array = new Uint8Array(0);
   #restBytes = 0;
-  /** What is left of the last chunk, which is valid until the next one is asked for. */
+  /** The undecoded bytes of the latest chunk, valid until the next chunk is requested. */
   #chunk: Uint8Array = new Uint8Array(0);
   #start = 0;
   #ended = false;
@@ -118,7 +118,7 @@ class Received implements ReadableFile {
     return this.#start + this.#restBytes + this.#chunk.length;
   }
 
-  /** Waits until the next `count` bytes are there, or the end. Returns at most a header of them. */
+  /** Waits for `count` bytes or the end of the file. Returns at most the first `HEADER_BYTES`. */
   async fill(count: number): Promise<Uint8Array> {
     while (this.end - this.#start < count && !this.#ended) {
       this.#keepChunk();

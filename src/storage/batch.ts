@@ -16,26 +16,26 @@ export type Batch = {
   /** The writes whose last record is in this frame. */
   readonly writes: readonly LogWrite[];
   readonly entryCount: number;
-  /** The largest index among its entries, 0 for none. */
+  /** The largest index among the entries of the frame, or 0 if it has none. */
   readonly indexMax: Index;
   /** The size of the largest record. Records are never split, so there must be space for it. */
   readonly recordBytesMax: number;
 };
 
 /**
- * Has no limit of its own, because every write of Raft must be stored. Its size is limited by the
- * proposals of a leader, and by the appends in flight to a follower.
+ * The writes that wait for the disk. The queue has no limit of its own, because every write of Raft
+ * must be stored. A leader's limit on proposals, and on appends in flight, keeps it small.
  */
 export class WriteQueue {
   #writes: LogWrite[] = [];
-  /** The records of the first write that are not in a frame yet. Undefined: all of them. */
+  /** The records of the first write that are not in a frame yet. Undefined if it is not split. */
   #rest: LogRecord[] | undefined;
 
   get length(): number {
     return this.#writes.length;
   }
 
-  /** Whether it contains commands, whose size depends on clients. */
+  /** Whether a queued write contains commands, whose size depends on clients. */
   get hasCommands(): boolean {
     return this.#writes.some(({ entries }) => entries.some(({ kind }) => kind === "command"));
   }
@@ -53,7 +53,7 @@ export class WriteQueue {
 
   /**
    * Removes and returns the writes at the front that contain no records. They only wait for the
-   * writes before them. Call this only when those are durable.
+   * writes before them. Call this only when the earlier writes are durable.
    */
   takeEmpty(): readonly LogWrite[] {
     if (this.#rest !== undefined) return [];

@@ -12,11 +12,11 @@
 import { assert } from "../base/mod.ts";
 import type { StorageErrorCode } from "./errors.ts";
 
-/** The result of a decision. */
+/** The row of a table that was chosen: the action to take, and the reason for it. */
 export type Verdict<A extends string> = {
   readonly id: string;
   readonly action: A;
-  /** Only for refusals. */
+  /** The error code. Only rows that refuse the start have one. */
   readonly code?: StorageErrorCode;
   readonly reason: string;
 };
@@ -28,7 +28,7 @@ export type DecisionRow<C extends Conditions, A extends string> = Verdict<A> & {
 
 type Conditions = Readonly<Record<string, string | boolean>>;
 
-/** The one row that matches. */
+/** Returns the only row of `table` that matches the conditions. */
 export function decide<C extends Conditions, A extends string>(
   table: readonly DecisionRow<C, A>[],
   conditions: NoInfer<C>,
@@ -48,7 +48,7 @@ function matches<C extends Conditions>(row: DecisionRow<C, string>, conditions: 
 
 export type DirectoryConditions = {
   identity: "absent" | "valid" | "damaged" | "newer" | "otherCluster" | "otherNode";
-  /** `fresh`: only the first segment, without records, as after initialisation. */
+  /** A log is `fresh` if it has only the first segment and no records, as after initialisation. */
   log: "none" | "fresh" | "used";
   snapshots: boolean;
 };
@@ -133,8 +133,9 @@ export type SegmentConditions = {
   head: "valid" | "damaged" | "newer";
   owner: "same" | "otherCluster" | "otherNode" | "otherDirectory";
   /**
-   * `oldest`: no segment before it. `gap`: sequences are missing before it. `contradicts`: its head
-   * repeats another state than the one that the segments before it lead to.
+   * How the segment relates to the one before it. `oldest`: there is none. `gap`: frames are
+   * missing between them. `contradicts`: its head records another state than the earlier segments
+   * lead to.
    */
   place: "oldest" | "follows" | "gap" | "misnamed" | "unchained" | "contradicts";
 };
@@ -147,7 +148,8 @@ export const SEGMENT_TABLE: readonly DecisionRow<SegmentConditions, "accept" | "
     reason: "the segment continues the log",
   },
   {
-    // A segment gets its name only when its head is durable (W7), so this is no interrupted write.
+    // A segment gets its name only when its head is durable (W7), so no interrupted write explains
+    // this damage.
     id: "S2",
     when: { head: ["damaged"] },
     action: "refuse",
@@ -216,11 +218,11 @@ export const SEGMENT_TABLE: readonly DecisionRow<SegmentConditions, "accept" | "
 
 export type FrameConditions = {
   /**
-   * `cut`: the file ends inside it. `unchained`: valid, but not the next frame of this log.
-   * `blank`: zeros up to the end of the file.
+   * `cut`: the file ends inside the frame. `unchained`: the frame is valid, but not the next one of
+   * this log. `blank`: there are only zeros up to the end of the file.
    */
   frame: "valid" | "unreadable" | "unchained" | "newer" | "damaged" | "cut" | "blank";
-  /** More of its sectors read as zeros than its writer counted. */
+  /** More sectors of the frame read as zeros than its header says. */
   missingSector: boolean;
   /** A valid frame of this directory with a greater sequence follows. */
   followed: boolean;
@@ -309,12 +311,16 @@ export const END_TABLE: readonly DecisionRow<EndConditions, "accept" | "refuse">
 // --- The snapshot to start from ---------------------------------------------------------------
 
 export type SnapshotConditions = {
-  /** The snapshot that the log refers to. `none`: the log starts at its beginning, which needs no file. */
+  /**
+   * The state of the snapshot file that the log refers to. It is `none` if the log starts at index
+   * 0, which needs no file.
+   */
   referenced: "none" | "valid" | "missing" | "damaged";
-  /** No entry between the snapshot reference and the oldest one is missing. */
+  /** The segments on disk reach back to the snapshot reference, so no entry after it is missing. */
   logReaches: boolean;
   /**
-   * An older snapshot or the origin can be used, and the log from there to the snapshot reference is complete.
+   * An older snapshot, or the empty state at index 0, can be used instead, and the log from there
+   * to the snapshot reference is complete.
    */
   fallback: boolean;
 };

@@ -78,8 +78,8 @@ export async function openDataDirectory(
     raiseLevel(formatVersion: number) {
       if (formatVersion <= wal.level) return;
       wal.level = formatVersion;
-      // If this fails, older versions find the first newer frame of the log instead, and the next
-      // start tries again.
+      // If the identity cannot be written, older versions still refuse the first newer frame of the
+      // log, and the next start tries again.
       void identityFile.write(identityBytes(hash, { ...identity, formatVersion }));
     },
     checkPlace() {
@@ -89,7 +89,7 @@ export async function openDataDirectory(
         SUBFOLDERS.every((name) => disk.exists(`${path}/${name}`)) || makeFolders(disk, path)
       );
       if (lock.isAtPath?.() !== false) return true;
-      // Without its file, the lock keeps no second process out.
+      // The lock file was deleted, so the lock no longer keeps a second process out.
       lock.release();
       const again = lockDirectory(options);
       if (again.ok) lock = again.value;
@@ -124,7 +124,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   const judged = judgeDirectory(options);
   if (!judged.ok) return judged;
   if (judged.value === undefined) {
-    // The node would found a cluster of its own.
+    // A node that has not finished joining must not found a cluster of its own.
     if (disk.exists(joiningPath(path))) {
       return err(storageError("joining", path, "this node has not joined its cluster yet"));
     }
@@ -145,7 +145,7 @@ async function openLocked(options: LockedOptions): Promise<Result<Opened, Storag
   return await recover(options, before.value);
 }
 
-/** The identity, or undefined if the directory must be initialised. */
+/** Returns the identity, or undefined if the directory must be initialised. */
 function judgeDirectory(options: OpenOptions): Result<Identity | undefined, StorageError> {
   const { disk, hash, path } = options;
   const read = readIdentity(disk, hash, identityPath(path));
@@ -193,10 +193,10 @@ function logCondition({ disk, path }: OpenOptions): DirectoryConditions["log"] {
   if (sequences.length === 0) return "none";
   if (sequences.length > 1 || sequences[0] !== 1) return "used";
   const file = tryDisk(() => disk.open(`${walPath}/${segmentName(1)}`, "read"));
-  if (!file.ok) return "used"; // it exists, so it must not be overwritten
+  if (!file.ok) return "used"; // the segment exists, so it must not be overwritten
   try {
-    // Fresh if nothing follows the head frame. Its check is not verified here: recovery finds
-    // damage.
+    // The log is fresh if nothing follows its first frame. The checksum is not verified here,
+    // because recovery does that.
     const start = new Uint8Array(12);
     const lengthBytes = file.value.readAt(0, start) < start.length ? 0 : u32At(start, 8);
     return file.value.size() === frameBytes(lengthBytes) ? "fresh" : "used";
@@ -270,8 +270,8 @@ function prepareWriting(
 }
 
 /**
- * The first changes: syncs what may be in the page cache only, cuts off a torn tail and removes
- * temporary files.
+ * Makes the first changes to the directory: syncs what may be in the page cache only, cuts off a
+ * torn tail and removes temporary files.
  */
 async function settle(options: OpenOptions, log: FoundLog, identity: Identity): Promise<void> {
   const { disk, path, hash } = options;
@@ -300,8 +300,9 @@ async function settle(options: OpenOptions, log: FoundLog, identity: Identity): 
 const HAPPENED = "was deleted, moved or replaced while the node ran";
 
 /**
- * The open segment is no longer at its path. Writes to it would still succeed, but the next start would
- * not find them. Returns why the node stops. Nothing is written into a directory that may be a copy.
+ * Returns the error with which the node stops when its open segment is no longer at its path.
+ * Writes to that segment would still succeed, but the next start would not find them. Nothing is
+ * written into a directory that may be a copy.
  */
 async function explainDisplaced(
   { disk, path, lock }: { readonly disk: Disk; readonly path: string; readonly lock: DiskLock },

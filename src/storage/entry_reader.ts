@@ -1,6 +1,7 @@
 /**
- * Reads entries back from the write-ahead log while it is written. A segment may also contain entries
- * that were truncated later, so an entry is identified by its index and its term.
+ * Reads entries back from the write-ahead log while it is written, so that a follower that lags
+ * after a restart needs no snapshot. A segment may also contain entries that were truncated later,
+ * so an entry is identified by its index and its term.
  */
 
 import { type Disk, EMPTY, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
@@ -13,23 +14,26 @@ import { HEAD_SEED, segmentName } from "./segment.ts";
 export type Segment = {
   readonly firstSequence: number;
   sizeBytes: number;
-  /** The end of the frames that were begun since the start. Only zeros follow it and `sizeBytes`. */
+  /**
+   * The offset up to which this process has begun to write. The file has only zeros after the
+   * larger of this and `sizeBytes`.
+   */
   begunBytes?: number;
-  /** How often a refused write was cut off. */
+  /** How often a failed write was cut off the end of the file. */
   cuts?: number;
-  /** The largest index among its entries, 0 for none. */
+  /** The largest index among the entries of the segment, or 0 if it has none. */
   indexMax: Index;
-  /** Where a search may begin, in ascending order. */
+  /** The offsets at which a search for an entry may begin, in ascending order. */
   places?: SeekPoint[];
 };
 
-/** The start of a frame, and the largest index before it in its segment. */
+/** The offset of a frame, and the largest entry index before that frame in its segment. */
 export type SeekPoint = { readonly offset: number; readonly indexMax: Index };
 
-/** The frames of a segment from one place to the next. */
+/** The frames of a segment from one seek point to the next. */
 type Span = { readonly firstSequence: number; readonly offset: number; readonly end: number };
 
-/** The entries of a span, up to `fault` if it has one. */
+/** The entries of a span. If the span is damaged, only those before `fault` are included. */
 type LoadedSpan = Span & {
   readonly entries: readonly Entry[];
   readonly fault: StorageError | undefined;
@@ -40,21 +44,21 @@ type ReaderOptions = {
   readonly hash: Hash;
   readonly path: string;
   readonly seed: number;
-  /** Oldest first. The writer keeps this list up to date. */
+  /** The segments, oldest first. The writer of the log keeps this list up to date. */
   readonly segments: readonly Segment[];
 };
 
-/** The least distance between two places, and so the usual size of a read. */
+/** The least distance between two seek points, and so the usual size of a read. */
 const STEP_BYTES = 128 * 1024;
 
-/** Adds the start of a frame after all `places`, unless the last one is near. */
+/** Appends a seek point for the frame at `offset`, unless the previous point is close to it. */
 export function addSeekPoint(places: SeekPoint[], offset: number, indexMax: Index): void {
   if (offset >= (places.at(-1)?.offset ?? 0) + STEP_BYTES) places.push({ offset, indexMax });
 }
 
 export class EntryReader {
   readonly #options: ReaderOptions;
-  /** Entries to apply all pass through one buffer, because allocating takes longer than reading. */
+  /** All reads for the state machine share this buffer, because allocating is slow. */
   #buffer: Uint8Array = EMPTY;
   #buffered: LoadedSpan | undefined;
 
@@ -145,7 +149,7 @@ function isBefore(one: Span, other: Span): boolean {
   return (one.firstSequence - other.firstSequence || one.offset - other.offset) < 0;
 }
 
-/** The state machine keeps long values without copying them. */
+/** Copies a long payload out of the shared buffer, because the state machine keeps it as it is. */
 function withOwnLongPayload(entry: Entry): Entry {
   const isLong = entry.payload.length > limits.turnBytesMax;
   return isLong ? { ...entry, payload: entry.payload.slice() } : entry;

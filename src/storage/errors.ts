@@ -24,7 +24,7 @@ export type StorageErrorCode =
   | "missing"
   /** The data directory or its log was deleted, moved or replaced while the node ran. */
   | "displaced"
-  /** Written by a newer version of the format. */
+  /** The data was written in a newer version of the format. */
   | "version"
   /** No space left on the file system. */
   | "full"
@@ -46,7 +46,7 @@ export type StorageError = {
   readonly remedy: string;
 };
 
-/** A directory that cannot be read does not tell whether it has the only copy of the data. */
+/** This advice covers both cases, because the node cannot know whether it has the only copy. */
 const REPLACE_OR_RECOVER = "Keep what is left of the data directory. If a majority of the nodes " +
   'runs without this one, replace the member; otherwise "keva recover --salvage" saves what is ' +
   "sound (docs/runbooks.md, “A node lost its data”).";
@@ -85,7 +85,7 @@ export function describeStorageError(error: StorageError): string {
   return `${describeFault(error)}. ${error.remedy}`;
 }
 
-/** The same without the remedy, for a fault that the node deals with by itself. */
+/** Describes the error without its remedy, for a fault that the node handles by itself. */
 export function describeFault({ path, offset, reason }: StorageError): string {
   return `${offset === undefined ? path : `${path} at byte ${offset}`}: ${reason}`;
 }
@@ -95,10 +95,7 @@ export function fromDiskError(error: DiskError): StorageError {
   return storageError(code, error.path, `${error.operation} failed: ${error.reason}`);
 }
 
-/**
- * Runs disk calls and returns a {@link DiskError} as Result. Any other exception is a bug and is
- * thrown on.
- */
+/** Runs disk calls and returns a {@link DiskError} as a result. Other exceptions are rethrown. */
 export function tryDisk<T>(run: () => T): Result<T, StorageError> {
   try {
     return ok(run());

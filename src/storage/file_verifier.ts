@@ -1,6 +1,6 @@
 /**
- * Checks a file of frames while the node runs. It reads small pieces on another thread and keeps none,
- * so that neither a slow disk nor a large frame delays the event loop.
+ * Checks a file of frames while the node runs. It reads small pieces on another thread and keeps
+ * none, so that neither a slow disk nor a large frame delays the event loop.
  */
 
 import { type DiskFile, EMPTY, type Hash } from "../base/mod.ts";
@@ -13,14 +13,14 @@ const PIECE_BYTES = 128 * 1024;
 export type ExpectedFrames = {
   readonly firstSequence: number;
   readonly endOffset: number;
-  /** The seed of the frames after the first one, whose seed is 0. */
+  /** The checksum seed of all frames but the first, whose seed is 0. */
   readonly seed: number;
   readonly lastKind?: FrameHeader["kind"];
 };
 
-/** Its methods return the first fault, and throw DiskError. */
+/** Verifies one file. Its methods return the first fault that they find, and throw DiskError. */
 export class FileVerifier {
-  /** A pause has ended the check, so its result means nothing. */
+  /** True if `pause` has cancelled the check, whose result must then be ignored. */
   isCancelled = false;
   readonly #file: DiskFile;
   readonly #hash: Hash;
@@ -65,7 +65,7 @@ export class FileVerifier {
     return isComplete ? undefined : this.#endsEarly(chain.endOffset);
   }
 
-  /** Only zeros may follow `from()`, which grows if the file is written meanwhile. */
+  /** Checks that only zeros follow the offset `from()`, which grows while the file is written. */
   async zeros(from: () => number): Promise<StorageError | undefined> {
     for (let offset = from(); await this.#load(offset) > 0; offset = Math.max(from(), this.#end)) {
       if (!allZero(this.#piece, Math.max(0, from() - offset), this.#piece.length)) {
@@ -79,7 +79,7 @@ export class FileVerifier {
     return this.#start + this.#piece.length;
   }
 
-  /** Returns the number of bytes. */
+  /** Reads the piece at `offset` into the buffer, and returns its length. */
   async #load(offset: number): Promise<number> {
     const [file, buffer] = [this.#file, this.#buffer];
     this.isCancelled ||= !await this.#pause();

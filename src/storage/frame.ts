@@ -18,7 +18,7 @@ export const HEADER_BYTES = 32;
 const SECTOR_BYTES = 512;
 /** Frames start at multiples of this many bytes. */
 export const ALIGNMENT = 8;
-/** "KEVA". */
+/** The letters "KEVA" as a little-endian number. */
 const MAGIC = 0x4156454b;
 /** The header has 16 bits for `zeros`, which must be able to count every sector. */
 export const FRAME_BYTES_MAX = 0xffff * SECTOR_BYTES;
@@ -42,7 +42,10 @@ export type FrameHeader = {
   readonly previous: number;
   readonly sequence: number;
   readonly payloadCheck: number;
-  /** Covers the payload check, and so the whole frame. The next frame repeats it as `previous`. */
+  /**
+   * The checksum of the header. It covers the payload's checksum, and so the whole frame. The next
+   * frame repeats it as `previous`.
+   */
   readonly check: number;
 };
 
@@ -53,18 +56,18 @@ export type Frame = {
   readonly endOffset: number;
 };
 
-/** Where a frame belongs. */
+/** The position of a frame in its chain and its file, which its header and checksums depend on. */
 export type FramePosition = {
   readonly kind: FrameKind;
   readonly sequence: number;
-  /** The check of the frame before it. */
+  /** The header checksum of the previous frame. */
   readonly previous: number;
-  /** Its position in the file. */
+  /** The byte offset of the frame in its file. */
   readonly offset: number;
   readonly seed: number;
 };
 
-/** A complete frame, as pieces that follow each other. */
+/** An encoded frame, as consecutive pieces of bytes. */
 export type FramePieces = {
   readonly pieces: readonly Uint8Array[];
   readonly lengthBytes: number;
@@ -72,12 +75,12 @@ export type FramePieces = {
 };
 
 /**
- * Writes the payload, then the header before it, in one buffer that is reused. Long values are not
- * copied into it.
+ * Encodes frames in one reused buffer: first the payload, then the header in front of it. Long
+ * values are not copied into the buffer.
  */
 export class FrameWriter {
   readonly payload: ByteWriter = new ByteWriter(4096, limits.turnBytesMax);
-  /** The version of the next frames: the level of what they contain. */
+  /** The format version for the header of the next frames. */
   version: number;
   readonly #hash: Hash;
 
@@ -104,7 +107,7 @@ export class FrameWriter {
     return { bytes: joined(pieces, 0, lengthBytes), check };
   }
 
-  /** Does the same without copying long values. */
+  /** Completes the frame like `seal`, but does not copy long values. */
   sealPieces({ kind, sequence, previous, offset, seed }: FramePosition): FramePieces {
     const lengthBytes = this.lengthBytes;
     const writer = this.payload.pad(ALIGNMENT);
@@ -127,9 +130,9 @@ export class FrameWriter {
 }
 
 /**
- * Divides a frame at byte `offset` of its file into parts, to be written in turns of the event loop.
- * They end at borders of sectors. If the process ends between two of them, whole sectors are missing,
- * which recovery can tell from damage.
+ * Splits a frame that starts at byte `offset` of its file into parts, one for each turn of the
+ * event loop. The parts end at sector boundaries. If the process ends between two parts, whole
+ * sectors are missing, which recovery can tell from damage.
  */
 export function* splitFrame(
   { pieces, lengthBytes }: FramePieces,
@@ -159,8 +162,8 @@ function joined(pieces: readonly Uint8Array[], from: number, to: number): Uint8A
 
 /**
  * - `cut`: the bytes end inside the header or the payload.
- * - `header`, `payload`: the check of this part does not match.
- * - `newer`: valid, but of an unknown version.
+ * - `header`, `payload`: the checksum of this part does not match.
+ * - `newer`: the frame is valid, but of an unknown version.
  */
 export type FrameDamage = "cut" | "header" | "payload" | "newer";
 
@@ -168,9 +171,7 @@ export type ParsedFrame =
   | { readonly state: "valid"; readonly frame: Frame }
   | { readonly state: FrameDamage; readonly header?: FrameHeader };
 
-/**
- * Reads the frame at `offset`. Accepts any bytes, and allocates nothing for sizes that they claim.
- */
+/** Parses the frame at `offset`. Any input is safe: no memory is allocated for a claimed length. */
 export function parseFrame(
   bytes: Uint8Array,
   offset: number,
@@ -232,7 +233,7 @@ function padded(lengthBytes: number): number {
 export function zeroSectors(pieces: readonly Uint8Array[], offset: number): number {
   let count = 0;
   let end = Math.ceil((offset + HEADER_BYTES) / SECTOR_BYTES) * SECTOR_BYTES;
-  /** Whether the sector that ends at `end` is counted if the rest of it is zeros too. */
+  /** Whether the sector that ends at `end` has had only zeros so far, and no part of the header. */
   let isZero = false;
   let position = offset;
   for (const piece of pieces) {

@@ -1,6 +1,6 @@
 /**
- * The identity file: the ids of cluster, node and data directory, the epoch and the boot counter. It
- * is one frame, which is always replaced as a whole, with the boot counter as its sequence.
+ * The identity file: the ids of cluster, node and data directory, the epoch and the boot counter.
+ * It is one frame, which is always replaced as a whole, with the boot counter as its sequence.
  */
 
 import {
@@ -29,7 +29,10 @@ export function identityPath(directory: string): string {
   return `${directory}/identity`;
 }
 
-/** The id of a cluster. `cluster` is made from its name, and is the id while there is no epoch. */
+/**
+ * The id of a cluster: a hash of `cluster`, which comes from its name, and of its epoch. Without an
+ * epoch, the id is `cluster` itself.
+ */
 export function clusterIdOf(
   { hash, cluster, epoch = NO_EPOCH }: { hash: Hash; cluster: Uint8Array; epoch?: Uint8Array },
 ): Uint8Array {
@@ -47,7 +50,7 @@ export function identityBytes(hash: Hash, identity: Identity): Uint8Array {
   return frame.seal({ ...place, sequence: identity.boot }).bytes;
 }
 
-/** Undefined if the file does not exist. */
+/** Reads the identity file at `path`. Returns undefined if the file does not exist. */
 export function readIdentity(
   disk: Disk,
   hash: Hash,
@@ -58,7 +61,7 @@ export function readIdentity(
   return parseIdentity(bytes.value, hash, path);
 }
 
-/** The node to which a data directory belongs. Undefined if that cannot be read. */
+/** The name of the node that owns a data directory. Undefined if its identity cannot be read. */
 export function ownerName(
   { disk, hash }: { disk: Disk; hash: Hash },
   directory: string,

@@ -15,7 +15,7 @@ import { sideFileBytes } from "./side_files.ts";
 import type { OpenOptions } from "./types.ts";
 
 const FIRST_SEQUENCE = 1;
-/** The first frame has no frame before it. */
+/** The `previous` checksum of the first frame, which has no frame before it. */
 const NO_CHECK = 0;
 
 /** Creates the directory if it is missing, and locks it. */
@@ -31,12 +31,12 @@ export function lockDirectory(
   return err(storageError("busy", path, "the data directory is in use by another process"));
 }
 
-/** See `joining.ts`. */
+/** The file that exists while the node asks to join a cluster; see `joining.ts`. */
 export function joiningPath(directory: string): string {
   return `${directory}/joining`;
 }
 
-/** See `restore.ts`. */
+/** The file that exists while a restore is unfinished; see `restore.ts`. */
 export function restoringPath(directory: string): string {
   return `${directory}/restoring`;
 }
@@ -47,23 +47,22 @@ export function makeFolders(disk: Disk, path: string): void {
   for (const folder of SUBFOLDERS) disk.makeDirectory(`${path}/${folder}`);
 }
 
-/** What a new data directory is made with. */
 export type InitialiseOptions =
   & Pick<OpenOptions, "disk" | "hash" | "random" | "clock" | "path" | "cluster" | "node">
   & {
-    /** See {@link Identity}. Absent: the cluster begins without data. */
+    /** The epoch of a restored cluster. Absent if the cluster begins without data. */
     readonly epoch?: Uint8Array;
-    /** The level of the cluster. Absent: the lowest. */
+    /** The level (format version) of the cluster. The default is the lowest. */
     readonly level?: number;
-    /** For a node that has joined: the id under which it did, and the member registry. */
+    /** Set if the node has joined a cluster: its data-directory id, and the member registry. */
     readonly joined?: { readonly id: Uint8Array; readonly registry: Uint8Array };
   };
 
-/** `start`: the state in which the log begins. Throws DiskError. */
+/** Creates a data directory whose log begins in the state `start`. Throws DiskError. */
 export async function initialise(options: InitialiseOptions, start: Checkpoint): Promise<void> {
   const { disk, hash, random, path, node, joined, epoch = NO_EPOCH } = options;
   makeFolders(disk, path);
-  // These may be left from data that was deleted by hand.
+  // These files may be left from data that was deleted by hand.
   for (const name of [...MARKER_FILES, "members", "peers", "authority", "synced"]) {
     disk.remove(`${path}/${name}`);
   }
@@ -89,7 +88,7 @@ export async function initialise(options: InitialiseOptions, start: Checkpoint):
   await writeDurably(disk, identityPath(path), identityBytes(hash, identity));
 }
 
-/** The beginning of a cluster without data. */
+/** The state in which the log of a new cluster begins: position 0 with the given members. */
 export function emptyLog(membership: Membership): Checkpoint {
   const hard = { term: 0, vote: null, commit: 0 };
   return { hard, snapshotRef: { position: LOG_START, membership }, last: LOG_START };

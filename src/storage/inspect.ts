@@ -163,7 +163,7 @@ function showCheck(header: { check: number; previous: number }): string {
   return `check ${word(header.check)} after ${word(header.previous)}`;
 }
 
-/** Text from the disk must not be able to forge a line or to control the terminal. */
+/** Escapes text from the disk, so that it cannot forge a line or control the terminal. */
 function safe(text: string): string {
   return printable(utf8(text), 256);
 }
@@ -246,7 +246,7 @@ export function inspectDirectory(options: InspectOptions): void {
 
 function inspectSegments(options: InspectOptions, owner: Owner | undefined): void {
   const walPath = `${options.path}/wal`;
-  // Read before the log, so that it is never ahead of it while a node runs.
+  // The file `synced` is read first, so that it is never ahead of the log of a running node.
   const synced = owner && readSyncedEnd(options, owner);
   const sequences = tryDisk(() => segmentSequences(options.disk, walPath));
   if (!sequences.ok) return options.print(describeStorageError(sequences.error));

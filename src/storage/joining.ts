@@ -1,7 +1,7 @@
 /**
- * Makes the data directory of a node that joins a cluster. The cluster needs the id of the directory
- * first. Until it has answered, the id is in the file `joining`, so that an interrupted join can be
- * repeated as the same member.
+ * Makes the data directory of a node that joins a cluster. The cluster needs the id of the
+ * directory first. Until it has answered, the id is in the file `joining`, so that an interrupted
+ * join can be repeated as the same member.
  */
 
 import { bytesEqual, err, hex, ok, type Result } from "../base/mod.ts";
@@ -21,7 +21,7 @@ import { RepairableFile } from "./repairable_file.ts";
 import { checkUnused } from "./restore.ts";
 import { ID_BYTES, writeDurably } from "./segment.ts";
 
-/** The file that says with which invitation the node has joined. */
+/** The name of the file with the hash of the invitation that the node has joined with. */
 const JOINED = "joined";
 const JOINED_BYTES = 32;
 
@@ -29,14 +29,14 @@ export type JoiningDirectory = {
   readonly id: Uint8Array;
   /** This node has joined with this invitation before, so nothing is left to make. */
   readonly isComplete: boolean;
-  /** The cluster has admitted the node, and has sent its member registry. */
+  /** Creates the data directory after the cluster has admitted the node and sent its registry. */
   complete(registry: Uint8Array): Promise<Result<void, StorageError>>;
-  /** The cluster has refused the node. */
+  /** Undoes a first attempt to join after the cluster has refused the node. */
   abandon(): void;
   release(): void;
 };
 
-/** Refuses a directory with the data of another node or cluster. */
+/** Locks the directory for a join. Refuses one with the data of another node or cluster. */
 export async function openJoiningDirectory(
   options: InitialiseOptions,
   invitationHash: Uint8Array,
@@ -70,7 +70,7 @@ export function hasJoinedWith({ disk, path }: Place, invitationHash: Uint8Array)
   return used.ok && bytesEqual(used.value, invitationHash);
 }
 
-/** The file `joined`, for the scrub. It has no content if the node has not joined. */
+/** The file `joined`, so that the scrub can check it. It is absent if the node has not joined. */
 export function joinedFile({ disk, path }: Place): RepairableFile {
   const found = tryDisk(() => disk.read(`${path}/${JOINED}`, JOINED_BYTES));
   return new RepairableFile(disk, `${path}/${JOINED}`, found.ok ? found.value : undefined);
@@ -81,15 +81,16 @@ export function mayHaveJoined({ disk, path }: Place): boolean {
   return [joiningPath(path), `${path}/${JOINED}`].some((file) => disk.exists(file));
 }
 
-/** Whether the directory has an identity file, or that cannot be found out. */
+/** Whether the directory has an identity file. Also true if the disk cannot tell. */
 export function mayHaveIdentity({ disk, path }: Place): boolean {
   const exists = tryDisk(() => disk.exists(identityPath(path)));
   return !exists.ok || exists.value;
 }
 
 /**
- * Deletes the data of a node, so that the directory can join as a new member. If this is interrupted,
- * the rest is damaged data, so the caller must have noted that it is to be deleted.
+ * Deletes the data of a node, so that the directory can join as a new member. If this is
+ * interrupted, the rest looks like damaged data, so the caller must first record that it is being
+ * deleted.
  */
 export async function discardData(place: Place): Promise<Result<void, StorageError>> {
   const { disk, path } = place;

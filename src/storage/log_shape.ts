@@ -15,7 +15,7 @@ export type Checkpoint = {
   readonly last: Position;
 };
 
-/** Entries from `from` on have this term, up to the next run. */
+/** Consecutive entries of one term: from the index `from` up to the next run. */
 type TermRun = { readonly from: Index; readonly term: Term };
 
 export class LogShape {
@@ -34,7 +34,6 @@ export class LogShape {
     this.#startTerm = checkpoint.last.term;
   }
 
-  /** An independent copy. */
   copy(): LogShape {
     const start = { index: this.#startIndex, term: this.#startTerm ?? 0 };
     const copy = new LogShape({ hard: this.#hard, snapshotRef: this.#snapshotRef, last: start });
@@ -82,8 +81,8 @@ export class LogShape {
   }
 
   /**
-   * Checks the state that a segment repeats in its head. Only the snapshot reference may be lower, after recovery
-   * has returned to an older snapshot.
+   * Compares the state in the head of a segment with the state after the earlier segments. Only the
+   * snapshot reference may differ: it is lower after recovery has fallen back to an older snapshot.
    */
   resume(checkpoint: Checkpoint): Result<void, string> {
     const { hard, last } = checkpoint;
@@ -125,8 +124,8 @@ export class LogShape {
   }
 
   /**
-   * The log now starts after the snapshot reference. Later entries stay if the log contains its position.
-   * If it is shorter or has another term there, the snapshot does not belong to it.
+   * Moves the start of the log to a snapshot. Later entries stay if the log contains the snapshot's
+   * position. If the log is shorter or has another term there, all its entries are dropped.
    */
   #setSnapshotRef(snapshotRef: SnapshotRef): Result<void, string> {
     const { index, term } = snapshotRef.position;
@@ -141,7 +140,7 @@ export class LogShape {
     return ok();
   }
 
-  /** Like `apply` for an entry at this position. */
+  /** Applies an entry record, of which only the position is needed. */
   append(entry: Position): Result<void, string> {
     const { index, term } = entry;
     if (index <= this.#snapshotRef.position.index) return ok(); // superseded by the snapshot
@@ -159,7 +158,7 @@ export class LogShape {
     this.#runs = [];
   }
 
-  /** Undefined if the records seen do not contain it. */
+  /** The term of the entry at `index`. Undefined if the records seen so far do not tell it. */
   #termAt(index: Index): Term | undefined {
     for (let i = this.#runs.length - 1; i >= 0; i--) {
       const run = this.#runs[i] as TermRun;

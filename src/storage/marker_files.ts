@@ -1,6 +1,8 @@
 /**
- * Marker files that a node leaves in its data directory for its next start. Only the name of such a file
- * counts, so that it also works on a full disk. Its text is for the operator.
+ * Marker files that a node leaves in its data directory for its next start. What a node finds out
+ * about its own data must be on disk, because a service manager starts it again within seconds.
+ * Only the name of such a file counts, so that it also works on a full disk. Its text is for the
+ * operator.
  */
 
 import { err, ok, printableText, type Result, utf8 } from "../base/mod.ts";
@@ -15,7 +17,7 @@ export type MarkerFile = typeof MARKER_FILES[number];
 
 const TEXT_BYTES_MAX = 4096;
 
-/** Undefined if there is no such file; empty if it has no text. */
+/** Returns the text of a marker file, which may be empty, or undefined if there is no such file. */
 export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): string | undefined {
   const read = tryDisk(() => disk.read(`${path}/${marker}`, TEXT_BYTES_MAX));
   if (read.ok) return printableText(new TextDecoder().decode(read.value).trim());
@@ -23,7 +25,7 @@ export function readMarkerFile({ disk, path }: Place, marker: MarkerFile): strin
   return exists.ok && exists.value ? "" : undefined;
 }
 
-/** The file exists when this returns, so that the end of the process cannot prevent it. */
+/** Creates the file synchronously, so that it exists even if the process ends right afterwards. */
 export function writeMarkerFile(
   { disk, path }: Place,
   marker: MarkerFile,
@@ -38,14 +40,15 @@ export function writeMarkerFile(
       await tryDiskAsync(() => file.value.sync());
       file.value.close();
     } else if (marker === "halted") {
-      // Without space or a free descriptor, a file can still be renamed. No start needs this one.
+      // Without space or a free descriptor, a file can still be renamed. The lock file is used for
+      // that, because the next start creates it again.
       disk.rename(`${path}/LOCK`, name);
     } else return;
     await disk.syncDirectory(path);
   });
 }
 
-/** If this fails, the file only makes the next start more careful than necessary. */
+/** A failure is ignored, because a leftover marker file only makes the next start more careful. */
 export async function removeMarkerFile({ disk, path }: Place, marker: MarkerFile): Promise<void> {
   await tryDiskAsync(() => {
     disk.remove(`${path}/${marker}`);

@@ -15,7 +15,7 @@ export type MemoryReceiverOptions = {
   readonly context: SnapshotContext;
   readonly ref: SnapshotRef;
   readonly sizeBytes: number;
-  /** Called with the file when all of it is verified. */
+  /** Called with the received file after all of it has been verified. */
   readonly verified: (file: DiskFile) => void;
 };
 
@@ -94,7 +94,7 @@ class MemoryFile implements DiskFile {
 
   close(): void {}
 
-  /** The piece that contains the byte at `offset`. */
+  /** The index of the piece that contains the byte at `offset`. */
   #pieceAt(offset: number): number {
     let [low, high] = [0, this.#pieces.length];
     while (high - low > 1) {

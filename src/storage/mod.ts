@@ -2,14 +2,17 @@
  * Layer 2: the data directory of one node.
  *
  * Duty: the segmented write-ahead log and its recovery, snapshot files, identity and lock of a data
- * directory. `FORMAT.md` specifies every byte.
+ * directory. `FORMAT.md` specifies every byte. A start reads every segment (`recovery.ts`), a
+ * running node rereads its files to find damage (`scrub.ts`), and `salvage.ts` reads what is left
+ * of a stopped node's damaged directory.
  *
  * Invariants:
  * - W1 a write is reported as stored only after a sync that began after its last byte was written.
  * - W2 frame n+1 is written only after frame n is durable.
  * - W3 nothing is written after a failed sync, or a failed write other than "full".
  * - W4 segments can be deleted from the start of the log up to the snapshot reference: each segment
- *   begins with the hard state, snapshot reference and last position that the segments before it lead to.
+ *   begins with the hard state, snapshot reference and last position that the segments before it
+ *   lead to.
  * - W5 segments are deleted oldest first, each deletion durable before the next; then snapshots.
  * - W6 recovery removes nothing but a torn tail and temporary files.
  * - W7 a file gets its final name only when its content is durable.

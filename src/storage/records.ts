@@ -29,7 +29,7 @@ const TAG_LIST = Object.values(TAGS);
 const ENTRY_HEAD_BYTES = 1 + 8 + 8 + 1 + 4;
 const OTHER_RECORD_BYTES = 4096;
 
-/** The parts of a write, in the order in which its type documents them. */
+/** Splits a write into records, in the order that `LogWrite` documents. */
 export function recordsOf(write: LogWrite): LogRecord[] {
   const records: LogRecord[] = [];
   if (write.hard) records.push({ kind: "hard", hard: write.hard });
@@ -67,7 +67,10 @@ export function writeRecord(writer: ByteWriter, record: LogRecord): void {
   }
 }
 
-/** Calls `visit` for each record. If it returns an error, reading stops. Payloads are views. */
+/**
+ * Calls `visit` for each record. If it returns an error, reading stops. The payloads of entries are
+ * views of `payload`, not copies.
+ */
 export function readRecords(
   payload: Uint8Array,
   visit: (record: LogRecord) => Result<void, string>,
@@ -93,7 +96,7 @@ function readRecord(reader: ByteReader): LogRecord {
   }
 }
 
-/** Term, commit, vote. Node ids are never empty, so an empty text means no vote. */
+/** Writes term, commit index and vote. Node ids are never empty, so an empty text means no vote. */
 export function writeHardState(writer: ByteWriter, hard: HardState): void {
   writer.u64(hard.term).u64(hard.commit).text(hard.vote ?? "");
 }

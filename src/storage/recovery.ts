@@ -47,7 +47,7 @@ export type FoundContent = {
   readonly snapshots: SnapshotFiles;
 };
 
-/** Reads the directory of `owner`. */
+/** Reads log and snapshots of the directory, and refuses files that do not belong to `owner`. */
 export function recoverContent(
   place: DirectoryContext,
   owner: Owner,
@@ -61,8 +61,8 @@ export function recoverContent(
 }
 
 /**
- * Finds the same as {@link recoverContent}, for a node that starts: its loader reads the referenced
- * snapshot, and committed entries are evicted.
+ * Like {@link recoverContent}, but for a starting node. Its loader loads the referenced snapshot,
+ * which also verifies it, and the payloads of committed entries are not kept in memory.
  */
 export async function loadContent(
   place: DirectoryContext & { readonly loader?: RecoveryLoader },
@@ -118,7 +118,7 @@ export type FoundLog = {
   readonly end: ChainEnd;
   /** Size of the last segment's file, including the preallocated room after its last frame. */
   readonly fileBytes: number;
-  /** The last frame. It may only be in the page cache. */
+  /** The last frame of the log, which may be in the page cache but not yet on the device. */
   readonly lastFrame: {
     readonly path: string;
     readonly offset: number;
@@ -133,11 +133,11 @@ export type LogSource = {
   readonly hash: Hash;
   readonly walPath: string;
   readonly owner: Owner;
-  /** The log must reach this far. */
+  /** How far the log is known to have been durable. A shorter log is refused. */
   readonly synced?: SyncedEnd;
 };
 
-/** The first sequence of each segment, in order. */
+/** The sequence number of the first frame of each segment, in ascending order. */
 export function segmentSequences(disk: Disk, walPath: string): number[] {
   return disk.list(walPath).map(segmentSequence).filter((sequence) => sequence !== undefined);
 }
@@ -148,7 +148,7 @@ export function recoverLog(source: LogSource): Result<FoundLog, StorageError> {
   for (let step = reading.next();; step = reading.next()) if (step.done) return step.value;
 }
 
-/** Yields after each segment. `isNeeded`: see {@link Replay}. */
+/** Reads all segments, and yields the progress after each. For `isNeeded`, see {@link Replay}. */
 function* readLog(
   source: LogSource,
   isNeeded?: (entry: Entry) => boolean,
@@ -237,7 +237,8 @@ export function readSegment(
         const reason = `${size} bytes, at most ${SEGMENT_READ_BYTES_MAX} expected`;
         throw new DiskError("io", path, "read", reason);
       }
-      // Segments differ a little in size. Memory that is never written costs nothing.
+      // The buffer is larger than needed, so that it fits the next segments too. Memory that is
+      // never written costs nothing.
       const memory = size <= spare.length ? spare : new Uint8Array(size + Math.floor(size / 8));
       return memory.subarray(0, file.readAt(0, memory.subarray(0, size)));
     } finally {
@@ -266,7 +267,7 @@ export type FoundState = {
   readonly recovered: RecoveredLog;
   /** The state of the log with which the writer continues. */
   readonly shape: LogShape;
-  /** The snapshot to load. Undefined: the log starts at the origin. */
+  /** The snapshot to load. Undefined if the log starts at index 0. */
   readonly snapshot: SnapshotRef | undefined;
   readonly fellBack: boolean;
   readonly decisions: readonly Decision[];
@@ -274,7 +275,7 @@ export type FoundState = {
 
 /**
  * Chooses the state to start from: the referenced snapshot, or an older one if that cannot be read.
- * `isValid`: the caller has read all of the referenced one.
+ * With `isValid`, the caller has verified the referenced snapshot already.
  */
 export function recoverState(
   { replay }: Pick<FoundLog, "replay">,
@@ -331,7 +332,10 @@ export function checkSnapshot(
   return block.ok ? ok(reader.value.ref) : block;
 }
 
-/** The newest older snapshot that is valid and from which the log is complete up to the snapshot reference. */
+/**
+ * The newest older snapshot that is valid and from which the log is complete up to the snapshot
+ * reference.
+ */
 function findFallback(
   replay: Replay,
   snapshotRef: SnapshotRef,
@@ -345,7 +349,7 @@ function findFallback(
     const checked = checkSnapshot(position, snapshots);
     if (checked.ok) return checked.value;
   }
-  // The origin needs no file. It can be used as long as the first segment exists.
+  // The empty state at index 0 needs no file. It can be used as long as the first segment exists.
   const { snapshotRef: origin } = replay.oldest;
   return origin.position.index === 0 && replay.reaches(0) ? origin : undefined;
 }

@@ -10,12 +10,12 @@ import { writeDurably } from "./segment.ts";
 export class RepairableFile {
   readonly path: string;
   readonly #disk: Disk;
-  /** What the file may contain, the newest last. After a failed write that is not certain. */
+  /** The contents that the file may have, the newest last. After a failed write there are two. */
   #contents: Uint8Array[];
   /** Calls run one after the other, so that an older content never replaces a newer one. */
   #queue: Promise<unknown> = Promise.resolve();
 
-  /** `found`: the valid content that the file has now, if it has any. */
+  /** `found` is the current content of the file, if it exists and is valid. */
   constructor(disk: Disk, path: string, found?: Uint8Array) {
     this.#disk = disk;
     this.path = path;
@@ -34,7 +34,7 @@ export class RepairableFile {
     });
   }
 
-  /** What is wrong with the file, if anything. */
+  /** Compares the file with the content in memory, and returns an error if they differ. */
   check(): Promise<StorageError | undefined> {
     return this.#queued(() => {
       if (this.#contents.length === 0) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Rebuilds the log from its records. Entries up to the snapshot reference are kept until the end, because a
- * damaged snapshot may have to be replaced by an older one and the entries after it.
+ * Rebuilds the log from its records. Entries up to the snapshot reference are kept until the end,
+ * because a damaged snapshot may have to be replaced by an older one and the entries after it.
  *
  * The log may be as large as the state. So a starting node evicts the entries that are known to be
  * committed: only their terms and lengths stay in memory.
@@ -19,15 +19,18 @@ export class Replay {
   /** The terms and payload lengths of the evicted entries, from `#startIndex + 1` on. */
   readonly #terms: Term[] = [];
   readonly #lengths: number[] = [];
-  /** Those of them that are needed in memory too. */
+  /** The evicted entries that must stay in memory nevertheless, such as changes of members. */
   #needed: Entry[] = [];
-  /** The entries after them. */
+  /** The entries after the evicted ones. */
   #entries: Entry[] = [];
   readonly #isNeeded: ((entry: Entry) => boolean) | undefined;
   /** The largest index among the entries of the segment being read, 0 for none. */
   #segmentIndexMax: Index = 0;
 
-  /** `checkpoint` is the state at the start of the oldest segment. Without `isNeeded`, none is evicted. */
+  /**
+   * `checkpoint` is the state at the start of the oldest segment. `isNeeded` selects the committed
+   * entries that stay in memory. Without it, all entries stay.
+   */
   constructor(checkpoint: Checkpoint, isNeeded?: (entry: Entry) => boolean) {
     this.#isNeeded = isNeeded;
     this.oldest = checkpoint;
@@ -46,13 +49,13 @@ export class Replay {
     return this.#segmentIndexMax;
   }
 
-  /** Copies the payloads that are views of `memory`, so that it can take the next segment. */
+  /** Copies the payloads that are views of `memory`, so that the next segment can reuse it. */
   endSegment(memory: ArrayBufferLike): void {
     this.#segmentIndexMax = 0;
     this.#entries = this.#entries.map((one) => one.payload.buffer === memory ? copyOf(one) : one);
   }
 
-  /** Whether every entry after `index` is here. */
+  /** Whether the segments that were read contain every entry after `index`. */
   reaches(index: Index): boolean {
     return this.#startIndex <= index;
   }

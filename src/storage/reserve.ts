@@ -1,7 +1,7 @@
 /**
  * The reserve: a file of zeros next to the segments. On a full disk it becomes the next segment, so
  * no other process can take its space. The node can then still store votes and the first entry of a
- * term, so that elections and reads continue.
+ * term, so that it starts without free space, and elections and reads continue.
  */
 
 import { type Disk, DiskError, limits } from "../base/mod.ts";

@@ -1,7 +1,7 @@
 /**
  * Makes the data directory of a node that begins with the state of a snapshot. The identity comes
- * last, as in `initialise.ts`. Until then the file `restoring` keeps a node from starting here as an
- * empty cluster, and tells a repetition that the other files may be removed.
+ * last, as in `initialise.ts`. Until then the file `restoring` keeps a node from starting here as
+ * an empty cluster, and tells a repetition that the other files may be removed.
  */
 
 import { bytesEqual, err, ok, type Result } from "../base/mod.ts";
@@ -28,26 +28,29 @@ export type RestoredState<E> = {
   /** The level of the snapshot data. */
   readonly level: number;
   readonly snapshotData: {
-    /** The next block; undefined at the end. After an error, what was written is removed. */
+    /** Returns the next block, or undefined at the end. An error undoes the restore. */
     next(): Promise<Result<Uint8Array | undefined, E>>;
-    /** This is read only after the last block. */
+    /** The digest of the data. It is read only after the last block. */
     readonly digest: string;
   };
   /** Called after a failure with each file that could not be removed. */
   readonly onLeft?: (path: string) => void;
-  /** Called when the snapshot data was read, because it depends on the records at its end. */
+  /**
+   * Returns the node's role in the new cluster. It is called after the last block, because the role
+   * depends on records at the end of the data.
+   */
   role(): Result<RestoredRole, E>;
 };
 
 export type RestoredRole =
-  /** The voters of the new cluster, which may differ from those in `ref`. */
+  /** The node is among the new cluster's first members, which may differ from those in `ref`. */
   | { readonly kind: "founder"; readonly membership: Membership }
   /** The node keeps no data, because it gets all from the leader. */
   | { readonly kind: "joiner"; readonly joined: NonNullable<InitialiseOptions["joined"]> };
 
 /**
- * Refuses a directory with data. After any other failure, what was written is removed, also if
- * `snapshotData` throws.
+ * Creates a data directory from `state`. Refuses a directory with data. After any other failure,
+ * what was written is removed, also if `snapshotData` throws.
  */
 export async function restoreDataDirectory<E>(
   options: InitialiseOptions,
@@ -63,7 +66,7 @@ export async function restoreDataDirectory<E>(
     try {
       const restored = await restore(options, state);
       isRestored = restored.ok;
-      // If the file stays, the first start removes it.
+      // If the marker file cannot be removed, the first start removes it.
       if (isRestored) tryDisk(() => options.disk.remove(restoringPath(options.path)));
       return restored;
     } finally {
@@ -74,7 +77,10 @@ export async function restoreDataDirectory<E>(
   }
 }
 
-/** From now on no node starts here, until a restore has finished. Throws DiskError. */
+/**
+ * Creates the marker file that keeps a node from starting here until a restore has finished. Throws
+ * DiskError.
+ */
 export async function markRestoring({ disk, path }: Place): Promise<void> {
   disk.makeDirectory(path);
   if (!disk.exists(restoringPath(path))) disk.open(restoringPath(path), "create").close();
@@ -102,7 +108,7 @@ export function checkUnused(place: Place): Result<void, StorageError> {
 }
 
 /**
- * Removes what a restore has left that was killed. The caller must know that no node has run here,
+ * Removes the files of a restore that was killed. The caller must know that no node has run here,
  * because a missing identity alone does not prove that.
  */
 export function removeUnfinished({ disk, path }: Place): Result<void, StorageError> {
@@ -169,7 +175,10 @@ async function restore<E>(
   return await tryDiskAsync(() => initialise({ ...options, level }, start));
 }
 
-/** The membership is in the first frame, on which the checks of all others depend. */
+/**
+ * Writes the snapshot again with other members. All of it must be rewritten, because the members
+ * are in the first frame, on whose checksum all later frames depend.
+ */
 async function rewriteSnapshot(
   snapshots: SnapshotFiles,
   ref: SnapshotRef,
@@ -221,6 +230,6 @@ function removeRestored(
     const exists = tryDisk(() => disk.exists(file));
     if (!exists.ok || exists.value) onLeft?.(file);
   }
-  // If it stays, it is no obstacle to a repetition.
+  // A marker file that cannot be removed does not prevent another restore.
   if (!isRepeated) tryDisk(() => disk.remove(restoringPath(path)));
 }

@@ -1,7 +1,7 @@
 /**
  * Reads what is valid in a data directory that recovery refuses: the newest valid snapshot, and the
- * entries after it up to the first one that is lost. Later entries are left out, because their outcome
- * may depend on the lost one. Nothing is changed.
+ * entries after it up to the first one that is lost. Later entries are left out, because their
+ * outcome may depend on the lost one. Nothing is changed.
  */
 
 import { bytesEqual, type DiskFile, EMPTY, err, LEVELS, ok, type Result } from "../base/mod.ts";
@@ -47,7 +47,7 @@ import { readSyncedEnd } from "./synced_end.ts";
 import type { Identity, SnapshotStore } from "./types.ts";
 
 export type SalvagedDirectory = {
-  /** Without its file, the epoch is unknown. Without a log too, the node is unknown, and empty. */
+  /** If the identity file is lost, the epoch is unknown. Without a log too, `node` is empty. */
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
@@ -60,7 +60,7 @@ export type SalvageReport = {
   readonly knownThrough: Index;
   /** The end of the log cannot be read, so there may have been entries after `knownThrough`. */
   readonly isEndLost: boolean;
-  /** If the snapshot of `recovered` is damaged itself: its level, and its valid blocks. */
+  /** Set if even the best snapshot is damaged: its level, and its valid blocks. */
   readonly partial?: { readonly level: number; blocks(): Iterable<Uint8Array> };
 };
 
@@ -135,7 +135,10 @@ function snapshotHeadOf(place: DirectoryContext, path: string): SnapshotHead | u
   return head.ok && head.value.kind === "head" ? head.value.head : undefined;
 }
 
-/** The name of the file has the position, each block the level, and the log the members. */
+/**
+ * Rebuilds the damaged head of a snapshot. The position comes from the file name, the level from a
+ * block, and the members from the log.
+ */
 function lostHeadOf(
   place: DirectoryContext,
   path: string,
@@ -199,10 +202,10 @@ class ValidLog {
   /** The last index of the whole log, by the records that can be read. */
   end: Index = 0;
   isEndLost = true;
-  /** Lost records may have replaced entries after `#commit`. */
+  /** Whether records were lost that may have replaced the entries after `#commit`. */
   #isAfterGap = false;
   #commit: Index;
-  /** The log has another entry at the position of `start`, so the next ones do not continue it. */
+  /** Whether the log contradicts the snapshot `start`, so that later entries do not follow it. */
   #isOtherHistory = false;
 
   constructor(readonly start: SnapshotRef) {
@@ -264,8 +267,8 @@ const READ_BYTES = 1024 * 1024;
 const PAGE_BYTES = 4096;
 
 /**
- * Finds the valid frames of a damaged file, and yields null in place of what cannot be read. No buffer
- * is reused. `seed` is for the frames after the first one, whose seed is 0.
+ * Finds the valid frames of a damaged file, and yields null in place of what cannot be read. No
+ * buffer is reused. `seed` is the checksum seed of all frames but the first, whose seed is 0.
  */
 function* validFrames(
   { disk, hash }: DirectoryContext,
@@ -301,7 +304,7 @@ function* validFrames(
   }
 }
 
-/** Pages that the device cannot read are filled with ones, because zeros would look like unused room. */
+/** Reads bytes, and fills unreadable pages with ones, because zeros look like unused space. */
 function readAround(file: DiskFile, offset: number, lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   if (tryDisk(() => file.readAt(offset, bytes)).ok) return bytes;

@@ -1,6 +1,6 @@
 /**
- * Finds damage in the files of a running node, and repairs it from the node's memory. Small files are
- * written again. A segment or a snapshot is deleted once a valid snapshot has made it needless.
+ * Finds damage in the files of a running node, and repairs it from the node's memory. Small files
+ * are written again. A segment or a snapshot is deleted once a valid snapshot has made it needless.
  */
 
 import { type Disk, type DiskFile, type Hash, limits } from "../base/mod.ts";
@@ -66,7 +66,7 @@ export class DirectoryScrub implements Scrub {
     if (latest.index !== snapshotRef.index) yield* this.#snapshot(latest, pause);
   }
 
-  /** Segments that somebody has copied into the log would make the next start refuse it. */
+  /** Segments that somebody has copied into the log would make the next start fail. */
   *#strays(): Generator<FileDamage> {
     const { disk, path, wal } = this.#options;
     const listed = tryDisk(() => segmentSequences(disk, `${path}/wal`));
@@ -180,10 +180,10 @@ export class DirectoryScrub implements Scrub {
   }
 }
 
-/** Null: the file is valid. Undefined: that could not be found out. */
+/** The result of a check: an error, null if the file is valid, or undefined if that is unknown. */
 type Finding = StorageError | null | undefined;
 
-/** Without a free descriptor no file can be opened, although all may be valid. */
+/** Whether an error proves damage. A failed open does not, because descriptors may have run out. */
 function isConclusive({ code, reason }: StorageError): boolean {
   return code !== "io" || !reason.startsWith("open failed");
 }

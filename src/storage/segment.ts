@@ -38,7 +38,10 @@ export type Owner = {
 export type SegmentHead = Owner & Checkpoint;
 
 export const ID_BYTES = 16;
-/** Segment heads contain their owner, so they must be readable before the owner is known. */
+/**
+ * The checksum seed of segment heads. It is fixed, because a head must be readable before its owner
+ * is known.
+ */
 export const HEAD_SEED = 0;
 export const TEMP_SUFFIX = ".tmp";
 const SEGMENT_NAME = /^(\d{16})\.wal$/;
@@ -47,7 +50,7 @@ export function segmentName(firstSequence: number): string {
   return `${String(firstSequence).padStart(16, "0")}.wal`;
 }
 
-/** The first sequence from a segment's name, or undefined for other names. */
+/** The sequence number in the name of a segment file, or undefined for other names. */
 export function segmentSequence(name: string): number | undefined {
   const match = SEGMENT_NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
@@ -65,7 +68,7 @@ export function writeOwner(writer: ByteWriter, owner: Owner): void {
   writer.raw(owner.cluster).raw(owner.directory).text(owner.node);
 }
 
-/** The ids are copies, not views. */
+/** Reads an owner. Its ids are copied, so they stay valid when the input is reused. */
 export function readOwner(reader: ByteReader): Owner {
   const cluster = reader.raw(ID_BYTES).slice();
   const directory = reader.raw(ID_BYTES).slice();
@@ -110,9 +113,9 @@ export type SegmentPlan = {
 
 export type NewSegment = {
   readonly file: DiskFile;
-  /** Size of its head. */
+  /** The size of the segment's first frame. */
   readonly sizeBytes: number;
-  /** Size including preallocated room. */
+  /** The size of the file, including preallocated space. */
   readonly fileBytes: number;
   readonly check: number;
 };
@@ -142,8 +145,9 @@ export async function writeDurably(disk: Disk, path: string, bytes: Uint8Array):
 }
 
 /**
- * {@link writeDurably} for a file that keeps its length and fits into one sector. A full device has no
- * space for a temporary file, so the old file is then overwritten, which is safe for such a file.
+ * {@link writeDurably} for a file that keeps its length and fits into one sector. A full device has
+ * no space for a temporary file, so the old file is then overwritten, which is safe for such a
+ * file.
  */
 export async function rewriteSmallFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   try {

@@ -1,8 +1,8 @@
 /**
  * Small files beside the log, each replaced as a whole. A node can start without them.
  *
- * - `members`: the newest member registry that this node knows. The registry in the log may be older, and is
- *   applied only when there is a leader. The node needs the addresses to find one.
+ * - `members`: the newest member registry that this node knows. The registry in the log may be
+ *   older, and is applied only when there is a leader. The node needs the addresses to find one.
  * - `peers`: the last start of each other node that this node has seen.
  * - `authority`: the newest certificate authority of the cluster that this node knows.
  * - `autopilot`: what a replica has promised, and whether it has seen its cluster.
@@ -20,7 +20,7 @@ type SideFileName = "members" | "peers" | "authority" | "autopilot" | "synced";
 const CHECK_BYTES = 4;
 const FILE_BYTES_MAX = 1024 * 1024;
 
-/** Undefined if there is no such file. */
+/** Returns the content of the file without its checksum, or undefined if there is no file. */
 export function readSideFile(
   { disk, hash, path }: Place,
   name: SideFileName,
@@ -33,9 +33,9 @@ export function readSideFile(
   return isValid ? ok(content) : err(storageError("corrupt", file, "it does not match its check"));
 }
 
-/** A side file for its only writer. A running node replaces it if it is damaged. */
+/** One of these files, held by its only writer. A running node rewrites it if it is damaged. */
 export class SideFile extends RepairableFile {
-  /** What {@link readSideFile} returned when this was created. */
+  /** What {@link readSideFile} returned when this object was created. */
   readonly found: ReturnType<typeof readSideFile>;
   readonly #hash: Hash;
 

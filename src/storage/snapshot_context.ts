@@ -9,7 +9,7 @@ export type SnapshotContext = {
   readonly cluster: Uint8Array;
   readonly path: string;
   readonly incomingPath: string;
-  /** There is no node whose log a long sync could hold up. */
+  /** Set in a restore, where no node is running whose log a long sync could delay. */
   readonly isOffline?: true;
   /** Called when a snapshot is durable under its final name. */
   readonly added: (ref: SnapshotRef) => void;

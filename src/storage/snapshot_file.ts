@@ -1,7 +1,7 @@
 /**
  * The format of a snapshot file: a head with cluster, position and membership, the blocks of the
- * snapshot data, and a trailer, without which the file is incomplete. The content does not depend on the
- * node that wrote it, so peers can copy the file as it is.
+ * snapshot data, and a trailer, without which the file is incomplete. The content does not depend
+ * on the node that wrote it, so peers can copy the file as it is.
  */
 
 import {
@@ -69,7 +69,7 @@ export class SnapshotEncoder {
     this.#frame = frame;
   }
 
-  /** The next frame and its offset in the file. Valid until the next call. */
+  /** Returns the next frame and its offset in the file. The frame is valid until the next call. */
   encode(part: SnapshotPart<readonly Uint8Array[]>): FramePieces & { readonly offset: number } {
     const writer = this.#frame.begin();
     if (part.kind === "head") {
@@ -100,8 +100,8 @@ export class SnapshotEncoder {
 type Chunks = Generator<Uint8Array, void, undefined>;
 
 /**
- * A snapshot file for a receiver elsewhere: a frame at a time, or a part of a long one. Each is valid
- * until the next.
+ * Encodes a snapshot file as chunks to send elsewhere. A chunk is a frame, or a part of a long
+ * frame, and is valid until the next chunk is requested.
  */
 export class SnapshotStream {
   readonly #encoder: SnapshotEncoder;
@@ -112,7 +112,7 @@ export class SnapshotStream {
     this.#encoder = new SnapshotEncoder(new FrameWriter(hash));
   }
 
-  /** Leaves out the ids of terms, by which members prove themselves to each other. */
+  /** Encodes the head without the ids of terms, which members use as proof of membership. */
   head({ ref: { position, membership }, ...rest }: SnapshotHead): Chunks {
     return this.#encode({ kind: "head", head: { ...rest, ref: { position, membership } } });
   }
@@ -163,7 +163,7 @@ export class SnapshotDecoder {
   #blocks = 0;
   #bytes = 0;
   #ended = false;
-  /** For frames without long values. Memory for each frame would take longer than to read it. */
+  /** The buffer for all short frames, because allocating one for each is slower than reading it. */
   #buffer = new Uint8Array(0);
 
   constructor(file: ReadableFile, hash: Hash) {
@@ -207,7 +207,7 @@ export class SnapshotDecoder {
     if (header === undefined) return this.#corrupt("a header does not match its check");
     const size = frameBytes(header.lengthBytes);
     if (size > FRAME_BYTES_MAX) return this.#corrupt(`a frame of ${size} bytes`);
-    if (size > limits.turnBytesMax) { // otherwise damage could take much memory
+    if (size > limits.turnBytesMax) { // a damaged length must not allocate much memory
       const left = tryDisk(() => this.#file.size() - this.#offset);
       if (!left.ok) return left;
       if (size > left.value) return this.#corrupt("the file ends early");
@@ -283,10 +283,13 @@ function decodeTrailer(payload: Uint8Array): Result<SnapshotTrailer, string> {
   });
 }
 
-/** The size of a trailer with a digest of `KvState`. */
+/** The size of the last frame of a snapshot, whose digest has 16 characters. */
 export const TRAILER_BYTES: number = frameBytes(2 * 8 + 2 + 16);
 
-/** The digest in the trailer of a snapshot file with these last bytes; undefined without one. */
+/**
+ * Reads the digest from the last `TRAILER_BYTES` of a snapshot file. Undefined if these bytes are
+ * not a valid trailer.
+ */
 export function digestAtEnd(end: Uint8Array, hash: Hash): string | undefined {
   const parsed = parseFrame(end, 0, { hash, seed: SEED });
   if (parsed.state !== "valid" || parsed.frame.header.kind !== "trailer") return undefined;

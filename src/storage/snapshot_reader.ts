@@ -1,6 +1,4 @@
-/**
- * Reads a snapshot: as blocks for the state machine, or as raw bytes for a peer.
- */
+/** Reads a snapshot: as blocks for the state machine, or as raw bytes for a peer. */
 
 import { bytesEqual, type DiskFile, err, type Hash, limits, ok, type Result } from "../base/mod.ts";
 import type { Position, SnapshotRef } from "../raft/mod.ts";
@@ -31,8 +29,8 @@ export class SnapshotFileReader implements SnapshotReader {
   }
 
   /**
-   * Takes ownership of `file`, and closes it if it is not the expected snapshot. Without cluster and
-   * position, every snapshot is accepted.
+   * Takes ownership of `file`, and closes it if it is not the expected snapshot. Without cluster
+   * and position, every snapshot is accepted.
    */
   static open(
     file: DiskFile,

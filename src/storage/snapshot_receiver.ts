@@ -12,7 +12,7 @@ import { type SnapshotHead, snapshotName } from "./snapshot_file.ts";
 import { verifyReceived } from "./snapshot_reader.ts";
 import type { SnapshotReceiver } from "./types.ts";
 
-/** Bytes written since the last sync, at most. */
+/** A sync is started when this many bytes have been written since the last one. */
 const DIRTY_BYTES_MAX = 1024 * 1024;
 
 export class SnapshotFileReceiver implements SnapshotReceiver {
@@ -130,7 +130,10 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     return err(error);
   }
 
-  /** Limits the dirty pages. The bytes count as durable only after `finish`, which syncs again. */
+  /**
+   * Syncs now and then, so that little data waits in the page cache. The bytes count as durable
+   * only after `finish`, which syncs again.
+   */
   #syncSometimes(): void {
     if (this.#syncing || this.#dirtyBytes < DIRTY_BYTES_MAX) return;
     this.#syncing = true;

@@ -1,6 +1,7 @@
 /**
  * Writes a snapshot under a temporary name, until `finish` renames it. A node syncs the file after
- * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole snapshot.
+ * every MiB, or every few if it is urgent, so that a sync of its log never waits for a whole
+ * snapshot.
  */
 
 import {
@@ -22,7 +23,7 @@ import { SnapshotEncoder, snapshotName, type SnapshotPart } from "./snapshot_fil
 import type { SnapshotWriter } from "./types.ts";
 
 const MIB = 1024 * 1024;
-/** Bytes from one sync to the next. */
+/** How many bytes are written between two syncs. */
 const SYNC_BYTES = { usual: 1 * MIB, urgent: 8 * MIB };
 const DIGEST_BYTES_MAX = 255;
 
@@ -34,7 +35,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #encoder: SnapshotEncoder;
   #file: DiskFile | undefined;
   #dirtyBytes = 0;
-  /** These two exist only in a restore, where no log waits for the disk. */
+  /** The next two fields are set only in a restore, where no log waits for the disk. */
   readonly #bulk: BulkWriter | undefined;
   readonly #syncHandle: DiskFile | undefined;
   #blocks = 0;

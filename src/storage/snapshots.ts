@@ -1,6 +1,6 @@
 /**
- * The snapshots of a data directory. A file with its final name is durable. At a start, the snapshot reference in
- * the log decides which one is loaded, not the newest file.
+ * The snapshots of a data directory. A file with its final name is durable. At a start, the
+ * snapshot reference in the log decides which one is loaded, not the newest file.
  */
 
 import { assert, type DiskFile, err, ok, type Result } from "../base/mod.ts";
@@ -17,7 +17,7 @@ import type { SnapshotReader, SnapshotReceiver, SnapshotStore, SnapshotWriter } 
 export class SnapshotFiles implements SnapshotStore {
   readonly #context: SnapshotContext;
   #latest: SnapshotRef | undefined;
-  /** A snapshot in memory, until it has been read. */
+  /** A snapshot that was received into memory. It is dropped after it has been read once. */
   #inMemory: { readonly position: Position; readonly file: DiskFile } | null = null;
   /** The number of open readers of each file, by name. */
   readonly #readers = new Map<string, number>();

@@ -13,22 +13,25 @@ export type StoppedDirectory = {
   readonly identity: Identity;
   readonly recovered: RecoveredLog;
   readonly snapshots: SnapshotStore;
-  /** Why its node has stopped for good; undefined if it has not. */
+  /** Why the node must never start again, or undefined if it may. */
   readonly halted: string | undefined;
-  /** Its state differed from that of a majority, and was not replaced yet. */
+  /** Whether the node's state differed from that of a majority, and has not been replaced yet. */
   readonly isDiverged: boolean;
-  /** Set only if the directory is damaged. */
+  /** The damage, and how much could be read despite it. Absent if the directory is not damaged. */
   readonly salvage?: SalvageReport & { readonly fault: StorageError };
   /** Releases the lock. Until then, no node can start on the directory. */
   release(): void;
 };
 
-/** Whether a salvage is the way past this refusal. The other ones are about the process, not the data. */
+/**
+ * Whether the error is about the data, so that a salvage can help. Other errors are about the
+ * process, such as missing permissions.
+ */
 export function isDataDamage({ code }: StorageError): boolean {
   return ["corrupt", "missing", "foreign", "io"].includes(code);
 }
 
-/** `maySalvage`: a damaged directory is read as far as it is valid. */
+/** Locks and reads the directory. With `maySalvage`, it reads what is valid in a damaged one. */
 export function openStoppedDirectory(
   place: DirectoryContext,
   maySalvage = false,

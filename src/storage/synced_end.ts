@@ -2,8 +2,9 @@
  * The side file `synced`: how far the log is known to have been durable. Without it, a log that has
  * lost its end looks like one whose last write was interrupted.
  *
- * It is a lower bound in frames. Their sequences only grow, also when Raft truncates entries, and when
- * an older version, which leaves this file alone, continues the log.
+ * The file has a lower bound for the sequence number of the last frame. These numbers only grow,
+ * even when Raft truncates entries, and when an older version, which leaves this file alone,
+ * continues the log.
  */
 
 import { bytesEqual, ByteWriter, decode, ok, type Result } from "../base/mod.ts";
@@ -21,7 +22,7 @@ export type SyncedEnd = { readonly sequence: number; readonly lastIndex: Index }
 const UNKNOWN: SyncedEnd = { sequence: 0, lastIndex: 0 };
 const RECORD_EVERY_MS = 60_000;
 
-/** A file that is missing, damaged or from another data directory demands nothing of the log. */
+/** Returns zeros if the file is missing, damaged, or from another data directory. */
 export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
   const file = readSideFile(place, "synced");
   if (!file.ok || file.value === undefined) return UNKNOWN;
@@ -33,7 +34,10 @@ export function readSyncedEnd(place: Place, owner: Owner): SyncedEnd {
   return read.ok ? read.value : UNKNOWN;
 }
 
-/** After the start, a write that fails is ignored, because the file then keeps a lower bound or none. */
+/**
+ * Writes the file `synced`. Failures after the start are ignored, because an outdated or missing
+ * file is harmless.
+ */
 export class SyncedEndWriter {
   readonly #options: Place & Pick<OpenOptions, "clock">;
   readonly #owner: Owner;
@@ -55,8 +59,8 @@ export class SyncedEndWriter {
   }
 
   /**
-   * Records the end of a minute ago. A copy of a running node's directory may take the log before
-   * this file, and would be refused if the file were up to date.
+   * Records where the log ended a minute ago. A copy of a running node's directory may take the log
+   * before this file, and would be refused if the file were up to date.
    */
   follow(end: SyncedEnd): void {
     const [seen, at] = [this.#seen, this.#options.clock.now()];
@@ -67,7 +71,7 @@ export class SyncedEndWriter {
     this.#writing = this.#write(seen.end).finally(() => this.#writing = undefined);
   }
 
-  /** Without `end`, nothing more is written. */
+  /** Records the final end of the log, if it is given, and stops writing. */
   async close(end: SyncedEnd | undefined): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -1,6 +1,4 @@
-/**
- * The interface of storage. Nothing here throws or rejects, except for a broken invariant.
- */
+/** The interface of storage. Nothing here throws or rejects, except for a broken invariant. */
 
 import type { Clock, Disk, Hash, Histogram, Log, Random, Result } from "../base/mod.ts";
 import type {
@@ -24,13 +22,10 @@ export type StorageSettings = {
   readonly segmentBytes: number;
 };
 
-/**
- * The identity of a data directory. `directory` is a random id from its creation, and never
- * changes.
- */
+/** The identity of a data directory. `directory` is a random id that never changes. */
 export type Identity = {
   readonly formatVersion: number;
-  /** Made from the name of the cluster and its epoch. */
+  /** The id of the cluster, derived from its name and its epoch. */
   readonly cluster: Uint8Array;
   /**
    * 16 bytes that distinguish clusters of the same name, such as a cluster and its restored copy.
@@ -50,28 +45,34 @@ export type OpenOptions = {
   readonly clock: Clock;
   readonly log: Log;
   readonly path: string;
-  /** 16 bytes, made from the name of the cluster only. */
+  /** 16 bytes that are derived from the name of the cluster alone. */
   readonly cluster: Uint8Array;
   readonly node: NodeId;
-  /** The initial membership. Used only when the directory is created. A text: why it must exist. */
+  /**
+   * The members with which a new directory starts. A string forbids a new directory, and is the
+   * reason that the error gives.
+   */
   readonly bootstrap: Membership | string;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
-  /** Absent: the directory is read without a pause, its snapshot is only checked, and no entry is evicted. */
+  /**
+   * Without a loader, the directory is read in one go, its snapshot is only verified, and all
+   * entries stay in memory.
+   */
   readonly loader?: RecoveryLoader;
 };
 
-/** A part of the log or of a snapshot was read. `share`: how much of the whole is done, up to 1. */
+/** The progress of a start: the bytes just read, and the share that is done, from 0 to 1. */
 export type LoadStep = { readonly bytes: number; readonly share: number };
 
-/** Takes part in recovery, which holds the lock of the directory and has not changed anything yet. */
+/** Callbacks during recovery. They run while the directory is locked and still unchanged. */
 export type RecoveryLoader = {
   segmentRead(step: LoadStep): Promise<void>;
   /** Whether `recovered.entries` must have this entry even if it is evicted. */
   readonly needs: (entry: Entry) => boolean;
   /**
-   * Reads the referenced snapshot, so that recovery need not read it too. True only if it was read to its
-   * end without an error. After false, recovery checks it, and may choose another one.
+   * Reads the referenced snapshot, so that recovery need not read it too. True only if it was read
+   * to its end without an error. After false, recovery checks it, and may choose another one.
    */
   load(snapshots: SnapshotStore, ref: SnapshotRef): Promise<boolean>;
 };
@@ -80,17 +81,15 @@ export type DataDirectory = {
   readonly identity: Identity;
   /** The state found by recovery. Not available after `forgetRecovered`. */
   readonly recovered: RecoveredLog;
-  /**
-   * Frees `recovered` once Raft has taken it over. Otherwise its entries would stay in memory
-   * twice.
-   */
+  /** Frees `recovered` once Raft has taken it over, so that no entry is in memory twice. */
   forgetRecovered(): void;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
   readonly scrub: Scrub;
   /**
-   * Returns false, and calls `onFailure`, if the directory or its log is no longer at its path. The
-   * log checks that after each sync, so this is for an idle node. Restores empty folders and the lock.
+   * Returns false, and calls `onFailure`, if the directory or its log was moved or deleted. An idle
+   * node needs this call, because the log checks only after each sync. It also recreates missing
+   * folders and the lock file.
    */
   checkPlace(): boolean;
   /**
@@ -100,8 +99,8 @@ export type DataDirectory = {
   raiseLevel(level: number): void;
   /**
    * Deletes what is only needed to restart from a position before `index`: first segments, oldest
-   * first, then snapshots. Never deletes beyond the durable snapshot reference. Pass the index of the
-   * second newest snapshot, so that it can replace the newest one if that is damaged.
+   * first, then snapshots. Never deletes beyond the durable snapshot reference. Pass the index of
+   * the second newest snapshot, so that it can replace the newest one if that is damaged.
    */
   retire(index: Index): Promise<Result<void, StorageError>>;
   /** Waits for the frame that is being written, closes the files and releases the lock. */
@@ -110,7 +109,7 @@ export type DataDirectory = {
 
 /** Rereads the files of a running node. */
 export interface Scrub {
-  /** Includes a small file from now on. */
+  /** Adds a small file to those that are checked and repaired. */
   keep(file: RepairableFile): void;
   /** Reads every file once. */
   all(pause: ScrubPause): AsyncIterable<FileDamage>;
@@ -118,12 +117,12 @@ export interface Scrub {
   neededSnapshots(pause: ScrubPause): AsyncIterable<FileDamage>;
 }
 
-/** Called before each piece of a file is read. After false, the rest of the file is skipped. */
+/** Called before each piece of a file is read. Returning false skips the rest of the file. */
 export type ScrubPause = () => Promise<boolean>;
 
 export type FileDamage = {
   readonly fault: StorageError;
-  /** Takes the next step, and returns true if the damage is gone. Otherwise call it again later. */
+  /** Takes the next step of the repair. Returns true if the damage is gone; else call it again. */
   repair(help: RepairContext): Promise<boolean>;
 };
 
@@ -133,31 +132,34 @@ export type RepairContext = {
   needSnapshot(index: Index): void;
 };
 
-/** Called in a later microtask than the `append` or `retry` that caused it. */
+/** The callbacks of the log. None is called from within the `append` or `retry` that causes it. */
 export type WalEvents = {
   /** These writes are durable, in the order in which they were appended. */
   onStored(writes: readonly LogWrite[]): void;
-  /** Called at most once. From then on nothing is written, and the process must end. */
+  /** The log has failed: nothing more is written, and the process must end. Called at most once. */
   onFailure(error: StorageError): void;
   /**
    * The device is full. Writes that were appended but not reported as stored are lost, and must be
    * appended again. Until `onSpace`, only writes without commands may be appended.
    */
   onFull(error: StorageError): void;
-  /** A `retry` found space. */
+  /** A call of `retry` has found free space, so commands may be appended again. */
   onSpace(): void;
 };
 
 export interface Wal {
   /** Queues the write. All writes appended while a frame is being stored share the next frame. */
   append(write: LogWrite): void;
-  /** The durable entries from `from` on that have these terms, or the first of them. */
+  /**
+   * Reads durable entries from the index `from` on, which must have the given terms. It may return
+   * fewer than were asked for, but at least one.
+   */
   read(from: Index, terms: readonly Term[], purpose: ReadPurpose): Result<Entry[], StorageError>;
   /** Frees the memory that `read` keeps for the next entries to apply. */
   freeReadBuffer(): void;
   /** Calls `onSpace` if the disk has at least `bytesNeeded` free. */
   retry(bytesNeeded?: number): void;
-  /** Writes to the disk and syncs it if the log is idle, so that `status` shows a disk that hangs. */
+  /** Writes and syncs a byte if the log is idle, so that `status` shows a disk that hangs. */
   probe(): void;
   status(): WalStatus;
   readonly meters: WalMeters;
@@ -172,7 +174,7 @@ export type WalMeters = {
 
 export type WalStatus = {
   readonly state: "open" | "full" | "failed" | "closed";
-  /** Counters since the start. */
+  /** The frames, bytes and syncs that this process has written. */
   readonly frames: number;
   readonly bytes: number;
   readonly syncs: number;
@@ -184,7 +186,7 @@ export type WalStatus = {
   /** Number of segments on disk, and their total size. */
   readonly segments: number;
   readonly sizeBytes: number;
-  /** The durable snapshot reference. */
+  /** The position of the snapshot at which the durable log starts. */
   readonly snapshotRef: Position;
 };
 
@@ -193,9 +195,9 @@ export interface SnapshotStore {
   latest(): SnapshotRef | undefined;
   /** Whether `scrub` has found this snapshot damaged, and it has not been replaced yet. */
   isDamaged(position: Position): boolean;
-  /** `level`: of the snapshot data that the snapshot will contain. */
+  /** Begins a new snapshot file. `level` is the format version of the data that it will contain. */
   create(ref: SnapshotRef, level: number): Result<SnapshotWriter, StorageError>;
-  /** The file stays on disk until the reader is closed, even if the snapshot is retired. */
+  /** Opens a snapshot. Its file is not deleted before the reader is closed. */
   open(position: Position): Result<SnapshotReader, StorageError>;
   /** Starts or continues a transfer of this snapshot, also after a restart. */
   receive(ref: SnapshotRef, sizeBytes: number): Result<SnapshotReceiver, StorageError>;
@@ -205,18 +207,19 @@ export interface SnapshotStore {
 
 export interface SnapshotWriter {
   /**
-   * Appends a block of about `limits.imageBlockBytes` bytes, or with one larger item. Every item
+   * Appends a block of about `limits.snapshotBlockBytes` bytes, or with one larger item. Every item
    * fits into a frame, because its command did. Waits for a sync after every MiB. The block may
    * come in pieces.
    */
   append(...block: readonly Uint8Array[]): Promise<Result<void, StorageError>>;
-  /** While it is set, `append` waits for a sync only after several MiB. */
+  /** While this is true, `append` waits for a sync only after several MiB. */
   isUrgent: boolean;
   /**
-   * Makes the snapshot durable. Only then may a reference to it be appended to the log. Aborts on failure.
+   * Makes the snapshot durable. Only then may a reference to it be appended to the log. Aborts on
+   * failure.
    */
   finish(digest: string): Promise<Result<void, StorageError>>;
-  /** Removes the file. No effect after `finish`. */
+  /** Removes the unfinished file. It has no effect after `finish`. */
   abort(): void;
 }
 
@@ -231,9 +234,7 @@ export interface SnapshotReader {
   next(): Result<Uint8Array | undefined, StorageError>;
   /** The digest from the trailer. Undefined until `next` has returned undefined. */
   readonly digest: string | undefined;
-  /**
-   * Raw bytes of the file, for a peer, which verifies them. Shorter only at the end of the file.
-   */
+  /** Reads raw bytes for a peer, which verifies them. Returns fewer only at the file's end. */
   readRaw(offset: number, lengthBytes: number): Result<Uint8Array, StorageError>;
   close(): void;
 }

@@ -41,7 +41,7 @@ export type WalOptions = {
   readonly identity: Identity;
   readonly settings: StorageSettings;
   readonly events: WalEvents;
-  /** The open segment is no longer at its path. Returns the error for `onFailure`. */
+  /** Called when the open segment was moved or deleted. Returns the error for `onFailure`. */
   readonly onDisplaced: (segment: DiskFile) => Promise<StorageError>;
 };
 
@@ -56,7 +56,8 @@ export type WalStart = {
   readonly shape: LogShape;
   readonly hasReserve: boolean;
   /**
-   * Start with a new segment: a tail was cut off, or the snapshot reference was moved back to an older snapshot.
+   * Whether writing must begin in a new segment, because recovery has cut off a torn tail or fallen
+   * back to an older snapshot.
    */
   readonly newSegment: boolean;
 };
@@ -68,7 +69,7 @@ export class SegmentedWal implements Wal {
   readonly #reader: EntryReader;
   readonly #queue = new WriteQueue();
   readonly #zeros = new Uint8Array(limits.walRoomBytes);
-  /** Oldest first. Frames are written to the last one. */
+  /** The segments, oldest first. Frames are written to the last one. */
   readonly #segments: Segment[];
   #file: DiskFile;
   #isFileClosed = false;
@@ -92,11 +93,11 @@ export class SegmentedWal implements Wal {
   #bytesRefused = 0;
   /** The disk has refused a write, and parts of it may be stored. Nothing was written since. */
   #isAfterRefusal = false;
-  /** Not even a vote can be stored. */
+  /** The disk is so full that not even a vote can be stored. */
   #isExhausted = false;
   /** A partly written frame was cut off, but this is not durable yet. */
   #isCutUnsynced = false;
-  /** Look for at least this many free bytes. Undefined: do not look. */
+  /** Set while a check for at least this many free bytes is due. */
   #bytesWanted: number | undefined;
   #running: Promise<void> | undefined;
   #retiring: Promise<void> = Promise.resolve();
@@ -104,7 +105,7 @@ export class SegmentedWal implements Wal {
   readonly #count = { frames: 0, bytes: 0, syncs: 0 };
   readonly meters = { syncMs: Histogram.ofLatency(), frameEntries: Histogram.ofBatches() };
   #isProbeDue = false;
-  /** Since when the log waits for the disk, also for the sync of a new segment or of the reserve. */
+  /** When the current disk operation began: a frame, a probe, a new segment or the reserve. */
   #waitingSince: number | undefined;
   #syncedAt: number;
 
@@ -143,8 +144,8 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Adapts the truncation of the first write after a refusal. Parts of earlier writes may be on
-   * disk, so the log may end later or earlier than Raft assumes.
+   * Adapts the truncation of the first write after the disk was full. Parts of earlier writes may
+   * be on disk, so the log may end later or earlier than Raft assumes.
    */
   #fitted(write: LogWrite): LogWrite {
     const { truncateFrom, ...rest } = write;
@@ -230,12 +231,18 @@ export class SegmentedWal implements Wal {
     return undefined;
   }
 
-  /** Entries after the end of the log were truncated, and no snapshot may ever reach them. */
+  /**
+   * The largest index that a snapshot must cover before the segment can be deleted. Entries beyond
+   * the end of the log do not count: they were truncated, and a snapshot may never reach them.
+   */
   #lastLiveIndex({ indexMax }: Segment): Index {
     return Math.min(indexMax, this.#shapeStored.lastIndex);
   }
 
-  /** Returns false, and fails, if the next start would not find what is written to the open segment. */
+  /**
+   * Fails the log and returns false if the open segment was moved or deleted, because the next
+   * start would not find what is written to it.
+   */
   checkPlace(): boolean {
     if (this.#state === "failed") return false;
     if (this.#file.isAtPath?.() !== false) return true;
@@ -247,8 +254,8 @@ export class SegmentedWal implements Wal {
   }
 
   /**
-   * Deletes the oldest segments if all their entries are covered by `index` and by the durable snapshot reference
-   * (W5). Returns the lower of the two.
+   * Deletes the oldest segments if all their entries are covered by `index` and by the durable
+   * snapshot reference (W5). Returns the lower of these two indexes.
    */
   async retire(index: Index): Promise<Index> {
     const through = Math.min(index, this.#shapeStored.snapshotRef.position.index);
@@ -311,7 +318,10 @@ export class SegmentedWal implements Wal {
       (this.#isRollWanted && this.#state === "open") || this.#isReserveWanted;
   }
 
-  /** Writes a zero into the room after the last frame, because a sync alone may not reach the device. */
+  /**
+   * Tests whether the disk responds. It writes a zero after the last frame, because a sync with
+   * nothing to store may not reach the device.
+   */
   async #probe(): Promise<void> {
     this.#isProbeDue = false;
     const file = this.#file;
@@ -393,9 +403,7 @@ export class SegmentedWal implements Wal {
     }
   }
 
-  /**
-   * Ends the file at `offset`. An error is ignored here, because the next write or sync reports it.
-   */
+  /** Truncates the file. An error is ignored, because the next write or sync reports it. */
   #cutTo(offset: number): void {
     try {
       this.#file.truncate(offset);
@@ -476,7 +484,10 @@ export class SegmentedWal implements Wal {
     this.#hasReserve = await makeReserve(disk, path);
   }
 
-  /** A new segment in a copy of the directory would be at its path, so the old one is checked. */
+  /**
+   * Begins a new segment. The old one is checked before and after: if the directory was replaced by
+   * a copy, only the old segment shows that.
+   */
   async #roll(create = createSegment): Promise<void> {
     try {
       if (this.#isCutUnsynced) await this.#sync();
@@ -507,7 +518,8 @@ export class SegmentedWal implements Wal {
     this.#end = { sequence, check };
     this.#rollDue = false;
     try {
-      // A power loss must not bring back the room, because no check has looked for damage in it.
+      // The truncation must be durable, because the preallocated space that it removed was never
+      // checked for damage.
       await previous.sync();
     } finally {
       previous.close();
@@ -522,7 +534,7 @@ export class SegmentedWal implements Wal {
         if (this.#lastLiveIndex(oldest) > through) return;
         disk.remove(`${path}/${segmentName(oldest.firstSequence)}`);
         this.#segments.shift();
-        await disk.syncDirectory(path); // after each one: a crash must not leave a gap
+        await disk.syncDirectory(path); // after each segment, or a crash could leave a gap
         // Freeing many files at once would delay syncs. A full or closing log has no time to wait.
         if (this.#state === "open" && disk.freed !== undefined) await disk.freed();
       }
@@ -544,7 +556,7 @@ export class SegmentedWal implements Wal {
 
   /** Ends all writing, and reports `error`. */
   fail(error: StorageError): void {
-    if (!this.checkPlace()) return; // That is the cause, or the log has failed before.
+    if (!this.checkPlace()) return; // The log has failed already, or was moved.
     this.#state = "failed";
     this.#options.events.onFailure(error);
   }

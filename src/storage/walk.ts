@@ -39,11 +39,11 @@ export type ChainEnd = { readonly sequence: number; readonly check: number };
 export type SegmentInput = {
   readonly bytes: Uint8Array;
   readonly hash: Hash;
-  /** The sequence from the file's name. */
+  /** The sequence number in the name of the segment's file. */
   readonly named: number;
   /** The expected owner. Undefined accepts any, as `keva inspect` does. */
   readonly owner: Owner | undefined;
-  /** The end of the segment before it. Undefined for the oldest. */
+  /** The last frame of the previous segment. Undefined for the oldest segment. */
   readonly after: ChainEnd | undefined;
   /** Whether the directory contains newer segments. */
   readonly newerSegments: boolean;
@@ -54,7 +54,7 @@ export type SegmentVisitor = {
   records(frame: Frame, offset: number): Result<void, string>;
 };
 
-/** The result. `row.action` is `accept` only if the end of the log was reached. */
+/** Where and why reading stopped. `row.action` is `accept` only if the whole segment is valid. */
 export type SegmentWalk = {
   readonly row: Verdict<"accept" | "cut" | "refuse">;
   /** The end of the last valid frame, and the start of the one that is not valid. */
@@ -91,7 +91,7 @@ export function walkSegment(input: SegmentInput, visitor: SegmentVisitor): Segme
   return walkFrames(input, visitor, { frame, seed: recordsSeed(hash, head.value.directory) });
 }
 
-/** Owner and place are unknown without a readable head. */
+/** Placeholders for the conditions that are unknown if the head of a segment cannot be read. */
 const NO_HEAD = { owner: "same", place: "oldest" } as const;
 
 function headless(row: SegmentWalk["row"], detail: string | undefined): SegmentWalk {
@@ -194,7 +194,7 @@ export function findValidFrameAfter(
   const { bytes, hash } = input;
   const options = { hash, seed: place.seed };
   for (let at = place.offset + 8; at + HEADER_BYTES <= bytes.length; at += 8) {
-    if (bytes[at + 4] !== FRAME_KINDS.records) continue; // spares most positions the check
+    if (bytes[at + 4] !== FRAME_KINDS.records) continue; // saves most checksums
     const header = parseHeader(bytes, at, options);
     if (header === undefined || header.sequence <= place.end.sequence + 1) continue;
     if (parseFrame(bytes, at, options).state === "valid") return at;
