@@ -155,12 +155,12 @@ export class StatusAssessment {
       (kind === "wrongAddress" || kind === "fork") && nodes[0] === id
     );
     if (cause !== undefined) return [`${cause.problem}. "keva doctor" says what to do.`];
-    const name = shellWord(id);
-    return role === "joining"
-      ? [`${id} has joined, but does not answer. Start it, or run "keva member remove ${name}".`]
-      : [
-        `${id} does not answer. Start it, or if its data is lost, run "keva member replace ${name}".`,
-      ];
+    if (role === "joining") {
+      const remove = `"keva member remove ${shellWord(id)}"`;
+      return [`${id} has joined, but does not answer. Start it, or run ${remove}.`];
+    }
+    const replace = `"keva member replace ${shellWord(id)}"`;
+    return [`${id} does not answer. Start it, or if its data is lost, run ${replace}.`];
   }
 }
 

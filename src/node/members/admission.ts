@@ -107,6 +107,7 @@ export function nameTakenText(name: NodeId): string {
 }
 
 export function inviteAgainHint(name: NodeId): string {
-  const argument = name === ANY_NAME ? "--count N" : shellWord(name);
-  return `"keva member invite ${argument}" makes a new one`;
+  return `"keva member invite ${
+    name === ANY_NAME ? "--count N" : shellWord(name)
+  }" makes a new one`;
 }

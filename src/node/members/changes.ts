@@ -134,10 +134,11 @@ export class MemberChanges implements MemberOperations {
         );
       }
       if (!this.#isNewSuccessor(registry, entry)) return await this.#planRemoval(registry, name);
-      const word = shellWord(name);
+      const remove = `"keva member remove ${shellWord(name)}"`;
+      const invite = `"keva member invite ${shellWord(name)}"`;
       return refused(
         `${name} was replaced already, and its successor has joined; start that node, or, if it is ` +
-          `lost too, run "keva member remove ${word}" and "keva member invite ${word}"`,
+          `lost too, run ${remove} and ${invite}`,
       );
     });
     if (!invited.ok) return invited;
