@@ -1,18 +1,18 @@
 /**
  * Layer 4: the protocols for clients.
  *
- * Duty: each protocol decodes requests, calls the service, and encodes its answers. Everything about
- * data is decided by the service.
+ * Duty: each protocol decodes requests, calls the service, and encodes its answers. Everything
+ * about data is decided by the service.
  * Invariants:
  * - protocols have no replicated state;
  * - no input causes an exception, and none is read beyond the limits of `http/limits.ts`;
  * - an ambiguous request is refused, because a proxy might understand it differently;
- * - responses of HTTP/1.1 are sent in the order of the requests, and stored data cannot add headers.
+ * - responses of HTTP/1.1 keep the order of the requests, and stored data cannot add headers.
  * May import: base, service; wire types.
  *
- * A request passes through `server/server.ts`, a connection of `http1/` or `http2/`, `http/router.ts`,
- * and the handler of its route in the folder of its protocol. `tools/layers.ts` has the order of the
- * folders.
+ * A request passes through `server/server.ts`, a connection of `http1/` or `http2/`,
+ * `http/router.ts`, and the handler of its route in the folder of its protocol. `tools/layers.ts`
+ * has the order of the folders.
  */
 
 export {

@@ -1,6 +1,6 @@
 /**
- * How a database of Deno KV is stored. Its entries are the items under `deno/NAME/`, the encoding of a
- * value is the content type, and the versionstamp is the revision.
+ * How a database of Deno KV is stored. Its entries are the items under `deno/NAME/`, the encoding
+ * of a value is the content type, and the versionstamp is the revision.
  */
 
 import {
@@ -66,8 +66,8 @@ export class Database {
     if (entries > LIMITS.entries || ranges.some(({ limit }) => limit < 1)) {
       return err(invalid(`A read asks for 1 to ${LIMITS.entries} entries.`));
     }
-    // To read one key, clients send a range whose end is one byte longer than the key. The key
-    // itself may also be one byte too long.
+    // Clients read one key as a range whose end is one byte longer than the key, and Deno lets
+    // reads name keys one byte over the limit. So the bounds get that much slack.
     const refused =
       checkKeyLengths(ranges.map(({ start }) => ({ key: start })), LIMITS.keyBytes + 1) ??
         checkKeyLengths(ranges.map(({ end }) => ({ key: end })), LIMITS.keyBytes + 2);
@@ -118,13 +118,13 @@ export class Database {
   }
 }
 
-/** Deno KV clients receive values that were stored through another protocol as plain bytes. */
+/** The Deno KV encoding of an item. Values stored through other protocols are plain bytes. */
 function encodingOf({ contentType, value }: Item): number {
   if (contentType === V8_TYPE) return ValueEncoding.v8;
   return contentType === U64_TYPE && value.length === 8 ? ValueEncoding.u64 : ValueEncoding.bytes;
 }
 
-/** Converts a versionstamp to a revision. A foreign versionstamp matches no revision. */
+/** Converts a versionstamp to a revision. One that Keva cannot have issued matches no item. */
 function revisionOf(versionstamp: Uint8Array): number {
   if (versionstamp.length === 0) return 0;
   const revision = versionstamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);

@@ -1,6 +1,6 @@
 /**
- * KV Connect, the protocol of `Deno.openKv("http://host:port/deno/NAME")`. A client posts to this URL
- * to open the database, and to paths below it for operations.
+ * KV Connect, the protocol of `Deno.openKv("http://host:port/deno/NAME")`. A client posts to this
+ * URL to open the database, and to paths below it for operations.
  */
 
 import * as z from "zod";
@@ -20,7 +20,7 @@ const NO_TOKEN = "none";
 const NAME_AND_OPERATION = /^(\w[-\w.]{0,63})(?:\/(\w*))?$/;
 const VERSIONS = [3, 2, 1];
 /**
- * Tokens do not expire. Given an expiry time close to now, Deno would reconnect in a tight loop.
+ * The token expiry that clients are told. With one close to now, Deno would reconnect in a loop.
  */
 const EXPIRES_AT = "2200-01-01T00:00:00.000Z";
 
@@ -85,14 +85,14 @@ async function open(request: Request, service: Service, name: string): Promise<R
   });
 }
 
-/** Clients of version 1 send no body. */
+/** The protocol versions that a client supports. Clients of version 1 send no body. */
 async function offeredVersions(body: Uint8Array, service: Service): Promise<readonly number[]> {
   if (body.length === 0) return [1];
   const json = await parseJsonBody(body, service);
   return offerSchema.safeParse(json.ok && json.value).data?.supportedVersions ?? [];
 }
 
-/** A UUID from the FNV-1a hash of the name. Clients only send it back. */
+/** The id of a database: a UUID from the FNV-1a hash of its name. Clients only echo it. */
 function databaseId(name: string): string {
   let hash = 0x6c62272e07bb014262b821756295c58dn;
   for (const byte of utf8(name)) {
@@ -104,7 +104,7 @@ function databaseId(name: string): string {
   );
 }
 
-/** Clients show the text of a 4xx to the user, and repeat the request silently after a 5xx. */
+/** Formats an error. Clients retry silently after a 5xx, so errors that would recur get a 400. */
 function problem(error: HttpError): Response {
   if (error.effect === "unknown") return UNKNOWN_OUTCOME;
   const { status, title } = describeError(error);

@@ -4,11 +4,11 @@ export const LIMITS = {
   keyBytes: 2_048,
   valueBytes: 65_536,
   ranges: 10,
-  /** The entries of all ranges of a read together. */
+  /** The most entries that one read may ask for, over all of its ranges. */
   entries: 1_000,
   checks: 100,
   mutations: 1_000,
-  /** The bytes of all keys and values of a write. */
+  /** The most bytes that the keys and values of one write may have together. */
   writeBytes: 819_200,
   watchedKeys: 10,
 } as const;

@@ -66,7 +66,9 @@ async function write(body: Uint8Array, { service, caller, database }: Call): Ans
   return ok(responseOf(encodeMessage(WRITE_OUTPUT, output)));
 }
 
-/** When the stream ends, clients reconnect, and get any error in the response to that request. */
+/**
+ * Streams the changes of some keys. It just ends on an error, which clients get on reconnecting.
+ */
 async function watch(body: Uint8Array, { service, caller, database }: Call): Answer {
   const wanted = parse(WATCH, body, (watch) => database.keysOf(watch));
   const begun = wanted.ok ? await service.watchKeys(caller, wanted.value) : wanted;
@@ -75,7 +77,8 @@ async function watch(body: Uint8Array, { service, caller, database }: Call): Ans
     const states = await begun.value.next();
     if (states === null) return null;
     if (!states.some(({ changed }) => changed)) return KEEPALIVE;
-    // Deno shows null for a key that is sent as unchanged. Clients compare versionstamps anyway.
+    // Every key is marked as changed, because Deno would show null for an unchanged one. Clients
+    // find the real changes by comparing versionstamps.
     const keys = states.map(({ key, item }) => ({
       changed: true,
       entry: item && database.entryOf(key, item),

@@ -1,6 +1,6 @@
 /**
- * The routes of distkv's HTTP example, so that its clients work with Keva: values are text in JSON.
- * As in distkv, a missing key is read as empty text; its `Keva-Revision` is 0.
+ * The HTTP routes of distkv, another key-value store, so that its clients work with Keva. Values
+ * are text in JSON. As in distkv, a missing key is read as empty text; its `Keva-Revision` is 0.
  */
 
 import * as z from "zod";
@@ -93,8 +93,8 @@ export const distkvRoutes: readonly Route[] = [
 ];
 
 /**
- * The response to a write. During an upgrade from level 1, older nodes do not send the header
- * `Idempotency-Replayed` here, so no node sends it until the upgrade is finished.
+ * The response to a write. It has `Idempotency-Replayed` only above format level 1, because a
+ * cluster at that level may have older nodes, which do not send the header on these routes.
  */
 function done({ replayed }: WriteAnswer, { level }: Service): Response {
   const isReplayed = replayed === true && level > 1;
@@ -106,7 +106,7 @@ const NO_TEXT = refusal(
   "The value is not UTF-8; read it at /v1/storage/key/, which gives bytes.",
 );
 
-/** Validates the body by hand, because Zod would drop a key named `__proto__`. */
+/** Converts a JSON object to puts. It avoids Zod, which would drop a key named `__proto__`. */
 function stepsOf(json: Result<unknown, string>): Parsed<StepRequest[]> {
   if (!json.ok) return err(refusal("bodyInvalid", `${json.error} ${FORM}`));
   const { value } = json;

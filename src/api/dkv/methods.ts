@@ -1,4 +1,4 @@
-/** The gRPC services of dkv, as in `docs/proto/dkv.proto`. */
+/** The gRPC services of dkv, another key-value store, as in `docs/proto/dkv.proto`. */
 
 import { err, ok } from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * The REST routes of dkv, so that its clients work with Keva: keys and values are base64, and
- * responses have the form of dkv's gRPC gateway. As in dkv, a missing key is an error.
+ * The REST routes of dkv, another key-value store, so that its clients work with Keva. Keys and
+ * values are base64, responses have the form of dkv's gRPC gateway, and a missing key is an error.
  */
 
 import * as z from "zod";
@@ -20,7 +20,7 @@ import {
   WRITE_ERRORS,
 } from "../http/route.ts";
 
-/** In the JSON of proto3, an absent field is empty, and unknown fields are ignored. */
+/** The body of a put. As in proto3's JSON, absent fields are empty and unknown ones ignored. */
 const pairSchema = z.lazy(() =>
   z.object({ key: z.string().default(""), value: z.string().default("") })
 );
@@ -147,7 +147,7 @@ function pairOf(json: Result<unknown, string>): Parsed<{ key: Uint8Array; value:
   return err(refusal("bodyInvalid", `The ${which} is not base64.`));
 }
 
-/** As in the JSON of proto3, base64 may use either alphabet and may lack its padding. */
+/** Decodes base64, which in proto3's JSON may be standard or URL-safe, and may lack padding. */
 function bytesOf(text: string): Uint8Array | undefined {
   return fromBase64(text.replaceAll("-", "+").replaceAll("_", "/"));
 }

@@ -59,10 +59,10 @@ const AUTHENTICATE = methodOf(
   messages.AUTHENTICATE_RESPONSE,
 );
 
-/** A call tries each endpoint this many times, with pauses that add up to an etcd election. */
+/** How often a call tries each endpoint. The pauses between rounds let etcd elect a leader. */
 const ROUNDS = 4;
 const PAUSE_MS = 1_000;
-/** Errors after which another member or a new token may help. */
+/** Matches the errors of etcd that a retry on another member, or with a new token, may fix. */
 const TRANSIENT = /auth token|revision of auth store|for learner|too many requests/;
 
 export class EtcdClient {
@@ -87,7 +87,7 @@ export class EtcdClient {
     return this.#call(LEASES, {});
   }
 
-  /** `TTL` is negative if the lease has ended. */
+  /** Asks how long a lease has left. The `TTL` in the response is negative if it has ended. */
   timeToLive(id: bigint): Answer<typeof messages.TIME_TO_LIVE_RESPONSE> {
     return this.#call(TIME_TO_LIVE, { ID: id });
   }
@@ -129,7 +129,7 @@ export class EtcdClient {
     return err({ kind: "unreachable", reason: lines.join("\n") });
   }
 
-  /** Without this check, a change of the endpoint could mix the keys of two clusters. */
+  /** Fails if a response is from another cluster than the first one, so that keys are not mixed. */
   #checkCluster<T>(response: T, { authority }: EtcdEndpoint): Result<T, EtcdFailure> {
     const { cluster_id: id } = (response as Decoded<typeof messages.WITH_HEADER>).header;
     if (id === (this.#clusterId ??= id)) return ok(response);

@@ -1,4 +1,4 @@
-/** What clients of etcd ask about the cluster, and how they log in. */
+/** etcd's Cluster, Maintenance and Auth services: members, status and login. */
 
 import { err, ok } from "../../base/mod.ts";
 import { NO_CREDENTIALS, TOKEN_UNKNOWN_ON_STALE_NODE } from "../../service/mod.ts";
@@ -15,7 +15,7 @@ type Nothing = Record<never, never>;
 /** The etcd version that Keva emulates. Kubernetes needs at least 3.5.13, without a suffix. */
 export const VERSION = { etcdserver: "3.5.16", etcdcluster: "3.5.0" } as const;
 
-/** Finds the token: gRPC clients use the header `token`, and gateway clients omit `Bearer`. */
+/** Returns `Bearer TOKEN`. gRPC clients send the header `token`; gateway clients omit `Bearer`. */
 export function authorization(request: Request): string | null {
   const given = request.header("token") || request.header("authorization");
   if (!given) return null;

@@ -1,4 +1,4 @@
-/** etcd's v3 API: each method for gRPC and for the JSON gateway. */
+/** Declares each method of etcd's v3 API as a gRPC endpoint and as a path of the JSON gateway. */
 
 import { err } from "../../base/mod.ts";
 import {
@@ -60,7 +60,7 @@ function addStream<In extends Schema, Out extends Schema>(
   }
 }
 
-/** etcd 3.5 still serves `/v3beta`, the prefix of 3.3, and some clients are configured with it. */
+/** The gateway paths of a method. Some clients use `/v3beta`, which etcd 3.5 serves too. */
 function withPrefixes(path: string): string[] {
   return [`/v3/${path}`, `/v3beta/${path}`];
 }

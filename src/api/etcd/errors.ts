@@ -1,6 +1,6 @@
 /**
- * Errors with the codes and texts of etcd, which its clients compare. They also decide by them what
- * they send again:
+ * Errors with the codes and texts of etcd, which its clients compare. The gRPC code and the text
+ * also decide which calls a client repeats:
  *
  * | client      | repeats                | after                                                 |
  * | ----------- | ---------------------- | ----------------------------------------------------- |
@@ -26,7 +26,10 @@ export type EtcdError = Required<Pick<CallError, "message" | "grpcCode">> & Call
 const TOO_MANY_REQUESTS: Status = [GrpcCode.resourceExhausted, "too many requests"];
 const NO_SPACE: Status = [GrpcCode.resourceExhausted, "mvcc: database space exceeded"];
 
-/** Clients repeat reads and resume watches only after `UNAVAILABLE`, so timeouts have that code. */
+/**
+ * etcd's status for each error. Timeouts get `UNAVAILABLE`, so that clients retry reads and
+ * watches.
+ */
 const STATUSES: Readonly<Partial<Record<ErrorCode, Status>>> = {
   keyEmpty: [GrpcCode.invalidArgument, "key is not provided"],
   itemMissing: [GrpcCode.invalidArgument, "key not found"],
@@ -56,7 +59,7 @@ const CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
 
 export const errors = {
   tooManyOperations: invalid("too many operations in txn request"),
-  /** For a request that was decoded. A request too long to decode gets `RESOURCE_EXHAUSTED`. */
+  /** A decoded request is too large. One too long even to decode gets `RESOURCE_EXHAUSTED`. */
   tooLarge: withStatus(refusal("valueTooLarge", ""), [
     GrpcCode.invalidArgument,
     "request is too large",
@@ -123,7 +126,8 @@ export function errorTranslator(request: Request): TranslateError {
     : request.header("user-agent")?.includes("grpc-node") === true;
   return (original) => {
     const error = etcdError(original);
-    // The Go client derives its errors from the message, so applications do not see the other code.
+    // A client that would repeat this write gets DATA_LOSS, which it never retries. Go applications
+    // do not notice, because their client derives its errors from the message.
     if (error.effect === "unknown") {
       return repeatsWrite ? { ...error, grpcCode: GrpcCode.dataLoss } : error;
     }

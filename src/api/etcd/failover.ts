@@ -1,7 +1,6 @@
 /**
- * Keeps calls of etcd's Go client from waiting on a node that cannot serve them. The client uses
- * its endpoints in turn, even those that are cut off, and spends its whole timeout on the first
- * attempt.
+ * Makes etcd's Go client fail over quickly from a node that cannot serve it. By itself, the client
+ * also picks nodes that are cut off, and spends its whole timeout on the first attempt.
  */
 
 import { err } from "../../base/mod.ts";
@@ -15,7 +14,7 @@ type IsStale<In> = (request: Decoded<In>) => boolean;
 /** The shortest timeout for a read attempt. With less, a healthy node could time out too. */
 const READ_MS_MIN = 500;
 
-/** Wraps a write handler. A write cannot be repeated safely, so it keeps its whole timeout. */
+/** Adds failover to a write handler. A write is unsafe to repeat, so its timeout is not cut. */
 export function writeWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,
@@ -27,7 +26,7 @@ export function writeWithFailover<In, Out>(
       : run(input, call);
 }
 
-/** Wraps a read handler. A read gets half its timeout, which leaves time to try another node. */
+/** Adds failover to a read handler: it gets half the timeout, leaving time for another node. */
 export function readWithFailover<In, Out>(
   run: UnaryHandler<In, Out>,
   isStale?: NoInfer<IsStale<In>>,

@@ -1,4 +1,4 @@
-/** etcd's methods as JSON over any version of HTTP, in the form of its gateway. */
+/** etcd's JSON gateway: the gRPC methods as POST requests with JSON, over any version of HTTP. */
 
 import { concat, EMPTY, err, lengthOf, limits, ok, utf8 } from "../../base/mod.ts";
 import type { Service } from "../../service/mod.ts";
@@ -45,7 +45,7 @@ const STATUSES: Readonly<Record<number, number>> = {
   14: 503,
   16: 401,
 };
-/** Longer responses are streamed. The response to a write always fits within this limit. */
+/** The longest response that is buffered instead of streamed. That of a write always fits. */
 const WHOLE_BYTES_MAX = 2 * limits.transactionResultBytesMax;
 /** The maximum number of requests in a stream. The gateway receives them all in one body. */
 const MESSAGES_MAX = limits.leasesPerCommandMax;
@@ -177,7 +177,7 @@ async function bodyOf(pieces: AsyncGenerator<Uint8Array, void>): Promise<Reply<R
   return ok({ status: 200, headers: JSON_HEADERS, body: null, stream: allOrNothingStream(all()) });
 }
 
-/** An empty body is an empty message. */
+/** Decodes a request message from a JSON body. An empty body counts as `{}`. */
 async function messageIn<S extends Schema>(
   schema: S,
   body: Uint8Array,

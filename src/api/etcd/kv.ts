@@ -120,7 +120,8 @@ function txnResponse(answered: Answered): Encodable<typeof messages.TXN_RESPONSE
 }
 
 /**
- * Converts the results of a branch. Results before the first change carry the previous revision.
+ * Builds the response to the branch that a transaction took. Results before its first write carry
+ * the revision before the transaction, and later ones carry the new revision.
  */
 function branchResponse(
   answered: Answered,

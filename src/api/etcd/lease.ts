@@ -9,12 +9,10 @@ import { withLeader } from "./failover.ts";
 import type * as messages from "./messages.ts";
 import { headerOf, lazyList } from "./responses.ts";
 
-/** The shortest time to live that etcd grants. */
+/** The shortest time to live of a lease, as in etcd. Shorter requests are raised to it. */
 const SECONDS_MIN = 2;
 const MISSING = -1;
-/**
- * The shortest timeout for a renewal. A busy cluster may need this long, even for a short lease.
- */
+/** The shortest timeout for a lease renewal, because a busy cluster may need this long. */
 const RENEWAL_MS_MIN = 1_000;
 
 export const grant: UnaryHandler<typeof messages.GRANT_REQUEST, typeof messages.LEASE_RESPONSE> =
@@ -62,7 +60,8 @@ export const keepAlive: StreamHandler<typeof messages.LEASE_ID, typeof messages.
 };
 
 /**
- * Shortens the timeout of renewals, so that a client can still renew on another node if one hangs.
+ * Cuts the timeout of renewals to a quarter of the shortest TTL, so that a client has time to renew
+ * on another node if this one hangs.
  */
 function inTimeFor(leases: readonly { ttlMs: number }[], options: RequestOptions): RequestOptions {
   const timeoutMs = Math.max(RENEWAL_MS_MIN, Math.min(...leases.map(({ ttlMs }) => ttlMs / 4)));

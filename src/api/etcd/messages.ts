@@ -2,7 +2,7 @@
 
 import type { Schema } from "../protobuf/schema.ts";
 
-/** The maximum number of compares, or of operations in a branch, in a transaction, as in etcd. */
+/** The most compares in a transaction, and the most operations in each branch, as in etcd. */
 export const OPERATIONS_MAX = 128;
 const ANY = Infinity;
 
@@ -156,7 +156,7 @@ export const WATCH_RESPONSE = {
 
 export const LEASE_ID = { ID: [1, "bigint"] } as const;
 export const GRANT_REQUEST = { TTL: [1, "int"], ID: [2, "bigint"] } as const;
-/** The response to a grant and to a renewal. */
+/** The response both to granting and to renewing a lease. */
 export const LEASE_RESPONSE = { ...WITH_HEADER, ID: [2, "bigint"], TTL: [3, "int"] } as const;
 export const TIME_TO_LIVE_REQUEST = { ...LEASE_ID, keys: [2, "bool"] } as const;
 

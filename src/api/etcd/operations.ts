@@ -90,7 +90,8 @@ function sizeOf({ compare, success, failure }: Decoded<typeof TXN_REQUEST>): num
 }
 
 /**
- * Converts a transaction. As in etcd, its longest list reduces the limit for nested transactions.
+ * Converts a transaction whose lists may have `countMax` elements each. As in etcd, the length of
+ * its longest list is subtracted from that limit for the transactions nested in it.
  */
 function nested(request: Decoded<typeof TXN_REQUEST>, countMax: number): Converted {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
@@ -117,7 +118,7 @@ function nested(request: Decoded<typeof TXN_REQUEST>, countMax: number): Convert
   });
 }
 
-/** An operand that is missing, or is for another target, counts as 0 or empty. */
+/** Converts a compare. An operand that is missing, or not for its target, counts as 0 or empty. */
 function compareOf(compare: Decoded<typeof COMPARE>): Reply<ActionCheck> {
   if (compare.key.length === 0) return NO_KEY;
   const keys = keysOf(compare.key, compare.range_end);
@@ -141,7 +142,7 @@ type Writes = {
   readonly deletes: readonly (readonly [start: string, end: string | null])[];
 };
 
-/** Collects the possible writes of an operation. Returns null if they can conflict on a key. */
+/** Collects what an operation may write. Null if it could put a key twice, or put and delete it. */
 function writesOf(operation: ActionStepRequest): Writes | null {
   if (operation.kind === "put") return { puts: [latin1Text(operation.key)], deletes: [] };
   if (operation.kind === "delete") return { puts: [], deletes: [textsOf(operation.keys)] };

@@ -1,4 +1,4 @@
-/** The parts that several of etcd's responses have. */
+/** Builds the parts that several etcd responses share: headers, key-values and long lists. */
 
 import { limits, NetworkError, utf8 } from "../../base/mod.ts";
 import { type Item, numericFieldOf, type Revision, type Service } from "../../service/mod.ts";
@@ -14,9 +14,7 @@ const FNV_PRIME = 0x100000001b3n;
 /** Caches the cluster and member ids, because the header of every response contains them. */
 const ids = new WeakMap<Service, { origin: string | null; cluster: bigint; member: bigint }>();
 
-/**
- * The header of a response. `revision` defaults to the latest one that this node's clients know.
- */
+/** Builds a response header. `revision` defaults to the last one applied or acknowledged here. */
 export function headerOf(service: Service, revision?: Revision): Header {
   const position = service.position;
   const { id, origin, term } = position;
@@ -73,7 +71,10 @@ export function lazyList<T, U>(
   };
 }
 
-/** The error that aborts a long response. Clients would take a shortened response for complete. */
+/**
+ * The error that aborts a long range response when the history of changes has dropped its revision.
+ * Clients would mistake a shortened response for a complete one.
+ */
 export function historyOverrun(): NetworkError {
   return new NetworkError(
     "reset",

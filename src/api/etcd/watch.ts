@@ -36,7 +36,7 @@ const DELETE = 1;
 /** The watch id in responses that are about the whole stream, or about a watch that was refused. */
 const NO_ID = -1n;
 const FIRST_KEY = Uint8Array.of(0);
-/** etcd divides responses at the size of its largest request. */
+/** The size at which a watch response is split into fragments: etcd's request size limit. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
 /** After a batch of this many responses, the stream pauses so that other clients are served. */
 const BUSY_RESPONSES = 128;
@@ -57,7 +57,7 @@ export const watch: StreamHandler<typeof WATCH_REQUEST, typeof WATCH_RESPONSE> =
 };
 
 class WatchSession implements MessageStream<Response> {
-  /** Set for the Go client, which resumes from its last progress event, and so gets a final one. */
+  /** Whether a progress event is sent before the stream ends. The Go client resumes from it. */
   readonly hasLastMessages: boolean;
   readonly #service: Service;
   readonly #stream: WatchStream<Watch>;
@@ -65,7 +65,7 @@ class WatchSession implements MessageStream<Response> {
   /** The watches by id. Null marks a watch that ended by compaction, but is not yet cancelled. */
   readonly #watches = new Map<bigint, Watch | null>();
   #nextId = 0n;
-  /** Unanswered requests. No more are read until they are answered, which gives backpressure. */
+  /** The client's unanswered requests. No more are read meanwhile, which gives backpressure. */
   #arrived: Reply<readonly Request[] | null> | null = null;
   #isEnded = false;
   /** The final responses, which are sent after `end` was called. */
@@ -188,17 +188,18 @@ class WatchSession implements MessageStream<Response> {
 
 const NONE = ok(null);
 
-/** etcd puts the whole text of a gRPC error into the reason, and its client compares that. */
+/** Prefixes for `cancel_reason`: etcd sends the whole gRPC error text, which clients compare. */
 const REASON_PREFIXES: Readonly<Record<string, string>> = {
   forbidden: "rpc error: code = PermissionDenied desc = ",
   unauthenticated: "rpc error: code = Unauthenticated desc = ",
 };
 
-/** Caches the encoded events that several watches share, both without and with previous items. */
+/** Encoded events for changes that several watches get: index 0 without `prev_kv`, 1 with it. */
 const shared = new WeakMap<readonly Change[], (Event[] | undefined)[]>();
 
 /**
- * Returns cached events, or undefined for the first watch of these changes: it may be the only one.
+ * Encodes `changes` once for all watches that get them. Returns undefined if there are too many to
+ * cache, or for the first watch that asks, because it may be the only one.
  */
 function sharedEvents(changes: readonly Change[], watch: Watch): Event[] | undefined {
   const known = shared.get(changes);

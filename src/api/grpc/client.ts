@@ -34,7 +34,9 @@ import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 import { MESSAGE_HEAD_BYTES } from "./frames.ts";
 import { GrpcCode } from "./status.ts";
 
-/** A failed connection has the code `unavailable`, and a response that is too long `resourceExhausted`. */
+/**
+ * Why a call failed. A broken connection is `unavailable`, a too long response `resourceExhausted`.
+ */
 export type GrpcFailure = { readonly code: number; readonly message: string };
 
 export type GrpcClientOptions = {
@@ -73,7 +75,7 @@ export class GrpcClient {
   readonly #options: GrpcClientOptions;
   readonly #writer = new FrameWriter();
   readonly #hpack = new HpackDecoder();
-  /** The calls that wait for a stream. */
+  /** The calls not yet sent, because the server limits the number of concurrent streams. */
   readonly #waiting: Call[] = [];
   readonly #streams = new Map<number, Call>();
   #nextStream = 1;
@@ -186,7 +188,7 @@ export class GrpcClient {
   }
 
   async #read(): Promise<void> {
-    const reader = new FrameReader(PREFACE); // a server sends none
+    const reader = new FrameReader(PREFACE); // servers send no preface, so it is supplied here
     while (this.#failure === undefined) {
       let isAnswered = false;
       for (let frame = reader.next(); frame !== null; frame = reader.next()) {
@@ -259,7 +261,7 @@ export class GrpcClient {
   }
 
   #receiveHeaders(stream: number, flags: number, block: Uint8Array): void {
-    // The block is decoded for a cancelled call too, because it changes the table of HPACK.
+    // Headers of a cancelled call are decoded too, because they update HPACK's dynamic table.
     const decoded = this.#hpack.decode(block);
     if (!decoded.ok) throw new ConnectionError(Code.compression, decoded.error);
     const fields = new Map(decoded.value);

@@ -8,7 +8,7 @@ import { decodeMessage, MessageEncoder } from "../protobuf/codec.ts";
 import type { Decoded, Encodable, Schema } from "../protobuf/schema.ts";
 
 export const MESSAGE_HEAD_BYTES = 5;
-/** Clients count the length of a message in 31 bits. */
+/** The longest response message. gRPC clients keep its length in a signed 32-bit integer. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1 - MESSAGE_HEAD_BYTES;
 /** The size limit of a streamed request message, which has at most two keys and some numbers. */
 const STREAMED_BYTES_MAX = 4 * limits.keyBytesMax;

@@ -15,9 +15,7 @@ const METHOD = {
   output: { status: [1, "int"] },
 } as const;
 
-/**
- * The health methods for the services of `others`. The empty service name means the whole server.
- */
+/** The health methods, which know the gRPC services in `others`, and "" for the whole server. */
 export function healthMethods(others: readonly Endpoint[]): Endpoint[] {
   const names = new Set(["", ...others.map(({ path }) => path.split("/")[1])]);
   return [

@@ -1,4 +1,4 @@
-/** A gRPC method as a route: a request with one message or many, and a response with trailers. */
+/** Makes HTTP routes from gRPC methods: decodes requests, and encodes responses and trailers. */
 
 import { err, limits, NetworkError, ok, type Result } from "../../base/mod.ts";
 import type { Caller, RequestOptions, Service } from "../../service/mod.ts";
@@ -18,7 +18,7 @@ export type Call = {
   readonly request: Request;
 };
 
-/** The error of a call. `message` and `grpcCode` override the defaults, to match another server. */
+/** The error of a call. `message` and `grpcCode` let it imitate the error of a server like etcd. */
 export type CallError = HttpError & { readonly message?: string; readonly grpcCode?: number };
 export type Reply<T> = Result<T, CallError>;
 
@@ -65,9 +65,9 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   u: 1e-3,
   n: 1e-6,
 };
-/** Clients refuse more than 8 KiB of trailers, and a character may take 9 bytes. */
+/** The most characters of `grpc-message`. One may take 9 bytes; clients allow 8 KiB of trailers. */
 const MESSAGE_LENGTH_MAX = 600;
-/** The cap on the memory charged to a long response, since its values are in the store anyway. */
+/** The most memory that a long response counts as holding; its values are in the store anyway. */
 const HELD_BYTES_MAX = limits.commandBytesMax;
 const CUT_OFF = new NetworkError("reset", "the message is not complete");
 const STOPPED = refusal("stopping", "The stream is not complete; call another node.");
@@ -98,7 +98,7 @@ export function unary<const In extends Schema, const Out extends Schema>(
   });
 }
 
-/** A method with one request and many responses. */
+/** A server streaming method: one request and many responses. */
 export function streaming<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   open: (input: Decoded<In>, call: Call) => MessageStream<Encodable<Out>>,
@@ -114,7 +114,7 @@ export function streaming<const In extends Schema, const Out extends Schema>(
   });
 }
 
-/** A method whose requests and responses may come at any time. */
+/** A bidirectional streaming method: requests and responses may come at any time. */
 export function duplex<const In extends Schema, const Out extends Schema>(
   method: Method<In, Out>,
   open: StreamHandler<In, Out>,
@@ -197,7 +197,9 @@ function endpointOf(
   return { method: "POST", path, permission, authorization, wrapsValues, handle, problem };
 }
 
-/** Converts the NetworkError of an aborted `LongList` to an error reply, and rethrows others. */
+/**
+ * Turns the NetworkError of a streamed list that broke off into an error reply; rethrows others.
+ */
 export function abortedListReply(error: unknown): Reply<never> {
   if (error instanceof NetworkError) return err(refusal("timeout", error.reason));
   throw error;
@@ -215,9 +217,7 @@ function optionsOf(request: Request): Reply<RequestOptions> {
   return ok({ timeoutMs: Math.ceil(Number(count) * (UNIT_MS[unit] as number)) });
 }
 
-/**
- * An error response with the status in its headers. Clients retry automatically only in this form.
- */
+/** Builds a "trailers-only" error response, the only form that gRPC clients retry on their own. */
 function failure(method: Method<unknown, unknown>, request: Request, error: CallError): Response {
   const headers = { ...HEADERS, ...statusFields(error, method.translator?.(request)) };
   return { status: 200, countedStatus: describeError(error).status, headers, body: null };
@@ -230,7 +230,8 @@ function statusFields(
   const error = translate?.(original) ?? original;
   const { code, message } = grpcStatus(error);
   const text = (error.message ?? message).slice(0, MESSAGE_LENGTH_MAX).toWellFormed();
-  // `grpcStatus` cannot map these statuses itself, because dkv's REST routes report other codes.
+  // HTTP 413 and 507 become RESOURCE_EXHAUSTED here and not in `grpcStatus`, because the REST
+  // routes in `dkv/` use that function too, and report other codes.
   const isExhausted = [413, 507].includes(describeError(error).status);
   return {
     "grpc-status": String(error.grpcCode ?? (isExhausted ? GrpcCode.resourceExhausted : code)),

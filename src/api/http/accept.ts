@@ -16,8 +16,9 @@ export class Accept {
   }
 
   /**
-   * Whether the client prefers a media type to `other`. `types` are aliases of that media type. It
-   * is preferred if it is listed with at least the same weight, or if only `other` is excluded.
+   * Whether the client prefers the media type with the aliases `types` to the type `other`: it
+   * lists an alias with at least the weight of `other`, or it accepts the type and excludes
+   * `other`.
    */
   prefers(types: readonly [string, ...string[]], other: string): boolean {
     const weight = this.#named(types);
@@ -25,7 +26,7 @@ export class Accept {
     return this.#weights.get(other) === 0 && this.#weightOf(types[0]) > 0;
   }
 
-  /** Whether `type` itself is listed, and not only a range that includes it. */
+  /** Whether the header lists `type` by name, and not only through a wildcard. */
   names(type: string): boolean {
     return this.#named([type]) > 0;
   }
@@ -34,7 +35,7 @@ export class Accept {
     return Math.max(...types.map((type) => this.#weights.get(type) ?? 0));
   }
 
-  /** The weight of the most specific range that matches. */
+  /** The weight (`q`) of a media type: that of its own entry, or else of the closest wildcard. */
   #weightOf(type: string): number {
     const all = `${type.slice(0, type.indexOf("/"))}/*`;
     return this.#weights.get(type) ?? this.#weights.get(all) ?? this.#weights.get("*/*") ?? 0;

@@ -12,7 +12,7 @@ const TOKEN = byteSet((byte) => /[!#$%&'*+\-.^_`|~0-9A-Za-z]/.test(String.fromCh
  */
 const LINE = byteSet((byte) => byte === 0x09 || (byte >= 0x20 && byte !== 0x7f));
 
-/** Visible ASCII except "#": clients do not send fragments (RFC 9112, section 3.2). */
+/** The bytes of a request target: visible ASCII except "#" (RFC 9112, section 3.2). */
 const TARGET = byteSet((byte) => byte > 0x20 && byte < 0x7f && byte !== 0x23);
 
 /**
@@ -38,7 +38,7 @@ export function isHost(bytes: Uint8Array, at: number, end: number): boolean {
 
 /**
  * Finds the next CR LF. Returns the offset of the CR, `MORE` if the line is not complete yet, or
- * `BAD` if it contains a control character, such as a CR without LF.
+ * `BAD_LINE` if it contains a control character, such as a CR without LF.
  */
 export function lineEnd(bytes: Uint8Array, at: number, end: number): number {
   while (at < end && LINE[bytes[at] as number] === 1) at++;
@@ -51,7 +51,7 @@ export function lineEnd(bytes: Uint8Array, at: number, end: number): number {
 const MORE = -1;
 export const BAD_LINE = -2;
 
-/** Compares a range of bytes with `lower`, which must be in lower case. */
+/** Whether a range of bytes equals the lower-case text `lower`, ignoring case. */
 export function equalsIgnoreCase(
   bytes: Uint8Array,
   start: number,

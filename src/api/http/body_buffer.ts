@@ -1,6 +1,6 @@
 /**
- * Gathers the body of one request, in an array of its own that a handler may keep. Its memory grows
- * with the bytes that come.
+ * Collects the body of one request in an array of its own, which a handler may keep. The array
+ * grows as bytes arrive.
  */
 
 import { assert, copyIfSmallView, EMPTY } from "../../base/mod.ts";
@@ -12,14 +12,16 @@ import { CHUNKED } from "./request.ts";
 const FIRST_BYTES_MAX = 64 * 1024;
 /** Above this capacity the buffer jumps to its final size, because copying would block the node. */
 const COPIED_BYTES_MAX = 1024 * 1024;
-/** Spare bytes in front of a long body, so that the command header can be added without a copy. */
+/** Spare bytes in front of a long body, so that it can become a log entry without being copied. */
 const ROOM_BYTES = 8 * 1024;
 
 export class BodyBuffer {
   readonly #memory: BodyMemory;
   #bytesMax = 0;
   #bytes: Uint8Array = EMPTY;
-  /** How much of `#bytes` counts as reserved. The OS only backs the pages that are written to. */
+  /**
+   * How much of `#bytes` counts against the memory limit. The rest is untouched, and takes no RAM.
+   */
   #capacity = 0;
   #length = 0;
   /** The most bytes that this body can have: its Content-Length, or else the size limit. */
@@ -62,7 +64,7 @@ export class BodyBuffer {
     this.#length += count;
   }
 
-  /** Hands the body over. Its memory stays counted until `release`. */
+  /** Returns the body and empties the buffer. Its memory counts as reserved until `release`. */
   take(): Uint8Array {
     const body = copyIfSmallView(this.#bytes.subarray(0, this.#length));
     this.#bytes = EMPTY;

@@ -10,7 +10,7 @@ import type { Request } from "./request.ts";
 import type { Response } from "./response.ts";
 import type { DateHeader } from "./date_header.ts";
 
-/** Answers requests: the `Router` of a node, or that of a loading node or of `keva ui`. */
+/** Answers requests. A running node, a node that is loading, and `keva ui` each have their own. */
 export interface Routing {
   readonly counter: AnswerCounter;
   /** Returns the response to a request that is refused before its body is read, or null. */
@@ -19,7 +19,7 @@ export interface Routing {
   handle(request: Request): Response | Promise<Response>;
 }
 
-/** Returns a promise that new requests must wait for, at most for seconds, or null to go ahead. */
+/** Returns a promise that requests must await while the access policy reloads, or else null. */
 export type RequestDelay = () => Promise<void> | null;
 
 export type ServerContext = {
@@ -33,6 +33,8 @@ export type ServerContext = {
   readonly router: Routing;
   readonly hold?: RequestDelay | undefined;
   readonly counters: HttpCounters;
-  /** While this is true, every response closes its connection. */
+  /**
+   * True during a shutdown or while the node is out of service: responses close their connection.
+   */
   draining: boolean;
 };

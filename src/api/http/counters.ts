@@ -3,13 +3,15 @@
 import { type Distribution, Histogram } from "../../base/mod.ts";
 import type { RequestCounts } from "../../wire/mod.ts";
 
-/** Statuses are from 100 to 599. */
+/** HTTP statuses range from 100 to 599, and each has a slot in an array of counts. */
 const STATUS_MIN = 100;
 const STATUS_COUNT = 500;
 
 export type AnswerCounter = { answered(status: number, durationMs: number): void };
 
-/** The reads or the writes of clients, over all routes. */
+/**
+ * Counts the errors and durations of all client reads, or of all client writes, over all routes.
+ */
 class TrafficCounter {
   readonly #durationMs = Histogram.ofLatency();
   #errors = 0;
@@ -32,10 +34,10 @@ class TrafficCounter {
   }
 }
 
-/** The requests that went to one route. */
+/** Counts the responses of one route by status, and their durations. */
 export class RouteCounter {
   readonly method: string;
-  /** The path of the route, not of a request, which could contain a key. */
+  /** The declared path, such as `/key/{key}`. That of a request could reveal a key. */
   readonly path: string;
   readonly #answers = new Float64Array(STATUS_COUNT);
   readonly #durationMs = Histogram.ofLatency();
@@ -51,7 +53,7 @@ export class RouteCounter {
     this.#durationMs.observe(durationMs);
   }
 
-  /** The number of responses by status, without zeros. */
+  /** The number of responses for each status that has occurred. */
   get answers(): { readonly status: number; readonly count: number }[] {
     return [...this.#answers]
       .map((count, at) => ({ status: STATUS_MIN + at, count }))
@@ -83,7 +85,7 @@ export class HttpCounters implements TlsCounters {
   malformed = 0;
   /** Connections ended because the client took too long. */
   timeouts = 0;
-  /** Requests without a route. */
+  /** Counts the requests that match no route. */
   readonly other = new RouteCounter("other", "other");
   readonly reads = new TrafficCounter();
   readonly writes = new TrafficCounter();

@@ -41,14 +41,14 @@ type CallOptions = RequestOptions & {
 export type JsonBody<T> = {
   readonly schema: ZodType;
   readonly example: unknown;
-  /** A longer body is not decoded, and `parse` gets an error. Absent: the limit of the server. */
+  /** The size limit, by default the server's. For a longer body, `parse` gets an error. */
   readonly bytesMax?: number;
   /** Validates the body. It receives the decoded JSON, or the reason why decoding failed. */
   readonly parse: (json: Result<unknown, string>) => Parsed<T>;
 };
 
 export type Call<Key = Uint8Array, Query = unknown, Body = unknown> = {
-  /** The raw request. Read its headers before the first `await`, and only if it has no body. */
+  /** The raw request. Its headers can only be read before an `await`, and parsing a body is one. */
   readonly request: Request;
   readonly service: Service;
   readonly caller: Caller;
@@ -63,7 +63,7 @@ type Declaration<Key, Query, Body, Answer> =
   & {
     /** Runs before anything is parsed. Returns an error to refuse the request, or null. */
     readonly check?: (request: Request) => HttpError | null;
-    /** Without `parse`, `run` gets the bytes of the key. */
+    /** Describes the `{key}` in the path. Without `parse`, `run` gets the key as bytes. */
     readonly key?: ParameterDoc & { readonly parse?: (key: Uint8Array) => Parsed<Key> };
     readonly query?: QueryParameters<Query>;
     readonly headers?: HeaderParameters;
@@ -71,7 +71,7 @@ type Declaration<Key, Query, Body, Answer> =
     readonly run: (call: Call<Key, Query, Body>) => Parsed<Answer> | Promise<Parsed<Answer>>;
   };
 
-/** The types in `wire/` are read-only at every depth, and those of schemas are not. */
+/** Makes a schema's type read-only at every depth, so that the answer types of `wire/` match it. */
 type DeepReadonly<T> = T extends object ? { readonly [Name in keyof T]: DeepReadonly<T[Name]> } : T;
 
 /** A route whose answer is sent as JSON. The type checker compares it with the schema. */
@@ -89,7 +89,7 @@ export function jsonRoute<Schema extends ZodType, Query, Body, Key = Uint8Array>
 }
 
 /**
- * A route that builds its own response, to set headers, stream, or send something else than JSON.
+ * Defines a route that builds its own response, to set headers, stream, or send other than JSON.
  */
 export function defineRoute<Query, Body, Key = Uint8Array>(
   declaration: Declaration<Key, Query, Body, Response> & Pick<Route, "responses">,

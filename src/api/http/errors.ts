@@ -23,7 +23,7 @@ type Row = {
 const SMALLER = "Send less, or raise the limit in keva.toml where it is a setting.";
 const FIX = "Correct the request; sending it again unchanged gives the same answer.";
 const RETRY = "Send the request again, to this or any other node.";
-/** A client that repeats a write without knowing its effect could write twice. */
+/** The advice for a write whose effect is unknown, because repeating it could write twice. */
 const FIND_OUT = "Read the key to see whether the write happened before you send it again.";
 
 const TABLE = {
@@ -232,7 +232,7 @@ export function describeError(
   return { status, title: row.title, next: FIND_OUT, retryAfterSeconds: null };
 }
 
-/** An error of a request that has had no effect. */
+/** Creates the error for a request that was refused, and so has changed nothing. */
 export function refusal(code: ErrorCode, detail: string): HttpError {
   return { code, effect: "none", detail };
 }

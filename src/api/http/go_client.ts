@@ -1,4 +1,4 @@
-/** How etcd's Go client (clientv3) is recognised, and how it is sent to another node. */
+/** Recognises etcd's Go client (clientv3), and makes it retry on another node. */
 
 import type { Request } from "./request.ts";
 

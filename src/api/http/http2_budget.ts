@@ -1,4 +1,6 @@
-/** Limits what all HTTP/2 connections of a server hold together. */
+/**
+ * Limits the streams, long request bodies and unsent responses of all HTTP/2 connections together.
+ */
 
 type Holder = { resetLargestResponse(): void };
 

@@ -21,7 +21,7 @@ const BRACE = 0x7b;
 const NO_JSON = err("It is not JSON in UTF-8.");
 const TOO_MANY = err(`It has more than ${limits.jsonValuesMax} values.`);
 
-/** The parsed value, or an error in one sentence. `body` must not be changed meanwhile. */
+/** Parses a JSON body, or says in one sentence why not. `body` must not change meanwhile. */
 export async function parseJsonBody(
   body: Uint8Array,
   service: Pick<Service, "pause">,
@@ -41,7 +41,7 @@ export async function parseJsonBody(
   }
 }
 
-/** Called between steps that take long for a long body, so that other requests are served. */
+/** Yields to the event loop if `body` is long, so that other requests are served between steps. */
 export async function pauseIfLong(
   body: Uint8Array,
   service: Pick<Service, "pause">,

@@ -122,7 +122,7 @@ export class JsonWriter {
     return all;
   }
 
-  /** Writes the object in `json` with more fields, whose values are long. */
+  /** Writes the JSON object `json` with `fields` added, whose long values are written in pieces. */
   async #longer(json: string, fields: readonly [string, Uint8Array][]): Promise<void> {
     this.raw(json.slice(0, -1));
     let comma = json === "{}" ? "" : ",";
@@ -142,7 +142,7 @@ export class JsonWriter {
     this.#turnBytes += bytes.length;
   }
 
-  /** Counts `bytes` of work, and yields to other requests when this turn has done enough. */
+  /** Counts `bytes` as processed, and yields to the event loop after every `TURN_BYTES`. */
   async #worked(bytes: number): Promise<void> {
     this.#turnBytes += bytes;
     if (this.#turnBytes < TURN_BYTES) return;
@@ -169,7 +169,7 @@ export function asciiJson(json: string): Uint8Array {
   return bytes.subarray(0, end);
 }
 
-/** Splits UTF-8 between characters, which have at most four bytes. */
+/** Splits UTF-8 into pieces without cutting a character, which has at most four bytes. */
 function* textPieces(bytes: Uint8Array): Iterable<Uint8Array> {
   for (let start = 0, end = 0; start < bytes.length; start = end) {
     end = Math.min(start + PIECE_BYTES, bytes.length);

@@ -30,7 +30,7 @@ export type HeadLimits = {
   readonly targetBytesMax: number;
   readonly headerBytesMax: number;
   readonly headerFieldsMax: number;
-  /** Absent: every `Host` is accepted. */
+  /** The accepted values of the `Host` header. If this is absent, all are accepted. */
   readonly hosts?: Hosts;
 };
 
@@ -38,7 +38,7 @@ export type HeadLimits = {
 export type SpecialPaths = {
   readonly duplex: ReadonlySet<string>;
   readonly wrappingValues: ReadonlySet<string>;
-  /** The methods of gRPC that may write. */
+  /** The paths of the gRPC methods that may write. */
   readonly writingMethods: ReadonlySet<string>;
 };
 
@@ -55,7 +55,7 @@ export function bodyBytesMaxAt(path: string, { bodyBytesMax, paths }: RequestLim
   return Math.ceil(bodyBytesMax / 3) * 4 + WRAPPING_BYTES;
 }
 
-/** `bodyBytesMax` is the size limit of values, which are the largest bodies. */
+/** Builds the limits of a server. `bodyBytesMax` is the size limit of a stored value. */
 export function httpLimits(bodyBytesMax: number, overrides: Partial<HttpLimits>): HttpLimits {
   return { ...DEFAULTS, bodyBytesMax, ...overrides };
 }

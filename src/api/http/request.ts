@@ -10,7 +10,7 @@ export interface Request {
   readonly target: Uint8Array;
   /** The request body. Its bytes are valid until the response has been sent. */
   readonly body: Uint8Array;
-  /** The body as a stream, in place of `body`, on duplex routes. Only HTTP/2 has these. */
+  /** Replaces `body` on routes that stream in both directions, which only HTTP/2 can serve. */
   readonly input?: RequestStream | undefined;
   /** The number of unused bytes in front of `body` in its buffer, which may be overwritten. */
   readonly bodyRoomBytes?: number | undefined;
@@ -31,10 +31,10 @@ export interface RequestStream {
   next(): Promise<Uint8Array | null>;
 }
 
-/** Adds the value of a repeated header. Clients of HTTP/2 send each cookie as a header of its own. */
+/** Joins the values of a repeated header with commas, or with semicolons if they are cookies. */
 export function joinValues(name: string, earlier: string | null, value: string): string {
   return earlier === null ? value : `${earlier}${name === "cookie" ? ";" : ","} ${value}`;
 }
 
-/** The length of a body that is not known in advance. */
+/** Stands for the length of a body if that is not known in advance. */
 export const CHUNKED = -1;

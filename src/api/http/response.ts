@@ -33,7 +33,7 @@ export type Response = {
   readonly close?: boolean;
 };
 
-/** Bytes are only produced when the client has taken the previous ones, so nothing piles up. */
+/** A streamed response body. `next` is called as the client reads, so no bytes pile up. */
 export interface ResponseStream {
   /** Waits for the next bytes; null at the end. */
   next(): Promise<Uint8Array | null>;
@@ -48,7 +48,7 @@ export const JSON_HEADERS = { "Content-Type": "application/json" };
 export const TEXT_HEADERS = { "Content-Type": "text/plain; charset=utf-8" };
 /** The header that marks a stored response, sent again for a repeated idempotency key. */
 export const REPLAYED_HEADER = "Idempotency-Replayed";
-/** Without this, nginx would buffer the response instead of passing it on at once. */
+/** The header that makes nginx pass a response on at once instead of buffering it. */
 export const NO_PROXY_BUFFERING = { "X-Accel-Buffering": "no" } as const;
 export const EVENT_HEADERS = { "Content-Type": "text/event-stream", ...NO_PROXY_BUFFERING };
 const PROBLEM_TYPE = "application/problem+json";
@@ -119,7 +119,7 @@ export function withClose(response: Response): Response {
   return { ...response, close: true };
 }
 
-/** JSON in ASCII: other characters are escaped. */
+/** Converts a value to JSON in which all characters outside of ASCII are escaped. */
 export function jsonText(value: unknown): string {
   return JSON.stringify(value).replace(
     /[^\x20-\x7e]/g,

@@ -61,11 +61,15 @@ export type Route = {
 export type Endpoint =
   & Pick<Route, "method" | "path" | "permission" | "isChange" | "handle" | "query" | "problem">
   & {
-    /** Replaces the `Authorization` header, for protocols that send tokens in their own way. */
+    /**
+     * Returns what to use as the `Authorization` header, for protocols that send tokens otherwise.
+     */
     readonly authorization?: ((request: Request) => string | null) | undefined;
     /** Tells the metrics whether a request reads or writes, if a path has several operations. */
     readonly countsAs?: (request: Request) => Route["permission"];
-    /** The handler reads `Request.input` while it responds, and gets no `body`. */
+    /**
+     * Marks a bidirectional stream: the handler reads `Request.input`, not `body`, as it responds.
+     */
     readonly isDuplex?: boolean;
     /** The body is a message that wraps values, so it may exceed the size limit of a value. */
     readonly wrapsValues?: boolean | undefined;
@@ -89,8 +93,8 @@ export type Responses = Readonly<
 >;
 
 /**
- * The schema of each media type; null allows any bytes or text. Building all schemas would take a
- * seventh of a node's start, so these are functions, and those of requests use `z.lazy`.
+ * The schema of each media type of a response; null allows any content. Schemas are built on
+ * demand, because building all of them would take a seventh of a node's start time.
  */
 type Content = Readonly<Record<string, (() => ZodType) | null>>;
 

@@ -23,7 +23,8 @@ import {
 } from "./target.ts";
 
 /**
- * Methods that close the connection: CONNECT asks for a tunnel, and TRACE would echo credentials.
+ * HTTP methods that are refused, and close the connection: CONNECT asks for a tunnel, and TRACE
+ * would echo credentials.
  */
 const REFUSED_METHODS = ["CONNECT", "TRACE"];
 const NOBODY = ok(nobody);
@@ -41,7 +42,7 @@ type Entry = {
   readonly route: Endpoint;
   readonly counterOf: (request: Request) => AnswerCounter;
   readonly parseTarget: ReturnType<typeof targetParser>;
-  /** The result of `parseTarget`, if it has been called. */
+  /** The request's parsed key and query, if matching the route has parsed them already. */
   readonly target: ReturnType<Entry["parseTarget"]> | null;
 };
 type Methods = ReadonlyMap<string, Entry>;
@@ -74,7 +75,7 @@ export class Router {
       .map(([path, methods]) => [path.slice(0, -KEY_PLACEHOLDER.length), methods]);
   }
 
-  /** The counter for the route of the last request. */
+  /** The metrics counter of the route that the most recent request matched. */
   get counter(): AnswerCounter {
     return this.#counter;
   }
@@ -88,7 +89,7 @@ export class Router {
     return caller.ok ? null : problemOf(route, request, caller.error);
   }
 
-  /** An error in the form of the request's route. */
+  /** Builds an error response in the format that the route of the request uses. */
   problem(request: Request, error: HttpError): Response {
     const found = this.#match(request);
     return "status" in found ? problemResponse(error) : problemOf(found.route, request, error);
@@ -184,8 +185,8 @@ function mayChange({ method, permission, isChange }: Endpoint): boolean {
 }
 
 /**
- * Refuses writes by web pages of other sites. Before most requests to another site, a browser asks for
- * permission (CORS), which a node never gives. But it sends a POST that looks like a form without asking.
+ * Refuses cross-site POSTs (CSRF). Before most requests to another site, a browser asks for
+ * permission (CORS), which a node never gives. But it sends a form-like POST without asking.
  */
 function checkForeignPage(request: Request): HttpError | null {
   const origin = request.method === "POST" ? request.header("origin") : null;
@@ -209,7 +210,7 @@ function problemOf(route: Endpoint, request: Request, error: HttpError): Respons
 function withoutRoute(method: string, methods: Methods | undefined, path = ""): Response {
   if (REFUSED_METHODS.includes(method)) return withClose(notAllowed(method, ALL_METHODS));
   if (path === "*") return options(ALL_METHODS); // The parser accepts this target for OPTIONS only.
-  // Users of Deno KV easily leave out the name of the database.
+  // Users of Deno KV easily leave the database name out of the URL, so the error has a hint.
   const hint = method === "POST" && (path === "/" || path === "/deno")
     ? " For Deno.openKv, the path is /deno/NAME."
     : "";

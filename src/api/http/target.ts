@@ -54,8 +54,8 @@ const KEY64 = "key64";
 const UNKNOWN_SHOWN_MAX = 3;
 
 /**
- * Parses the targets of one route. Its query parameters are those in `known`; any other is refused,
- * because a client would believe that it had an effect.
+ * Returns the parser for the request targets of one route. It refuses query parameters that are not
+ * in `known`, because a client would believe that they had an effect.
  */
 export function targetParser(path: string, known: readonly string[]): Parse {
   if (path === KEY_PATH) return (target) => parseKeyTarget(target, known);
@@ -70,7 +70,7 @@ export function isKeyTarget(target: Uint8Array): boolean {
   return startsWith(target, 0, target.length, KEY_PREFIX);
 }
 
-/** Parses a target for which {@link isKeyTarget} holds. The key is a copy. */
+/** Parses a target that starts with `KEY_PREFIX` into a copy of the key, and the query. */
 export function parseKeyTarget(
   target: Uint8Array,
   known: readonly string[],
@@ -135,8 +135,8 @@ export function splitTarget(target: Uint8Array): { path: string; query: string }
 }
 
 /**
- * Each parameter of `query` must be in `known` and appear once. A "+" is a plus sign, as in the
- * path, and not a space.
+ * Parses a query string. Each parameter must be in `known` and appear once. A "+" is a plus sign,
+ * as in the path, and not a space.
  */
 export function parseQuery(
   query: string,

@@ -44,7 +44,7 @@ export class BodyDecoder {
 
   readonly #droppedBytesMax: number;
   #state: State = "done";
-  /** Bytes of content still to come: of the body, or of the present chunk. */
+  /** The number of bytes still expected of the body, or of the current chunk if it is chunked. */
   #left = 0;
   #digits = 0;
   #droppedBytes = 0;
@@ -63,8 +63,9 @@ export class BodyDecoder {
   }
 
   /**
-   * Consumes bytes from `at` on. "data": the content in [dataStart, dataEnd), then call again from
-   * `this.at`; "more": all consumed; "done": the body ended at `this.at`; "error": see `error`.
+   * Decodes `bytes` from `at` on. "data": body content is in [dataStart, dataEnd), so call again
+   * from `this.at`; "more": more input is needed; "done": the body ended at `this.at`; "error": the
+   * body is invalid, and `error` says why.
    */
   next(bytes: Uint8Array, at: number, end: number): "data" | "more" | "done" | "error" {
     while (at < end && this.#state !== "done" && this.#state !== "failed") {

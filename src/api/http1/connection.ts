@@ -56,9 +56,9 @@ export class ServerConnection {
   /** A new connection starts in "head", not "idle", so its first request has the short timeout. */
   #phase: Phase = "head";
   #phaseStartMs: number;
-  /** The last response has been written; further bytes are discarded. */
+  /** True once the connection's last response is written. Further input is discarded. */
   #ending = false;
-  /** The stream that is being sent. */
+  /** The streamed response body that is being sent, such as a watch. */
   #stream: ResponseStream | null = null;
   #http2: Http2Connection | null = null;
 
@@ -70,7 +70,7 @@ export class ServerConnection {
     this.#phaseStartMs = context.clock.now();
   }
 
-  /** No request is in progress, and no byte of the next one has arrived. */
+  /** Whether no request is in progress, and no byte of the next one has arrived. */
   get idle(): boolean {
     if (this.#http2 !== null) return this.#http2.idle;
     return (this.#phase === "idle" || this.#phase === "head") && !this.#reader.midRequest;
@@ -116,8 +116,7 @@ export class ServerConnection {
     const unfinished = (this.#phase === "head" || this.#phase === "body") &&
       this.#reader.midRequest;
     if (!unfinished) return this.close();
-    // `#serve` is blocked in a read, which returns when the client closes its side after this
-    // error.
+    // The client is told of the timeout. It then closes its side, which ends the read in `#serve`.
     const detail = `The ${this.#phase} of the request took more than ${timeoutMs} ms.`;
     this.#sendLast(problemResponse(refusal("requestTimeout", detail))).catch(() => this.close());
   }
@@ -275,7 +274,7 @@ export class ServerConnection {
     this.#reader.release();
   }
 
-  /** HTTP/1.0 has no chunks, so for its clients the stream ends when the connection is closed. */
+  /** Sends a streamed response, in chunks unless the client uses HTTP/1.0, and then closes. */
   async #sendStream(
     response: Response,
     stream: ResponseStream,
@@ -306,7 +305,7 @@ export class ServerConnection {
     }
     this.#writer.beginChunk(bytes.length);
     await this.#sendWith(bytes);
-    this.#writer.endChunk(); // sent with what follows, because the client has all bytes already
+    this.#writer.endChunk(); // this line end can wait for the next write
   }
 
   /**
@@ -321,7 +320,7 @@ export class ServerConnection {
     stream.end();
   }
 
-  /** Adds a response to the batch, and sends the batch if it has become large. */
+  /** Buffers a response, and sends the buffered responses if they have become large. */
   #write(response: Response, framing: Framing): Promise<void> | null {
     const { body, longBody } = response;
     if (longBody !== undefined) {
@@ -365,8 +364,8 @@ export class ServerConnection {
   }
 
   /**
-   * Sends the batch and closes the sending side only. Closing the whole socket while it has unread
-   * bytes would reset the connection, and the client might lose the response.
+   * Sends the buffered responses and closes the sending side only. Closing the whole socket while
+   * it has unread bytes would reset the connection, and the client might lose the response.
    */
   async #hangUp(): Promise<void> {
     this.#ending = true;

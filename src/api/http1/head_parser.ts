@@ -27,7 +27,7 @@ import { CHUNKED, joinValues } from "../http/request.ts";
 
 const METHOD_BYTES_MAX = 16;
 const HOST_SHOWN_BYTES_MAX = 253;
-/** The request line without the target: the method, two spaces and the version. */
+/** The most bytes of a request line besides the target: the method, two spaces and the version. */
 const REQUEST_LINE_EXTRA_BYTES = METHOD_BYTES_MAX + " HTTP/1.1".length + 1;
 const SPACE = 0x20;
 const TAB = 0x09;
@@ -39,11 +39,11 @@ const ROOT = Uint8Array.of(SLASH);
 export class HeadParser {
   method = "";
   minorVersion = 1;
-  /** Bytes of the body, or {@link CHUNKED}. */
+  /** The length of the body in bytes, or {@link CHUNKED} if it is not known in advance. */
   bodyLength = 0;
   keepAlive = true;
   expectsContinue = false;
-  /** The length of the head in bytes; set when it is complete. */
+  /** The length of the request line and the headers in bytes; set when they are complete. */
   length = 0;
   error: HttpError | null = null;
 
@@ -88,10 +88,7 @@ export class HeadParser {
     this.#keepAliveAsked = false;
   }
 
-  /**
-   * Continues with the bytes that have arrived. The head starts at `start`; `end` is the end of the
-   * bytes.
-   */
+  /** Continues to parse the request line and headers, of which `start` to `end` have arrived. */
   parse(bytes: Uint8Array, start: number, end: number): "more" | "done" | "error" {
     while (this.error === null) {
       const limit = start + this.#lineLimit();
@@ -109,13 +106,13 @@ export class HeadParser {
     return "error";
   }
 
-  /** Path and query, as a view of `bytes`. */
+  /** Returns the path and query of the request, as a view of `bytes`. */
   target(bytes: Uint8Array, start: number): Uint8Array {
     if (this.#targetStart === this.#targetEnd) return ROOT;
     return bytes.subarray(start + this.#targetStart, start + this.#targetEnd);
   }
 
-  /** `name` is in lower case. If the header occurs repeatedly, its values are joined by commas. */
+  /** Returns the header with the lower-case `name`, or null. Repeated values are joined. */
   field(bytes: Uint8Array, start: number, name: string): string | null {
     let found: string | null = null;
     for (let at = 0; at < 4 * this.#fieldCount; at += 4) {
@@ -331,7 +328,7 @@ function isBlank(byte: number | undefined): boolean {
   return byte === SPACE || byte === TAB;
 }
 
-/** Returns constants for the usual methods, which saves creating a string for each request. */
+/** Decodes the HTTP method. Usual ones are constants, which saves a string for each request. */
 function knownMethod(bytes: Uint8Array, start: number, end: number): string {
   for (const method of METHODS) {
     if (method.length === end - start && startsWith(bytes, start, end, method)) return method;

@@ -44,7 +44,9 @@ export class RequestReader implements Request {
   readonly #gathered: BodyBuffer;
   #state: "head" | "decide" | "body" | "request" | "error" = "head";
   #buffer: Uint8Array = new Uint8Array(BUFFER_BYTES);
-  /** Offsets in the buffer: the start of the current head, the first unparsed byte, and the end. */
+  /**
+   * Offsets in `#buffer`: the current request, the first unparsed byte, and the end of the data.
+   */
   #start = 0;
   #at = 0;
   #end = 0;
@@ -94,12 +96,12 @@ export class RequestReader implements Request {
     return this.#inPlace ? 0 : this.body.byteOffset;
   }
 
-  /** Bytes of a request have arrived, but not all of them. */
+  /** Whether a request has arrived in part, but not completely. */
   get midRequest(): boolean {
     return this.#state === "body" || (this.#state === "head" && this.#end > this.#start);
   }
 
-  /** After a parse error: the bytes received so far if they start the HTTP/2 preface, or null. */
+  /** The bytes received so far if they begin HTTP/2, or null. Checked after a parse error. */
   get http2Bytes(): Uint8Array | null {
     const isHttp2 = this.#isFirst && startsWith(this.#buffer, 0, this.#end, "PRI * HTTP/2.0\r\n");
     return isHttp2 ? this.#buffer.subarray(0, this.#end) : null;

@@ -12,7 +12,7 @@ import { isCacheable, type Response } from "../http/response.ts";
 export type Framing = {
   /** Whether the body is left out, as in a response to HEAD. */
   readonly headOnly: boolean;
-  /** The header `Connection`. Only HTTP/1.0 needs `keep-alive`. */
+  /** The value of the `Connection` header, or null for none. Only HTTP/1.0 needs `keep-alive`. */
   readonly connection: "close" | "keep-alive" | null;
   /** The body is sent in chunks. */
   readonly chunked?: boolean;
@@ -127,7 +127,7 @@ export class ResponseWriter {
     this.#lineEnd();
   }
 
-  /** An empty chunk ends the body (RFC 9112, section 7.1). */
+  /** Writes one chunk of a chunked body. An empty one ends the body (RFC 9112, section 7.1). */
   writeChunk(bytes: Uint8Array): void {
     this.beginChunk(bytes.length);
     this.#bytes(bytes);
@@ -184,7 +184,7 @@ export class ResponseWriter {
     this.#length += text.length;
   }
 
-  /** Writes header text, with unsafe characters replaced. */
+  /** Writes header text. Everything but visible ASCII and spaces becomes "?". */
   #text(text: string): void {
     if (this.#length + text.length > this.#buffer.length) this.#grow(text.length);
     const buffer = this.#buffer;

@@ -35,18 +35,20 @@ import { GO_RETRY_RESPONSE, Stream, type StreamOwner } from "./stream.ts";
 import { ConcurrencyLimit } from "./concurrency_limit.ts";
 import { Uploads } from "./uploads.ts";
 
-/** `Uploads` and `BodyMemory` limit the memory, so this window only has to be large enough. */
+/** The connection's flow-control window. It can be large, as body memory is limited separately. */
 const RECEIVE_WINDOW = 16 * 1024 * 1024;
-/** A client may answer each frame of a response with a ping and two window updates. */
+/**
+ * The control frames that a client may send for each response frame: a ping, two window updates.
+ */
 const CONTROL_FRAMES_PER_ANSWER = 3;
-/** The fixed cost of a frame, in bytes, when the work per event loop turn is limited. */
+/** Each frame counts as this many extra bytes towards the limit of work per event loop turn. */
 const FRAME_WORK_BYTES = 256;
 
-/** The payload of keep-alive pings, which tells them from the all-zero ping after a GOAWAY. */
+/** The payload of keep-alive pings. It differs from the zeros of the ping that follows a GOAWAY. */
 const PROBE = new Uint8Array(8).fill(1);
 
 export type Http2Start = {
-  /** The bytes that have been read already. */
+  /** The first bytes of the connection, which the HTTP/1.1 parser has read already. */
   readonly first: Uint8Array;
   /** The response to all requests, if the connection is refused. */
   readonly refused: Response | null;
@@ -89,7 +91,7 @@ export class Http2Connection implements StreamOwner {
     this.#refused = refused;
     this.#reader = new FrameReader(first);
     this.sender = new Sender(connection, context, () => this.close());
-    // A rejection is a failed assertion. It is not handled, so that it ends the process.
+    // `handle` rejects only if an assertion fails. That is not caught, so that the process ends.
     this.handlers = new ConcurrencyLimit(
       limits.pipelinedRequestsMax,
       (stream) => void stream.handle(),
@@ -102,7 +104,8 @@ export class Http2Connection implements StreamOwner {
   }
 
   /**
-   * Whether the connection has no work. After a GOAWAY, requests may arrive until the ping returns.
+   * Whether the connection has no work. After a first GOAWAY it counts as busy until the client
+   * answers the ping sent with it, because requests may still be on their way.
    */
   get idle(): boolean {
     return this.#streams.size === 0 && this.sender.flushing === null && this.#phase !== "announced";
@@ -128,7 +131,8 @@ export class Http2Connection implements StreamOwner {
     if (this.#phase !== "open") return;
     this.#phase = "announced";
     this.#drainedAt = this.context.clock.now();
-    // Requests that are on their way arrive before the answer to the ping, and are still served.
+    // This first GOAWAY refuses no stream yet. A ping follows it, so that requests on their way
+    // arrive before the ping's answer, and are still served.
     this.sender.frames.begin({ type: FrameType.goAway }).u32(STREAM_ID_MAX).u32(Code.none).end()
       .frame({ type: FrameType.ping }, new Uint8Array(8));
   }
@@ -155,7 +159,7 @@ export class Http2Connection implements StreamOwner {
     if (nowMs - this.#countedSince < 1_000) return;
     this.#countedSince = nowMs;
     this.#controlFrames = 0;
-    this.sender.responseFrames >>= 1; // the answers to some are still on their way
+    this.sender.responseFrames >>= 1; // not reset: the client may still react to recent frames
   }
 
   /** Yields to the event loop. Concurrent callers share one pause, because each pause is costly. */
@@ -278,16 +282,17 @@ export class Http2Connection implements StreamOwner {
     this.#idleSince = Infinity;
     stream.begin((flags & Flag.endStream) !== 0, this.#refused);
     if (this.#phase !== "open" || (!draining && this.#refused === null)) return;
-    // The Go client reconnects at once, and fails a write that meets a GOAWAY twice. So its GOAWAY
-    // is delayed until the next `expire`, which still lets a load balancer choose another node
-    // soon.
+    // The server is draining or refuses this connection, so a GOAWAY is due. etcd's Go client
+    // reconnects at once, and fails a write that meets two GOAWAYs, so its GOAWAY waits for the
+    // next `expire`. That still lets a load balancer choose another node soon.
     if (isFromGoClient(request)) this.#drainAt = clock.now();
     else this.drain();
   }
 
   /**
-   * Trailers may have been on their way when their stream was reset. Any other block for a closed
-   * stream is a request with a used or skipped number (RFC 9113, section 5.1.1).
+   * Handles headers whose stream number is not new. Trailers for a closed stream are ignored, as
+   * they may have crossed its reset. A new request with such a number is an error (RFC 9113,
+   * 5.1.1).
    */
   #takeTrailers({ stream: id, flags }: Frame, fields: readonly Field[]): void {
     this.#countControlFrame();
@@ -349,9 +354,7 @@ export class Http2Connection implements StreamOwner {
     else this.sender.data(stream);
   }
 
-  /**
-   * The stream of a frame, or undefined if it is closed. The client may not have known that yet.
-   */
+  /** Returns the stream of a frame, or undefined if it was closed, maybe unknown to the client. */
   #streamOf({ stream }: Frame): Stream | undefined {
     if (stream % 2 === 1 && stream <= this.#highestStream) return this.#streams.get(stream);
     throw new ConnectionError(Code.protocol, `stream ${stream} was never opened`);
@@ -366,7 +369,7 @@ export class Http2Connection implements StreamOwner {
     );
   }
 
-  /** Ends the connection after its open streams. */
+  /** Sends the final GOAWAY, and ends the connection once its open streams have finished. */
   #finish(): void {
     this.#phase = "finishing";
     this.#goAway(Code.none, "");
@@ -383,7 +386,7 @@ export class Http2Connection implements StreamOwner {
       .text(reason).end();
   }
 
-  /** Closes only the sending side, because a reset could make the client lose the last frames. */
+  /** Ends the connection by closing its sending side. A TCP reset could lose the last frames. */
   #hangUp(): void {
     const { clock, limits } = this.context;
     this.#phase = "lingering";

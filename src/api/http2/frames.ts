@@ -119,7 +119,8 @@ export class FrameWriter {
   }
 
   /**
-   * Writes header text. Unprintable characters become "?", as a proxy may convert it to HTTP/1.1.
+   * Writes header text. Unprintable characters become "?", since a line break could add headers
+   * where a proxy converts the response to HTTP/1.1.
    */
   text(text: string): this {
     const buffer = this.#room(text.length);
@@ -132,7 +133,7 @@ export class FrameWriter {
     return this;
   }
 
-  /** Empties the buffer. The bytes are valid until the next frame is written. */
+  /** Returns the collected frames, which are valid until the next write, and empties the buffer. */
   take(): Uint8Array {
     const bytes = this.#buffer.subarray(0, this.length);
     this.length = 0;

@@ -1,8 +1,8 @@
 /**
  * HPACK (RFC 7541), the encoding of headers. Texts have one character for each byte.
  *
- * The encoder uses only the static table. So it needs no state, and the length of a response reveals
- * nothing about earlier ones.
+ * The encoder uses only the static table. So it needs no state, and the length of a response
+ * reveals nothing about earlier ones.
  */
 
 import { ByteReader, DecodeError, err, latin1Text, ok, type Result } from "../../base/mod.ts";
@@ -11,7 +11,7 @@ import { CODE_BITS, type Field, STATIC_FIELDS } from "./hpack_tables.ts";
 
 const INDEXED = 0x80;
 const WITH_INDEXING = 0x40;
-/** The prefix of a dynamic table size update. As a whole byte, it sets the size to 0. */
+/** The bit pattern of a dynamic table size update. Sent as it is, it sets the size to 0. */
 export const SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
 const TABLE_BYTES_MAX = 4_096;
@@ -122,8 +122,8 @@ const SHORT_TEXT = new Uint8Array(1024);
 function decodeHuffman(bytes: Uint8Array): string {
   const text = 2 * bytes.length > SHORT_TEXT.length ? new Uint8Array(2 * bytes.length) : SHORT_TEXT;
   let length = 0;
-  // The code being read: its length so far, the number of shorter codes, and its rank among the
-  // rest.
+  // The state of the Huffman code being read: its `bits` so far, how many symbols have `shorter`
+  // codes, and its `rank` among the bit patterns of this length that no shorter code begins.
   let bits = 0, shorter = 0, rank = 0;
   for (let at = 0; at < 8 * bytes.length; at++) {
     rank = rank << 1 | bytes[at >> 3]! >> (7 - (at & 7)) & 1;

@@ -1,4 +1,4 @@
-/** The tables in the appendices of RFC 7541. */
+/** The constant tables of HPACK, from the appendices of RFC 7541. */
 
 export type Field = readonly [name: string, value: string];
 
@@ -68,8 +68,8 @@ export const STATIC_FIELDS: readonly Field[] = [
 ];
 
 /**
- * Appendix B: the bits in the Huffman code of each byte, and of the end mark. The code is canonical,
- * so the codes follow from their lengths.
+ * The length in bits of the Huffman code of each byte, and of the end mark (RFC 7541, appendix B).
+ * The code is canonical, so the codes follow from their lengths.
  */
 // deno-fmt-ignore
 export const CODE_BITS: readonly number[] = [

@@ -25,7 +25,7 @@ export class DuplexInput implements RequestStream {
 
   async next(): Promise<Uint8Array | null> {
     while (this.#isEmpty && !this.#hasEnded) {
-      this.#onTaken(); // also padding uses up the window
+      this.#onTaken(); // even if nothing was read, because padding uses up the window too
       await new Promise<void>((resolve) => this.#wake = resolve);
     }
     return this.#isEmpty ? null : this.#take();

@@ -1,6 +1,6 @@
 /**
- * A request from its header fields (RFC 9113, section 8). What the parser of HTTP/1.1 refuses is
- * refused here too, with the same error.
+ * Builds a request from its HTTP/2 header fields (RFC 9113, section 8). What the parser of HTTP/1.1
+ * refuses is refused here too, with the same error.
  */
 
 import { type Connection, EMPTY, latin1Bytes } from "../../base/mod.ts";
@@ -37,7 +37,7 @@ export class Http2Request implements Request {
   target: Uint8Array = EMPTY;
   body: Uint8Array = EMPTY;
   input: RequestStream | undefined;
-  /** Whether the path belongs to a duplex route. The path also determines `bodyBytesMax`. */
+  /** Whether the route of the request streams in both directions. */
   isDuplex = false;
   bodyBytesMax: number;
   /** The value of Content-Length, or null if there is none. */
@@ -73,7 +73,7 @@ export class Http2Request implements Request {
 
   #readTarget(limits: RequestLimits): HttpError | null {
     const method = this.header(":method") ?? "";
-    // CONNECT has neither path nor scheme. The router refuses it.
+    // CONNECT has neither path nor scheme. It passes here, so that the router can refuse it.
     const isConnect = method === "CONNECT";
     const path = isConnect ? "/" : this.header(":path");
     const hasScheme = isConnect || SCHEME.test(this.header(":scheme") ?? "");
@@ -98,8 +98,8 @@ export class Http2Request implements Request {
 
   #checkHost({ hosts }: RequestLimits): HttpError | null {
     const name = this.header("host");
-    // gRPC clients with a resolver of their own may name no host, or something else. The check protects
-    // against browsers, which always name a host, and send Origin with every POST.
+    // gRPC calls skip the host check, since clients with their own resolver may send any name. The
+    // check guards against browsers, which always name a host, and send Origin with every POST.
     const isGrpc = this.method === "POST" && this.header("origin") === null &&
       this.header("content-type")?.startsWith("application/grpc") === true;
     if (!name || isGrpc) return null;
@@ -128,7 +128,7 @@ export function checkTrailers(fields: readonly Field[], limits: RequestLimits): 
   return checkFields(fields, limits, []);
 }
 
-/** Checks lengths before contents, because a short block can repeat a long field many times. */
+/** Validates header fields, sizes first, as a short HPACK block can repeat a long field often. */
 function checkFields(
   fields: readonly Field[],
   limits: RequestLimits,

@@ -1,7 +1,7 @@
 /**
- * The sending side of a connection. All frames of a turn leave in one write.
+ * The sending side of a connection. All frames of an event loop turn leave in one write.
  *
- * Invariants: DATA stays within the client's windows, and is only copied while the batch is small.
+ * Invariants: DATA stays within the client's windows, and is only buffered while little is unsent.
  * Streams that wait take turns, so that a long response does not delay the others.
  */
 
@@ -14,9 +14,7 @@ import { SIZE_UPDATE, writeField } from "./hpack.ts";
 /** A stream with bytes to send. */
 export interface DataSource {
   readonly id: number;
-  /**
-   * The stream's flow-control window. It is negative if the client has reduced the initial size.
-   */
+  /** The stream's flow-control window. It can become negative if the client shrinks all windows. */
   sendWindow: number;
   unsent: Uint8Array;
   /** Whether the frame with the last of the `unsent` bytes ends the stream. */
@@ -66,9 +64,7 @@ export class Sender {
     return this.#flushing;
   }
 
-  /**
-   * Returns a promise if the client is not reading, and so no more of its frames should be handled.
-   */
+  /** Returns null, or, if unsent frames pile up, a promise to await before handling more input. */
   room(): Promise<void> | null {
     if (this.#batch.length < 2 * this.#context.limits.responseBatchBytes) return null;
     return new Promise((resolve) => this.#onRoom = resolve);
@@ -101,7 +97,7 @@ export class Sender {
     this.#waiting.delete(source);
   }
 
-  /** Call this when the window of the connection has grown. */
+  /** Sends DATA for the waiting streams in turn. Call it when the connection's window has grown. */
   resume(): void {
     for (const source of this.#waiting) {
       if (this.window === 0 || this.#batch.length >= this.#context.limits.responseBatchBytes) {

@@ -2,7 +2,7 @@
  * One request and its response.
  *
  * Invariants:
- * - a handler keeps its turn and the memory of its body until it has answered, even if the stream is
+ * - a handler keeps its concurrency slot and its body's memory until it has answered, even after a
  *   reset. Otherwise a client could start any amount of work by resetting its streams;
  * - whenever the stream waits for the client, there is a deadline, which `expire` checks. A duplex
  *   stream, whose handler reads the request while it answers, may wait for requests without one;
@@ -36,7 +36,7 @@ export interface StreamOwner {
   readonly handlers: ConcurrencyLimit<Stream>;
   readonly uploads: Uploads;
   readonly initialWindow: number;
-  /** Lets other connections be served. */
+  /** Yields to the event loop, so that other connections are served. */
   pause(): Promise<void>;
   closed(stream: Stream): void;
   resetLargestResponse(): void;
@@ -61,7 +61,10 @@ export const GO_RETRY_RESPONSE: Response = {
   },
   body: null,
 };
-/** Trailers with DATA_LOSS, which no client retries. Unlike a body, trailers need no window. */
+/**
+ * The trailers that abort the response to a gRPC write. No client retries after DATA_LOSS, and flow
+ * control cannot hold trailers back.
+ */
 const RESPONSE_LOST = {
   "grpc-status": "15",
   "grpc-message": "keva: The response was given up. The write may have happened.",
@@ -90,7 +93,7 @@ export class Stream implements DataSource {
   /** The incoming bytes of a duplex stream, which has no `#body`. */
   #input: DuplexInput | null = null;
   #response: Response | null = null;
-  /** Since when the stream waits for the client, and how many bytes were received or unsent then. */
+  /** When the wait for the client began, and the count of received or unsent bytes at that time. */
   #waitingSince = Infinity;
   #waitingBytes = 0;
 
@@ -158,7 +161,7 @@ export class Stream implements DataSource {
     if (this.#body === null) {
       const { bodyBytesMax } = this.#request;
       this.#body = new BodyBuffer(memory);
-      // Content-Length is not used, because many streams could each claim a long body.
+      // The buffer is not sized by Content-Length, because many streams could claim long bodies.
       this.#body.start(isLast ? Math.min(payload.length, bodyBytesMax) : CHUNKED, bodyBytesMax);
     }
     const error = this.#body.append(payload, 0, payload.length);
@@ -167,7 +170,7 @@ export class Stream implements DataSource {
     else if (this.#receiveWindow < WINDOW_DEFAULT / 2) uploads.enter(this);
   }
 
-  /** The fields of trailers are checked, but have no meaning. */
+  /** Handles the trailers that end a request. Their fields are validated, and then ignored. */
   receiveTrailers(fields: readonly Field[], isLast: boolean): void {
     if (!this.#takesMore(isLast)) return;
     const error = isLast ? checkTrailers(fields, this.#owner.context.requests) : ENDLESS_TRAILERS;
@@ -198,7 +201,7 @@ export class Stream implements DataSource {
   }
 
   /**
-   * Opens the window beyond the body limit, so that an oversized body gets an error, not a hang.
+   * Opens the receive window beyond the body limit, so an oversized body fails instead of hanging.
    */
   #openWindow(): void {
     const more = 2 * this.#request.bodyBytesMax;
@@ -217,7 +220,8 @@ export class Stream implements DataSource {
     const response = await answer;
     counter.answered(response.countedStatus ?? response.status, clock.now() - startMs);
     this.#respond(response);
-    // Handlers that need not wait would otherwise all run in one turn of the event loop.
+    // Yield after a long response, or handlers that never wait would all run in one event loop
+    // turn.
     if ((response.body?.length ?? 0) > LONG_BYTES) await this.#owner.pause();
     this.#isHandling = false;
     // A long response keeps its handler slot until it is sent, so responses cannot pile up.
@@ -252,7 +256,9 @@ export class Stream implements DataSource {
     this.#fail(refusal("requestTimeout", detail));
   }
 
-  /** Restarts the deadline after every `LONG_BYTES`, because many streams may share a slow link. */
+  /**
+   * Restarts the timeout after every `LONG_BYTES` transferred, as streams may share a slow network.
+   */
   #noteProgress(nowMs: number): void {
     const bytes = this.#phase === "body" ? this.#receivedBytes : this.unsent.length;
     if (bytes > 0 && Math.abs(bytes - this.#waitingBytes) >= LONG_BYTES) {
@@ -271,9 +277,9 @@ export class Stream implements DataSource {
   }
 
   /**
-   * Aborts an incomplete response, usually with `code`. The code matters to etcd clients: they
-   * resume a watch after INTERNAL_ERROR, and repeat any call after CANCEL. Some repeat after every
-   * code, so a write ends with trailers instead.
+   * Aborts an incomplete response, usually by a reset with `code`. etcd clients resume a watch
+   * after INTERNAL_ERROR and repeat any call after CANCEL, so duplex streams and the Go client get
+   * those. Some repeat after every reset, so a gRPC write ends with trailers instead.
    */
   giveUp(code: number): void {
     if (this.#phase === "closed") return;

@@ -25,9 +25,7 @@ export class Uploads {
   readonly #waiting = new Set<Upload>();
   readonly #budget: Http2Budget;
   readonly #longBodiesMax: number;
-  /**
-   * Set after a stall, and kept until no long body is left, because the next one would stall too.
-   */
+  /** Whether bodies have stalled, so that all streams get windows until no long body is left. */
   #hasStalled = false;
 
   constructor({ http2, limits: { bodyBytesInFlightMax, bodyBytesMax } }: ServerContext) {
@@ -62,7 +60,7 @@ export class Uploads {
     this.#admit();
   }
 
-  /** The streams that still wait will get no window. */
+  /** Empties the queue, so that the waiting streams get no window. */
   close(): void {
     this.#waiting.clear();
   }

@@ -46,7 +46,7 @@ export function histogram(
   return { name, help, type: "histogram", samples: all.flatMap(bucketSamples) };
 }
 
-/** Converts a distribution in milliseconds, because Prometheus uses seconds. */
+/** Converts a distribution from milliseconds to seconds, the unit that Prometheus uses. */
 export function seconds({ bounds, counts, sum }: Distribution): Distribution {
   return { bounds: bounds.map((ms) => ms / 1000), counts, sum: sum / 1000 };
 }
@@ -56,7 +56,7 @@ function samplesOf(values: Values): readonly Sample[] {
   return typeof values === "number" ? [{ labels: NO_LABELS, value: values }] : values;
 }
 
-/** In Prometheus, a bucket includes the values of all smaller buckets. */
+/** The samples of one histogram. Buckets are cumulative, as Prometheus expects. */
 function bucketSamples({ labels, distribution }: LabelledDistribution): Sample[] {
   const { bounds, counts, sum } = distribution;
   const ends = [...bounds.map(String), "+Inf"];

@@ -297,7 +297,7 @@ function clientPortFamilies({ status: { connections, certificate } }: NodeMetric
   ];
 }
 
-/** The names that begin with `process_` are a convention of Prometheus clients. */
+/** The metrics of the process. Names that begin with `process_` follow Prometheus's convention. */
 function processFamilies(metrics: NodeMetrics): Family[] {
   const { status, startedAtMs, loopDelayMs, memory, process } = metrics;
   return [

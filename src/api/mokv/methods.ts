@@ -1,4 +1,4 @@
-/** The gRPC service of mökv, as in `docs/proto/mokv.proto`. Its keys are text. */
+/** The gRPC service of mökv, another key-value store (`docs/proto/mokv.proto`). Keys are text. */
 
 import { EMPTY, err, fromUtf8, limits, ok, utf8 } from "../../base/mod.ts";
 import { refusal } from "../http/errors.ts";
@@ -53,7 +53,7 @@ const list = streaming(
         if (!page.ok) return page;
         after = page.value.next;
         return ok(page.value.items.map(({ key, item: { value } }) => {
-          // Clients fail on a string that is not UTF-8.
+          // Clients fail on a string that is not UTF-8, so such a key is sent as empty.
           const text = fromUtf8(key);
           return { key: text.ok ? text.value : "", value };
         }));

@@ -1,6 +1,6 @@
 /**
- * The files of the web page. The build replaces this module by one that has them (`tools/page.ts`). It
- * is only loaded when somebody asks for the page.
+ * A placeholder for the files of the web page: the build (`tools/page.ts`) replaces this module by
+ * one that contains them. It is only loaded when somebody asks for the page.
  */
 
 export type EmbeddedFile = {

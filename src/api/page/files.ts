@@ -1,4 +1,4 @@
-/** Serves the files of the web page. They are public, because they contain no data of the cluster. */
+/** Serves the files of the web page. They are public, as they contain no data of the cluster. */
 
 import { latin1Text } from "../../base/mod.ts";
 import { Accept } from "../http/accept.ts";
@@ -21,7 +21,8 @@ const POLICY = [
   "frame-ancestors 'none'",
   "base-uri 'none'",
   "form-action 'none'",
-  // Stored values have the same origin, so 'self' alone would allow them as scripts.
+  // Stored values are served from the page's origin, so 'self' would allow them as scripts. These
+  // two directives keep the page from loading any further script.
   "require-trusted-types-for 'script'",
   "trusted-types 'none'",
 ].join("; ");
@@ -44,7 +45,7 @@ type Embedded = Readonly<Record<string, EmbeddedFile>> | null;
 
 export class PageFiles {
   readonly #load: () => Promise<Embedded>;
-  /** Caches of the compressed and the plain content of each file, by its tag. */
+  /** Caches of the compressed and the plain content of each file, by the hash of its content. */
   readonly #compressed = new Map<string, Uint8Array<ArrayBuffer>>();
   readonly #plain = new Map<string, Promise<Uint8Array>>();
 

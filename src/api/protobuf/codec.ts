@@ -59,9 +59,7 @@ export function decodeMessage<S extends Schema>(
 class MessageDecoder {
   #recursions = 0;
 
-  /**
-   * Decodes the fields into `values`. A repeated occurrence of a message is merged into the first.
-   */
+  /** Decodes fields into `values`. An inner message that occurs twice is merged into one. */
   fields(reader: MessageReader, table: FieldTable, values = defaultsOf(table)): FieldValues {
     while (reader.next()) {
       const field = table.byNumber[reader.number];
@@ -178,7 +176,7 @@ export class MessageReader {
     this.end = this.#at += length;
   }
 
-  /** Reads the number in two halves, because shifts are limited to 32 bits. */
+  /** Reads a varint, as two halves because JavaScript's shifts are limited to 32 bits. */
   #varint(): number {
     let low = 0, high = 0;
     for (let shift = 0; shift < 7 * VARINT_BYTES_MAX; shift += 7) {
@@ -198,7 +196,7 @@ export class MessageReader {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** Encodes a message that has no long lists. Long pieces are views of its fields. */
+/** Encodes a message without `LongList` fields into pieces. Long byte fields are not copied. */
 export function encodeMessage<S extends Schema>(schema: S, message: Encodable<S>): Uint8Array[] {
   const parts = new Parts();
   parts.addFields(tableOf(schema), message as FieldValues);
@@ -221,11 +219,11 @@ export function preEncoded<S extends Schema>(schema: S, message: Encodable<S>): 
   return { ...message as FieldValues, [ENCODED]: bytes } as Encodable<S>;
 }
 
-/** A varint, bytes, or a long list. Parts are collected first, because a length comes before its content. */
+/** A part of an encoded message. Parts are collected first, as lengths precede their content. */
 type Part = number | Uint8Array | { readonly field: FieldInfo; readonly list: LongList };
 
 export class MessageEncoder<S extends Schema> {
-  /** The encoded length. If the message has long lists, it is only correct after `measure`. */
+  /** The encoded length. With `LongList` fields, it is only correct after `measure`. */
   length: number;
   readonly #table: FieldTable;
   readonly #message: FieldValues;
@@ -241,7 +239,7 @@ export class MessageEncoder<S extends Schema> {
     return this.#parts.listBytes !== undefined;
   }
 
-  /** Writes a message that has no long lists, and returns the position after it. */
+  /** Writes the message, which must have no `LongList`, and returns the offset after it. */
   writeTo(bytes: Uint8Array, start: number): number {
     let at = start;
     for (const part of this.#parts.all) {
@@ -254,9 +252,7 @@ export class MessageEncoder<S extends Schema> {
     return at;
   }
 
-  /**
-   * Reads the long lists once to find the length, which gRPC sends first. Rejects if a list fails.
-   */
+  /** Reads each `LongList` once to find the total length, which gRPC sends first. May reject. */
   async measure(): Promise<void> {
     if (!this.hasLongLists) return;
     const measured = new Parts();
@@ -381,7 +377,7 @@ function varintBytes(value: number): number {
 
 function writeVarint(bytes: Uint8Array, start: number, value: number): number {
   let at = start;
-  if (value >= 0 && value < 2 ** 31) { // in integers, which is faster
+  if (value >= 0 && value < 2 ** 31) { // fast path with 32-bit arithmetic
     for (; value >= 0x80; value >>>= 7) bytes[at++] = value | 0x80;
     bytes[at] = value;
     return at + 1;
@@ -390,7 +386,7 @@ function writeVarint(bytes: Uint8Array, start: number, value: number): number {
     bytes[at++] = value & 0x7f | 0x80;
     value = Math.floor(value / 0x80);
   }
-  bytes[at] = Math.abs(value); // of a negative number, -1 is left, and only its bit 63 is sent
+  bytes[at] = Math.abs(value); // a negative number leaves -1 here, which is sent as 1 (bit 63)
   return at + 1;
 }
 

@@ -24,7 +24,9 @@ const PIECE_LENGTH = 64 * 1024;
 
 // --- Decoding ------------------------------------------------------------------------------------
 
-/** A reviver for `JSON.parse` that keeps the digits of numbers which it would round. */
+/**
+ * A reviver for `JSON.parse` that keeps a number as its source text unless it is a safe integer.
+ */
 export function keepDigits(_name: string, value: unknown, context?: { source?: string }): unknown {
   return typeof value === "number" && !Number.isSafeInteger(value) ? context?.source : value;
 }
@@ -116,7 +118,7 @@ function camelCase(name: string): string {
 
 // --- Encoding ------------------------------------------------------------------------------------
 
-/** Yields each message between `before` and `after`, and encodes it as it is read. */
+/** Yields the JSON of the messages in pieces, with `before` and `after` around each message. */
 export async function* jsonPieces<S extends Schema>(
   schema: S,
   messages: readonly Encodable<S>[],

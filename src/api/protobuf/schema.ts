@@ -12,7 +12,7 @@ type Scalars = {
 
 /** The names of an enumeration, for the values from 0 on. Decoded values may be beyond the list. */
 type Enumeration = readonly string[];
-/** The type of a field in a message that contains itself. Its values are `unknown`. */
+/** The type of a field through which a message contains itself. Its values are typed `unknown`. */
 type Recursion = () => Schema;
 
 /**
@@ -80,7 +80,7 @@ export type FieldTable = {
 };
 
 /**
- * The most values of recursive fields in one message, in total. This bounds stack depth and work.
+ * The most recursively nested messages in one message, in total. It bounds stack depth and work.
  */
 export const RECURSIONS_MAX = 128;
 
@@ -130,7 +130,7 @@ export function defaultsOf({ defaults, containers }: FieldTable): FieldValues {
   return values;
 }
 
-/** Whether a field that is not repeated is sent. */
+/** Whether a single field is encoded. proto3 omits 0 and empty values, except in a `oneof`. */
 export function isPresent({ isOneof }: FieldInfo, value: unknown): boolean {
   return isOneof ? value !== undefined : !!value && (value as Uint8Array).length !== 0;
 }

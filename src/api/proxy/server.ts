@@ -62,7 +62,7 @@ export async function servePageProxy(options: PageProxyOptions): Promise<PagePro
   const { address } = server;
   return {
     address,
-    // The code is in the URL fragment, which browsers do not send to servers.
+    // The login code is in the URL fragment, which browsers do not send to servers.
     newLink: () => `http://${HOST}:${address.port}${PAGE_PATH}#code=${sessions.newCode()}`,
     close: () => {
       server.close();

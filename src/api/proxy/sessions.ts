@@ -1,4 +1,4 @@
-/** Logins to `keva ui`: a short-lived, single-use code buys a token that lasts until the exit. */
+/** Logins to `keva ui`: a short-lived, single-use code is exchanged for a session token. */
 
 import { type Clock, type Hash, hex, limits, type Random, utf8 } from "../../base/mod.ts";
 
@@ -8,7 +8,7 @@ type Ports = { readonly clock: Clock; readonly hash: Hash; readonly random: Rand
 
 export class Sessions {
   readonly #ports: Ports;
-  /** When each code expires. Codes and tokens are hashed, so that timing reveals nothing. */
+  /** When each login code expires. Codes and tokens are kept as hashes, against timing attacks. */
   readonly #codes = new Map<string, number>();
   readonly #tokens = new Set<string>();
 

@@ -1,8 +1,8 @@
 /**
  * Forwards requests to one node of a cluster, and moves to the next when that one fails.
  *
- * Invariant: a request that may change something is sent once. If it fails, its effect is reported as
- * unknown, and the page's client decides whether it can be repeated.
+ * Invariant: a request that may change something is sent once. If it fails, its effect is reported
+ * as unknown, and the page's client decides whether it can be repeated.
  */
 
 import {
@@ -73,11 +73,11 @@ export class Upstream {
       const at = (first + i) % endpoints.length;
       const endpoint = endpoints[at] as string;
       const response = await this.#attempt(endpoint, outgoing);
-      // The page retries after a 503, so move on: a node that is cut off would refuse forever.
+      // A 503 also switches to the next node, or the page might retry at a cut-off node forever.
       const hasFailed = response === null || response.status === 503;
       if (hasFailed && this.#current === at) this.#current = (at + 1) % endpoints.length;
-      // An operator's token is valid on one node only. `keva ui` has checked it on the first
-      // endpoint.
+      // An operator token is valid only on the node that made it, so a 401 switches back to the
+      // first endpoint, where `keva ui` has checked the token.
       if (response?.status === 401) this.#current = 0;
       if (response !== null) return response;
       if (outgoing.body === null) continue;
@@ -119,13 +119,13 @@ export class Upstream {
     const answer = await this.#options.fetch(endpoint + target, {
       method,
       headers,
-      // The body is a stream, because `fetch` sends any other body again if a kept connection breaks.
+      // The body is a stream, because `fetch` resends any other if a reused connection breaks.
       body: body && new Blob([body]).stream().pipeThrough(new TransformStream()),
       redirect: "error",
       signal: call.signal,
     }).catch(() => null);
     stopProbes();
-    // Nodes never send this status, so it comes from a proxy that could not reach the node.
+    // A status that no node ever sends comes from a proxy that could not reach the node.
     if (answer === null || !isKnownStatus(answer.status)) {
       end();
       return null;
@@ -153,7 +153,8 @@ export class Upstream {
       timer = clock.after(timeoutMs, onDead);
       const isAlive = await send(`${endpoint}/livez`, { signal, redirect: "error" })
         .then((answer) => answer.arrayBuffer()).then(() => true, () => false);
-      // A node that shuts down refuses new connections, and still answers on the others.
+      // A failed probe leaves the timeout running instead of giving up at once: a node that shuts
+      // down refuses new connections, but still answers on open ones.
       if (signal.aborted || !isAlive) return;
       timer.cancel();
       timer = clock.after(SILENCE_MS, ask);
@@ -166,7 +167,7 @@ export class Upstream {
   }
 }
 
-/** Relays a response body. If it is cut off, the browser's connection breaks too, to show that. */
+/** Relays a response body. If it is cut off, the connection to the browser is broken off too. */
 function streamOf(body: ReadableStream<Uint8Array>, end: () => void): ResponseStream {
   const reader = body.getReader();
   let isEnded = false;

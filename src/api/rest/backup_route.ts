@@ -33,7 +33,7 @@ export const backupRoute: Route = {
   errors: [...READ_ERRORS, "diskFull"],
 };
 
-/** Streams a backup. Its view of the state stays in memory until the client finishes or leaves. */
+/** Streams a backup. The state being backed up stays in memory until the client is done or gone. */
 class BackupStream implements ResponseStream {
   readonly #backup: Backup;
   #state: "open" | "complete" | "ended" = "open";

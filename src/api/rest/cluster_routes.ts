@@ -1,4 +1,4 @@
-/** The status of the members, their upgrade, and the keys by which they know each other. */
+/** Routes for the status of the cluster, upgrades, its clock, and the keys that identify nodes. */
 
 import * as z from "zod";
 import { MEMBER_ROLES } from "../../service/mod.ts";

@@ -28,8 +28,8 @@ export function entityTag(revision: Revision): string {
 }
 
 /**
- * The conditions of a write; undefined if it has none. A command can check one revision, so a list
- * of ETags is refused.
+ * Parses If-Match and If-None-Match of a write; undefined if it has neither. A write can check only
+ * one revision, so a list of ETags is refused.
  */
 export function writeConditions(
   request: Request,

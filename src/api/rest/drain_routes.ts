@@ -1,4 +1,4 @@
-/** Preparing a node for being stopped. */
+/** The routes that drain a node, which prepares it for being stopped, and that undo the drain. */
 
 import * as z from "zod";
 import { jsonRoute } from "../http/define_route.ts";

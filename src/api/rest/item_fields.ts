@@ -1,4 +1,4 @@
-/** What lists and watches say about an item, besides its key and value. */
+/** The metadata of an item, such as its revision, in the responses of lists and watches. */
 
 import { leaseText } from "../../base/mod.ts";
 import type { Item } from "../../service/mod.ts";

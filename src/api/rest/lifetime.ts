@@ -1,7 +1,6 @@
 /**
- * When an item expires: `?ttl=` in seconds after the write, `?lease=` with a lease, or the header
- * `Keva-Expires` with the time in milliseconds since 1970, by the cluster's clock. Responses have the
- * same header.
+ * Parses when an item expires: `?ttl=` seconds after the write, when the lease in `?lease=` ends,
+ * or at the time in the header `Keva-Expires` (milliseconds since 1970, by the cluster's clock).
  */
 
 import { limits, ok, parseLeaseText, type Result } from "../../base/mod.ts";

@@ -3,8 +3,8 @@
  * each line) if the client prefers it.
  *
  * If a page is not the last one, `next64` in the JSON and the header `Keva-Next` contain what to
- * send as `after64` for the next page. A page shows the items as of one revision. The next page shows
- * the newest one, unless the client sends `revision`.
+ * send as `after64` for the next page. A page shows the items as of one revision. The next page
+ * shows the newest one, unless the client sends `revision`.
  */
 
 import * as z from "zod";

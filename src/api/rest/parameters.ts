@@ -87,7 +87,7 @@ export function bytes(
   return { ...textParameter(description, example), parse: bytesOf };
 }
 
-/** Declares the `NAME64` form of a key or of a bytes parameter, whose own parser reads it. */
+/** Documents `NAME64`, the base64url form of a key or parameter. The parser of `NAME` reads it. */
 export function base64url(name: string, example: string): QueryParameter<void> {
   return {
     description: `${name} in base64url, for bytes that are no text; excludes ${name}.`,

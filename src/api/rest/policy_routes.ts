@@ -1,4 +1,4 @@
-/** The policy: its rules, their changes, and questions about what it allows. */
+/** The routes that list, change and test the rules of the access policy. */
 
 import * as z from "zod";
 import { utf8 } from "../../base/mod.ts";
@@ -52,7 +52,7 @@ export const policyRoutes: readonly Route[] = [
     summary: "Add a rule to those of the cluster",
     description: "Adds a rule, for all nodes.",
     permission: "admin",
-    // Not a query parameter, because nodes of earlier versions refuse those that they do not know.
+    // These options are headers, because older nodes refuse query parameters that they do not know.
     headers: {
       ...asOfHeader,
       "Keva-Keep-Admin": {

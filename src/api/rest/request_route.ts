@@ -44,8 +44,8 @@ export const requestRoute: Route = jsonRoute({
   errors: ["badTarget", "idempotencyKeyInvalid", ...READ_ERRORS],
   async run({ service, caller, key, query: { sentMs = Infinity } }) {
     const view = await service.request(caller, latin1Text(key));
-    // The cluster forgets old requests. Only the time at which a request was sent tells one that was
-    // forgotten (`expired`) from one that never arrived (`notSeen`).
+    // The cluster forgets old requests. Only the time at which a request was sent tells one that
+    // was forgotten (`expired`) from one that never arrived (`notSeen`).
     if (!view.ok || view.value.state !== "notSeen" || sentMs > view.value.forgottenMs) return view;
     return ok({ ...view.value, state: "expired" } as const);
   },

@@ -1,6 +1,6 @@
 /**
- * The JSON of a transaction, and its conversion to a request of the service. Bytes are text, or base64
- * in a field of the same name with `Base64`, as in responses. Errors name the invalid field.
+ * Converts the JSON of a transaction to a request of the service. Bytes are given as text in a
+ * field such as `key`, or as base64 in `keyBase64`. Errors name the invalid field.
  */
 
 import * as z from "zod";
@@ -23,12 +23,12 @@ import {
 } from "../../service/mod.ts";
 import { type HttpError, refusal } from "../http/errors.ts";
 
-/** Base64 is checked when it is decoded, because Zod's own check takes much longer. */
+/** A base64 field. It is validated when it is decoded, because Zod's own check is much slower. */
 const base64 = z.string().meta({ format: "base64", contentEncoding: "base64" });
 
 const key = () => ({ key: z.string().optional(), keyBase64: base64.optional() });
 const value = () => ({ value: z.string().optional(), valueBase64: base64.optional() });
-/** Numbers above 2^53 have to be text, because JSON numbers are not exact there. */
+/** An integer, as a JSON number or as text, because JSON numbers are not exact above 2^53. */
 const number = () => z.union([z.int(), z.string().regex(/^-?[0-9]{1,19}$/)]);
 
 const checkSchema = () =>

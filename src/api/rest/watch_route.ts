@@ -71,8 +71,8 @@ export const watchRoute: Route = defineRoute({
     if (!after.ok) return after;
     const resumes = lastEventId !== null;
     const watch = { prefix, initial, after: after.value, resumes, consistency };
-    // A client without an event id reconnects to the same URL, and `from` would then skip the
-    // items.
+    // A client without an event id reconnects to the same URL, whose `from` would skip the initial
+    // items. So with `from`, the event before those items has the id 0.
     const idBeforeItems = from === undefined ? "" : "0";
     const stream = new EventStream({ service, caller, request: watch, idBeforeItems });
     const waits = waitsForLeader(request);
@@ -88,14 +88,14 @@ export const watchRoute: Route = defineRoute({
 /** Makes a browser reconnect after 1 s; its default is 3 s. */
 const RETRY_LINE = "retry: 1000\n";
 /**
- * How often a watch tries to start without a leader. Each attempt takes up to a request timeout.
+ * How many attempts a watch makes to start while there is no leader, each up to a request timeout.
  */
 const WAITS_MAX = 2;
 const EVENT_ID = /^(0|[1-9][0-9]{0,14})(?:\.([0-9]{1,9}))?$/;
 
 /**
- * `EventSource` does not reconnect after any status but 200, so its watch has to wait while there
- * is no leader. A client that accepts problem documents gets the error instead.
+ * Whether a watch waits for a leader instead of failing. It does for `EventSource`, which gives up
+ * after any status but 200, but not for a client that accepts `application/problem+json`.
  */
 function waitsForLeader(request: Request): boolean {
   const accept = new Accept(request.header("accept"));
@@ -118,7 +118,9 @@ class EventStream implements ResponseStream {
   #watch: Watch | null = null;
   #isOpened = false;
   #ended = false;
-  /** Resolves when the watch has begun (null), was refused, or the client is gone (null). */
+  /**
+   * Resolves to the error if the watch is refused, or to null once it begins or the stream ends.
+   */
   readonly #waited = Promise.withResolvers<ServiceError | null>();
 
   constructor(options: EventStreamOptions) {
@@ -182,8 +184,7 @@ class EventStream implements ResponseStream {
   }
 
   /**
-   * The first event, which gives the client an id to resume from, or clears it before initial
-   * items.
+   * The first event of a new watch: `progress` with an id to resume from, or `reset` before items.
    */
   #opening(): WatchEvent | null {
     const { initial, after } = this.#options.request;

@@ -52,7 +52,7 @@ export class InProcessHttp {
     const header = (name: string) => headers.get(name);
     const answer = await this.#router.handle({ method, target, body, header });
     if (signal.aborted && answer.stream !== undefined) {
-      answer.stream.end(); // no later event would end it
+      answer.stream.end(); // the abort event has fired already, so no listener would do this
       signal.throwIfAborted();
     }
     return this.#responseTo(method, answer, signal);
@@ -98,7 +98,9 @@ export class InProcessHttp {
   }
 }
 
-/** Copies the bytes, because they may be part of the memory of the store. */
+/**
+ * Converts a response body for `fetch`. Bytes are copied, as they may be the store's own memory.
+ */
 function contentOf(body: Answer["body"]): BodyInit | null {
   return typeof body === "string" ? body : body && body.slice() as BodyInit;
 }

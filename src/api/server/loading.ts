@@ -15,7 +15,7 @@ import { KEY_PLACEHOLDER, splitTarget } from "../http/target.ts";
 import { endpoints, specialPaths } from "./endpoints.ts";
 import { type HttpOptions, type HttpServer, serveConnections } from "./server.ts";
 
-/** The error uses the code `joining`, after which clients of all versions try another node. */
+/** The error while loading. Its code `joining` makes clients of all versions try another node. */
 const LOADING = refusal("joining", "The node has started, and is loading its data.");
 
 /** Starts the temporary server. Rejects with a NetworkError if it cannot listen on `address`. */

@@ -1,4 +1,4 @@
-/** All routes, and the two that describe them. */
+/** All REST routes, including `/` and `/openapi.json`, which describe the API. */
 
 import * as z from "zod";
 import { authorityRoutes } from "../rest/authority_routes.ts";

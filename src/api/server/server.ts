@@ -77,7 +77,7 @@ type ConnectionServer = Pick<HttpServer, "address" | "drain" | "close"> & {
  * more expensive. A timeout can take effect this much too late, but never too early.
  */
 const SWEEP_INTERVAL_MS = 250;
-/** If a sweep comes this much too late, the process must have been paused. */
+/** If the periodic check of deadlines is this late, the process must have been paused. */
 const PAUSE_MS = 1_000;
 
 /**
@@ -86,11 +86,9 @@ const PAUSE_MS = 1_000;
  * executed.
  */
 const DRAIN_GRACE_MS = 200;
-/** The grace period is slept in steps, so that one pause of the process cannot use it all up. */
+/** A shutdown waits in steps this long, so a paused process cannot skip the grace period. */
 const DRAIN_STEP_MS = 20;
-/**
- * Event loop turns that suffice to accept a connection. The runtime polls sockets every 61 turns.
- */
+/** This many event loop turns suffice to accept a connection: Deno polls sockets every 61. */
 const ACCEPT_TURNS = 128;
 
 /** Starts the server for clients. Rejects with a NetworkError if it cannot listen on `address`. */
@@ -144,7 +142,8 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
   let sweptAt = clock.now();
   let wasSkipped = false;
   const sweep = clock.every(SWEEP_INTERVAL_MS, () => {
-    // After a pause of this process, requests that came in time may still wait in the sockets.
+    // One check is skipped after a pause of this process, since timely requests may still be
+    // unread.
     wasSkipped = !wasSkipped && clock.now() > sweptAt + SWEEP_INTERVAL_MS + PAUSE_MS;
     sweptAt = clock.now();
     if (!wasSkipped) connections.expire(sweptAt);
@@ -176,15 +175,15 @@ export async function serveConnections(options: ConnectionOptions): Promise<Conn
   };
 }
 
-/** Gives requests that are on their way the time to arrive. A server without clients does not wait. */
+/** Gives requests on their way the time to arrive. A server without clients does not wait. */
 async function waitForLateRequests(
   { clock, counters }: ServerContext,
   graceMs: number,
 ): Promise<void> {
   if (counters.open === 0) {
-    // Connections that came during a pause of this process may not have been accepted yet.
+    // Connections may be waiting to be accepted, so the event loop gets some turns to find them.
     const refused = counters.refused;
-    // In a busy process turns are long, and a few of them are enough.
+    // The wait also ends after `graceMs`, because a busy process has long turns, and needs few.
     for (let turn = 0, ms = 0; turn < ACCEPT_TURNS && ms < graceMs; turn++) {
       const startedAt = clock.now();
       await clock.yield();
@@ -275,7 +274,7 @@ class Connections {
     const { counters } = this.#context;
     set.add(connection);
     counters.open++;
-    // A rejection is a failed assertion. It is not handled, so that it ends the process.
+    // `ended` rejects only if an assertion fails. That is not caught, so that the process ends.
     void ended.finally(() => {
       set.delete(connection);
       counters.open--;
@@ -284,10 +283,12 @@ class Connections {
     });
   }
 
-  /** Idle connections stay open while others are busy, because they may still send a request. */
+  /**
+   * During a shutdown, closes the connections once all are idle. Until then any may send a request.
+   */
   #closeIdle(): void {
     const all = [...this.#serving];
-    this.endStreams(); // some may have begun HTTP/2 only now
+    this.endStreams(); // again, because a connection may have switched to HTTP/2 since
     if (all.every((connection) => connection.idle)) all.forEach((connection) => connection.close());
     if (this.size === 0) this.#whenEmpty?.();
   }
